@@ -156,13 +156,13 @@ class BatchPlan:
     def _present(self, evaluation: Evaluation) -> _Moment:
         table = self._framework.table
         nodes = sum(table.logs[group].position for group in GROUPS if group != USAGE)
-        return _Moment(evaluation.cycle.now, table.structure, nodes, table.logs[USAGE].position)
+        return _Moment(evaluation.cycle.time_ns, table.structure, nodes, table.logs[USAGE].position)
 
     def _make(self, evaluation: Evaluation) -> str:
         """Ask the plugin for a new plan; the node of the pod whose turn it is."""
         cycle, table = evaluation.cycle, self._framework.table
         waiting = self._batch(evaluation)
-        pods = Batch(waiting, cycle.now, lambda pod: self._fitting(evaluation, pod))
+        pods = Batch(waiting, cycle.time_ns, lambda pod: self._fitting(evaluation, pod))
         cycle.plugin = self.plugin.name
         answer = call_plugin(self.plugin, "place", cycle, pods, NodeView(table))
         rows = checked_rows(self.plugin, answer, len(pods), table.n)
@@ -184,7 +184,7 @@ class BatchPlan:
             self._left_out = {uid for uid in self._left_out if queue.find(uid) is not None}
         queued = queue.find(pod.uid) if queue is not None else None
         if queued is None:
-            queued = QueuedPod(pod, cycle.now)
+            queued = QueuedPod(pod, cycle.time_ns)
             queued.attempts = cycle.attempt
         # The pods of a group are decided about together and are not in the queue: a plan with others would part them.
         size = 1 if GroupName.of(pod) is not None else getattr(self.plugin, "batch_size", BATCH_SIZE)
@@ -206,7 +206,7 @@ class BatchPlan:
         """bool[n]: nodes that the filters let a pod run on now."""
         framework, evaluation = self._framework, asking
         if pod.uid != asking.pod.uid:
-            evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=asking.cycle.now))
+            evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=asking.cycle.time_ns))
             evaluation.pre_filter()
         outcome = evaluation.outcome
         if outcome.status is not None:

@@ -84,16 +84,17 @@ class Cycle:
         "api",
         "attempt",
         "claimed_devices",
+        "clock_readers",
         "devices",
         "failure",
         "incarnation",
-        "now",
         "objects",
         "others",
         "plugin",
         "pre_bound",
         "retry_at",
         "state",
+        "time_ns",
         "waits",
     )
 
@@ -114,7 +115,10 @@ class Cycle:
         self._pod = pod
         self._seed = seed
         self._pods = pods
-        self.now = now
+        self.time_ns = now
+        """``now`` for the framework's own use: reading it is not recorded."""
+        self.clock_readers: tuple[str, ...] = ()
+        """The plugins that read ``now``, whose verdicts may therefore change with time alone."""
         self.attempt = attempt
         self.incarnation = incarnation
         self.objects = objects if objects is not None else Listers()
@@ -136,10 +140,21 @@ class Cycle:
         self.retry_at: int | None = None
         """When the pod is tried again if it finds no node now and still waits then, in ns."""
 
+    @property
+    def now(self) -> int:
+        """Simulated time in ns."""
+        if self.plugin and self.plugin not in self.clock_readers:
+            self.clock_readers += (self.plugin,)
+        return self.time_ns
+
+    @now.setter
+    def now(self, time_ns: int) -> None:
+        self.time_ns = time_ns
+
     def branch(self) -> Cycle:
         """A copy for a what-if: state that has a ``clone()`` is cloned, other state is shared and must not change."""
         copy = Cycle(
-            self._table, self._pod, self.now, self._seed, self.attempt, self.incarnation, self.objects, self._pods
+            self._table, self._pod, self.time_ns, self._seed, self.attempt, self.incarnation, self.objects, self._pods
         )
         copy.state = {k: value.clone() if hasattr(value, "clone") else value for k, value in self.state.items()}
         return copy
@@ -156,12 +171,12 @@ class Cycle:
     @property
     def queue(self) -> QueuedPods:
         """The other pods that wait for a node, next first."""
-        return self._other_pods.queued(self.now, self._pod.uid)
+        return self._other_pods.queued(self.time_ns, self._pod.uid)
 
     @property
     def running(self) -> RunningPods:
         """The pods that have a node."""
-        return self._other_pods.running(self.now)
+        return self._other_pods.running(self.time_ns)
 
     @property
     def _other_pods(self) -> OtherPodsView:
@@ -183,7 +198,7 @@ class Cycle:
 
         For what time alone brings about, such as the end of a quantum. Events that may help it still do so earlier.
         """
-        at = self.now + max(round(seconds * SECOND), 1)
+        at = self.time_ns + max(round(seconds * SECOND), 1)
         self.retry_at = at if self.retry_at is None else min(self.retry_at, at)
 
     def free_devices(self, node_name: str) -> list[int]:
@@ -321,7 +336,7 @@ _refuse(
     "cycle",
     (
         *("now", "cluster", "node", "free_devices", "objects", "random", "rng", "attempt", "incarnation"),
-        *("waiting_pods", "activate", "queue", "running", "retry_after"),
+        *("waiting_pods", "activate", "queue", "running", "retry_after", "time_ns"),
     ),
     "its results are kept and reused, so they may depend only on the node's row and the pod's signature",
 )
@@ -329,7 +344,7 @@ _refuse(
     NodeLocalPod,
     "pod",
     (
-        *("name", "uid", "key", "pod", "annotations", "workload", "index", "owner", "device_indices"),
+        *("name", "uid", "key", "pod", "annotations", "workload", "index", "owner", "job", "device_indices"),
         *("label_key", "terminating", "deadline_s", "requested_run_s", "estimated_run_s", "gang", "gang_min"),
     ),
     "its results are shared by all pods with the same signature",

@@ -65,6 +65,7 @@ class QueuedPod:
         "pod",
         "queued_at",
         "rejections",
+        "retry_at",
         "updates",
     )
 
@@ -80,6 +81,8 @@ class QueuedPod:
         """Attempts after which plugins rejected it."""
         self.errors = 0
         """Attempts since then that ended in an error."""
+        self.retry_at: int | None = None
+        """When a plugin asked to have it tried again after its last attempt (ns)."""
         self.place: Place | None = None
         self.entry: _Entry | None = None
         """Where it waits in a heap."""
@@ -292,6 +295,7 @@ class SchedulingQueue:
         self._pods[uid] = queued
         queued.queued_at = now
         queued.plugins = plugins
+        queued.retry_at = retry_at
         if plugins:
             queued.rejections, queued.errors = queued.rejections + 1, 0
         else:
@@ -421,6 +425,21 @@ class SchedulingQueue:
             times.append(self._alarms[0][0])
         return min(times, default=None)
 
+    def next_attempt(self, queued: QueuedPod, now: int, *, periodic: bool) -> int | None:
+        """Return when the pod is next tried if no event occurs (ns), or None for never.
+
+        ``periodic`` says whether the periodic retry of unschedulable pods counts.
+        """
+        if queued.place is Place.GATED:
+            return None
+        if queued.place is Place.UNSCHEDULABLE:
+            due = self._leaves_pool(queued) if periodic else None
+        elif queued.place is Place.BACKOFF and not (self._options.pop_from_backoff and queued.plugins):
+            due = _next_look(self._backoff_ends(queued), BACKOFF_FLUSH_PERIOD)
+        else:
+            return now
+        return min((max(time, now) for time in (due, queued.retry_at) if time is not None), default=None)
+
     def _leaves_pool(self, queued: QueuedPod) -> int:
         """The first look at which the pod has been parked for more than the timeout."""
         return _next_look(queued.queued_at + self._options.unschedulable * SECOND + 1, UNSCHEDULABLE_FLUSH_PERIOD)
@@ -511,6 +530,10 @@ class SchedulingQueue:
     def find(self, uid: str) -> QueuedPod | None:
         """The pod with this uid, if it waits or is in flight."""
         return self._pods.get(uid)
+
+    def pending(self) -> Iterable[QueuedPod]:
+        """Return every pod that waits or is in flight, in order of arrival."""
+        return self._pods.values()
 
     def __len__(self) -> int:
         return sum(queued.place is not Place.IN_FLIGHT for queued in self._pods.values())

@@ -84,6 +84,11 @@ class PodColumns:
         return self._texts("app")
 
     @property
+    def job(self) -> StrArray:
+        """The name of the pod's job, U[n]."""
+        return self._texts("job")
+
+    @property
     def gang(self) -> StrArray:
         """The group whose pods start together or not at all, U[n]."""
         return self._texts("gang")

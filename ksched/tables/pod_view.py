@@ -22,6 +22,7 @@ from ksched.objects import (
 )
 from ksched.objects.base import IdentityCache
 from ksched.objects.gpu import device_indices
+from ksched.objects.job_identity import gang_name, job_name
 from ksched.objects.resources import held_nonzero_requests, held_nonzero_without_sidecars, is_sidecar, resized_requests
 from ksched.objects.volumes import Volume
 from ksched.objects.wellknown import (
@@ -31,7 +32,6 @@ from ksched.objects.wellknown import (
     DEFAULT_NAMESPACE,
     DEFAULT_SCHEDULER,
     ESTIMATED_RUN,
-    GANG,
     GANG_MIN,
     MODEL,
     QUEUE_LABEL,
@@ -190,9 +190,14 @@ class PodView:
         return _number(estimate)
 
     @property
+    def job(self) -> str:
+        """The name of its job, unique in the namespace: its gang, trace workload or controller, else the pod itself."""
+        return job_name(self.pod)
+
+    @property
     def gang(self) -> str | None:
         """The group whose pods start together or not at all, None for a pod that starts alone."""
-        return self.pod.metadata.annotations.get(GANG)
+        return gang_name(self.pod)
 
     @property
     def gang_min(self) -> int:

@@ -97,6 +97,7 @@ class BindingCycles:
         """Send the Binding to the api-server."""
         pod, devices = attempt.queued.pod, attempt.cycle.devices
         annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else {}
+        attempt.posted = True
         posted = partial(self._posted, attempt)
         self._scheduler.client.bind(pod.namespace, pod.name, attempt.node, posted, uid=pod.uid, annotations=annotations)
 

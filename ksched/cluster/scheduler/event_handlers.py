@@ -47,6 +47,7 @@ class EventHandlers:
         self._accounting = [plugin for plugin in plugins if has_method(plugin, "pod_gone")]
         self._instances = scheduler.config.instances
         self._instance = instance
+        self._progress = scheduler.progress
         self._has_hints = has_hints
 
     def node_added(self, node: Node) -> None:
@@ -78,6 +79,7 @@ class EventHandlers:
             self.moved(ASSIGNED_POD_ADD, None, pod, check=self._wants_near)
         elif self._responsible(pod):
             pending = PodView(pod)
+            self._progress.version += 1
             self._queue.add(pending, self._kernel.now)
             self._nominator.add(pending)
             self._scheduler.wake()
@@ -111,6 +113,7 @@ class EventHandlers:
 
     def _assigned(self, pod: Pod) -> None:
         uid = pod.metadata.uid or ""
+        self._progress.forget(uid)
         self._queue.delete(uid)
         self._nominator.remove(uid)
         self._cache.add_pod(pod)
@@ -120,6 +123,7 @@ class EventHandlers:
         """A pod was deleted or has finished: release its resources."""
         uid = pod.metadata.uid or ""
         self._scheduler.reject_waiting(uid, "removed")
+        self._progress.forget(uid)
         for plugin in self._accounting:
             call_plugin(plugin, "pod_gone", PodView(pod), self._kernel.now)
         if pod.spec.node_name:
@@ -139,6 +143,7 @@ class EventHandlers:
 
         ``check`` says it of a pod; where plugins have hints, those alone do.
         """
+        self._progress.version += 1
         if self._queue.move(event, self._kernel.now, old=old, new=new, check=None if self._has_hints else check):
             self._scheduler.wake()
 

@@ -55,6 +55,10 @@ class HeldPods:
         }
         self._held[uid] = _Held(attempt, now, timers)
 
+    def deadline(self, uid: str) -> int:
+        """Return when the first timeout of a held pod expires (ns)."""
+        return min(timer.time for timer in self._held[uid].timers.values())
+
     def _timed_out(self, uid: str, plugin: str, timeout: float) -> None:
         self.reject(uid, f"timeout after waiting {timeout:g}s at plugin {plugin}", plugin=plugin)
 

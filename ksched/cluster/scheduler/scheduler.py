@@ -28,6 +28,7 @@ from ksched.cluster.scheduler.group_pods import PodHandlers, following
 from ksched.cluster.scheduler.held_pods import HeldPods
 from ksched.cluster.scheduler.other_pods import OtherPods
 from ksched.cluster.scheduler.plugin_api import PluginApi
+from ksched.cluster.scheduler.progress import Progress
 from ksched.framework import (
     Action,
     ClusterEvent,
@@ -173,6 +174,7 @@ class Scheduler:
         pods.queue, pods.started = self.queue, (clock or Clock(kernel)).parse
         self.on_decision: list[Callable[[Decision], object]] = []
         self.recorders: list[EventRecorder] = []
+        self.progress = Progress()
         self.stepwise = False
         self.held: QueuedPod | None = None
         self.cycle_began = 0
@@ -227,6 +229,27 @@ class Scheduler:
     def _connection_changed(self) -> None:
         self._is_blind = self.nodes.is_lost or self.pods.is_lost
         self.wake()
+
+    def next_change(self) -> int | None:
+        """Return the earliest time (ns) at which a waiting pod may be placed without a further cluster event.
+
+        That is now while a pod is active or in flight. Otherwise it is the end of a back-off, a Permit timeout or a
+        ``cycle.retry_after``, or the periodic retry of a pod whose rejection depends on time. Retries that keep failing
+        in an unchanged cluster do not count. None means never. The answer covers the ``peers`` and takes one pass over
+        the pending pods.
+        """
+        times = [*map(self._next_chance, self.queue.pending()), *(peer.next_change() for peer in self.peers)]
+        return min((time for time in times if time is not None), default=None)
+
+    def _next_chance(self, queued: QueuedPod) -> int | None:
+        uid, now = queued.pod.uid, self._kernel.now
+        if self._evictions.is_running(uid) or (self.cache.is_assumed(uid) and uid not in self._held):
+            return now
+        if self.progress.is_futile(uid):
+            return None
+        if uid in self._held:
+            return self._held.deadline(uid)
+        return self.queue.next_attempt(queued, now, periodic=self.progress.needs_periodic_retry(uid))
 
     # -- the scheduling cycle -------------------------------------------------------------------------------
 
@@ -498,7 +521,7 @@ class Scheduler:
         no room would wake each other for ever.
         """
         pod = attempt.queued.pod
-        if pod.gang is None or other.uid == pod.uid:
+        if pod.gang_min == 1 or other.uid == pod.uid:
             return other.uid != pod.uid
         queued = self.queue.find(other.uid)
         tried_since = queued is not None and queued.cycle > attempt.queued.cycle
@@ -520,6 +543,7 @@ class Scheduler:
             return
         if current is not pod.pod:
             attempt.queued.pod = PodView(current)
+        self.progress.record_failure(attempt, plugins, self._kernel.now)
         self.queue.requeue(attempt.queued, self._kernel.now, plugins=plugins, retry_at=attempt.cycle.retry_at)
         self.nominator.add(attempt.pod, nominated)
         for recorder in self.recorders:
