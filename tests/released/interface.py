@@ -1,15 +1,12 @@
-"""What users can name: the interface of this ksched as plain data, to be held against that of a released version.
-
-Written once per release: ``python tests/released/interface.py > tests/released/VERSION/interface.json``
-"""
+"""Collect the names that users can write (commands, routes, keys, columns, Python) as plain data."""
 
 from __future__ import annotations
 
 import importlib
 import inspect
-import json
-import sys
+from importlib.metadata import entry_points
 from typing import Any, get_args
+from unittest.mock import Mock
 
 import typer
 from pydantic import BaseModel
@@ -22,13 +19,18 @@ from ksched.experiments.policy import PolicyFragment
 from ksched.framework import protocols
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import find, registered
+from ksched.live.extender import application
+from ksched.play.keys import PlayKeys, StepKeys
 from ksched.report import statistics
 from ksched.report.metrics.registry import all_metrics
 from ksched.report.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
+from ksched.serve.discovery import built_in
 from ksched.traces import schema
+from ksched.traces.edit import TraceEdits
 from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, NODE_COLUMNS, usual_names
 
 FILES = {
     "experiment": ExperimentKeys,
@@ -38,6 +40,9 @@ FILES = {
     "scheduler configuration": ConfigurationSpec,
     "trace manifest": schema.Manifest,
     "trace generator": GeneratorConfig,
+    "trace edits": TraceEdits,
+    "play": PlayKeys,
+    "play step": StepKeys,
 }
 
 
@@ -53,7 +58,18 @@ def interface() -> dict[str, dict[str, list[str]]]:
         "files": {name: sorted(_keys(model)) for name, model in FILES.items()},
         "traces": {name: sorted(c.name for c in table.columns) for name, table in schema.TABLES.items()},
         "results": {table.name: sorted(c.name for c in table.columns) for table in tables},
+        "job tables": {"jobs": sorted(usual_names(JOB_COLUMNS)), "nodes": sorted(usual_names(NODE_COLUMNS))},
+        "entry points": {
+            group: sorted(entry_points(group=f"ksched.{group}").names) for group in ("traces", "strategies")
+        },
+        "routes": _routes(),
     }
+
+
+def _routes() -> dict[str, list[str]]:
+    """List the verbs and subresources of each resource of ``ksched serve``, and the methods of the extender's paths."""
+    served = {f"{each.api_version}/{each.plural}": sorted([*each.verbs, *each.subresources]) for each in built_in()}
+    return served | {route.path: sorted(route.methods) for route in application(Mock()).routes}
 
 
 def _python_names() -> list[str]:
@@ -109,8 +125,3 @@ def _models(annotation: Any) -> Any:
         yield annotation
     for argument in get_args(annotation):
         yield from _models(argument)
-
-
-if __name__ == "__main__":
-    json.dump(interface(), sys.stdout, indent=1, sort_keys=True)
-    sys.stdout.write("\n")

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-import importlib
 import json
+import pkgutil
+import runpy
 from pathlib import Path
 
 import pytest
 
 from tests.released.interface import interface
+from tests.released.signatures import incompatibilities, signature
 
 VERSIONS = sorted(path.parent for path in Path(__file__).parent.glob("*/interface.json"))
-IMPORTS = [line for version in VERSIONS for line in (version / "imports.txt").read_text().splitlines()]
+IMPORTS = sorted({line for version in VERSIONS for line in (version / "imports.txt").read_text().splitlines()})
+SIGNATURES = sorted(Path(__file__).parent.glob("*/signatures.json"))
+MODULES = sorted({name for path in Path(__file__).parent.glob("*/modules.txt") for name in path.read_text().split()})
 NOT_FOR_USERS = {f"python: ksched.Framework: {name}" for name in ("asked", "wanted_scores")}
 """Not on a released page, or of no use without an object that no public name gives."""
 
@@ -38,5 +42,34 @@ def test_every_released_name_is_still_there(version: Path, today: dict[str, dict
 @pytest.mark.parametrize("line", IMPORTS)
 def test_released_documents_import_what_they_imported(line: str) -> None:
     module, _, names = line.partition(": ")
-    found = importlib.import_module(module)
+    found = __import__(module, fromlist=names.split(", "))
     assert [name for name in names.split(", ") if not hasattr(found, name)] == []
+
+
+@pytest.mark.parametrize("path", SIGNATURES, ids=lambda path: path.parent.name)
+def test_released_calls_still_bind(path: Path) -> None:
+    broken = {}
+    for name, released in json.loads(path.read_text()).items():
+        module, _, attribute = name.partition(":")
+        __import__(module, fromlist=attribute.split(".")[:1])
+        current = signature(pkgutil.resolve_name(name))
+        if released is not None and (current is None or any(incompatibilities(released, current))):
+            broken[name] = (released, current)
+    assert broken == {}
+
+
+@pytest.mark.parametrize(
+    ("current", "broken"),
+    [("a= b= c= ; d=", set()), ("a b ; c=", {"b", "b="}), ("a x= b= ; c=", {"b"}), ("a b= ; d", {"c=", "d"})],
+)
+def test_incompatible_signatures_are_detected(current: str, broken: set[str]) -> None:
+    assert set(incompatibilities("a b= ; c=", current)) == broken
+
+
+@pytest.mark.filterwarnings("ignore:.*found in sys.modules:RuntimeWarning")
+@pytest.mark.parametrize("module", MODULES)
+def test_released_modules_run(module: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setattr("sys.argv", [module, "--help"])
+    with pytest.raises(SystemExit):
+        runpy.run_module(module, run_name="__main__", alter_sys=True)
+    assert "usage" in "".join(capsys.readouterr()).lower()

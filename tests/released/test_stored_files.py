@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+import numpy as np
 import pandas as pd
 import pytest
 
@@ -13,6 +14,19 @@ from ksched.report.metrics.registry import all_metrics
 
 VERSIONS = sorted(path.parent for path in Path(__file__).parent.glob("*/results"))
 KEYS = ["policy", "workload", "seed", "run_id", "metric", "part"]
+CORRECTED = {
+    "follow a job across its attempts": r"(pending|completion|job_completion|waiting_by_\w+)_(mean|p\d+|censored)",
+    "an eviction is not a completion": r"finished_pods|makespan",
+    "exact integrals instead of samples": r"allocation_(mean|max)",
+    "relative to the nominal run time": r"slowdown_\w+|finish_time_fairness_\w+",
+    "counts every lost attempt": r"wasted_work",
+}
+"""Metrics that releases computed wrongly, by correction. They keep their keys; all others keep their values too."""
+TRACES = {
+    "0.1.0": ("855bd0095277488f3ef4f55baca7cc7e6de496b09abe837110fbef2e43435278", [6, 27, 30]),
+    "4043fc3": ("d484c1caf998d669e7a5ac5eb77e7e1a2ccf3dfbe35934a8d5638aa98f9699a8", [3, 9, 14]),
+}
+"""Content hash, and the numbers of nodes, workloads and pods."""
 
 pytestmark = pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
 
@@ -23,14 +37,19 @@ def test_stored_results_give_the_figures_they_gave_then(version: Path) -> None:
     now = ksched.compare(ksched.open_results(version / "results")).per_run
     assert set(then["metric"]) <= set(all_metrics())
     both = then.merge(now, on=KEYS, how="left", suffixes=("_then", "_now"))
-    assert both["value_now"].to_numpy() == pytest.approx(both["value_then"].to_numpy(), nan_ok=True)
+    corrected = both["metric"].str.fullmatch("|".join(f"(?:{pattern})" for pattern in CORRECTED.values()))
+    same = np.isclose(both["value_now"], both["value_then"], rtol=1e-6, atol=1e-12, equal_nan=True)
+    assert sorted(set(both["metric"][~same & ~corrected])) == []
+    assert sorted(set(both["metric"][both["value_then"].notna() & both["value_now"].isna()])) == []
 
 
 def test_stored_results_are_listed_and_timed(version: Path) -> None:
     runs = ksched.results(version / "results")
     assert runs["status"].tolist() == ["done"] * 4
     assert runs["policy"].value_counts().to_dict() == {"default": 2, "best-fit": 2}
-    assert len(ksched.timing(version / "results")) > 50
+    assert (runs["wall_s"] > 0).all()
+    if version.name == "0.1.0":  # run with --profile-plugins
+        assert len(ksched.timing(version / "results")) > 50
 
 
 def test_an_experiment_goes_on_in_its_stored_results(version: Path, tmp_path: Path) -> None:
@@ -38,11 +57,13 @@ def test_an_experiment_goes_on_in_its_stored_results(version: Path, tmp_path: Pa
     shutil.copytree(version, folder)
     sweep = ksched.run_experiment(folder / "experiment.yaml", folder / "results", jobs=1, progress=False)
     assert not sweep.result.failed
-    assert len(ksched.open_results(folder / "results").table("pods")) == 4 * 30
+    runs = ksched.open_results(folder / "results").finished
+    _, (_, workloads, _) = TRACES[version.name]
+    assert [run.table("pods")["workload"].nunique() for run in runs] == [workloads] * 4
 
 
 def test_a_stored_trace_opens_with_its_content_unchanged(version: Path) -> None:
     trace = ksched.load_trace(str(version / "trace"))
     assert trace.manifest.schema_version == "ktrace/1"
-    assert trace.content_hash == "855bd0095277488f3ef4f55baca7cc7e6de496b09abe837110fbef2e43435278"
-    assert [len(table) for table in (trace.nodes, trace.workloads, trace.pods)] == [6, 27, 30]
+    rows = [len(table) for table in (trace.nodes, trace.workloads, trace.pods)]
+    assert (trace.content_hash, rows) == TRACES[version.name]
