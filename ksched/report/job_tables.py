@@ -15,8 +15,9 @@ _REASON = Column("reason", "text", "Why it was lost or is waiting, such as Preem
 
 ATTEMPT_COLUMNS = (
     Column("job", "text", "The job it belongs to, as in `jobs`."),
-    Column("replica", "integer", "The replica of its workload that this pod is an attempt of, as in `replicas`."),
+    Column("replica", "integer", "The replica that it is an attempt of; -1: a controller created it in excess."),
     time_column("t_end_us", "When it released its node or left the queue, for any reason; null: it had not."),
+    time_column("t_stopped_us", "When its process stopped, which the api-server may learn later; null: not known."),
     Column("useful_s", "number", "Work that this attempt contributed to its replica.", "s at nominal speed"),
     Column("wasted_s", "number", "Work that was lost, and restart overhead.", "s at nominal speed"),
 )

@@ -27,6 +27,8 @@ TABLES = (
     "decisions",
     "samples",
     "events",
+    "jobs",
+    "replicas",
     "fragmentation",
     "startup",
     "control_plane",

@@ -1,0 +1,29 @@
+"""Final states of jobs and replicas, and the reasons that ksched itself gives for them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+COMPLETED: Final = "completed"
+KILLED: Final = "killed"
+FAILED: Final = "failed"
+NEVER_STARTED: Final = "never_started"
+STILL_RUNNING: Final = "still_running"
+DELETED: Final = "deleted"
+ALL: Final = (COMPLETED, KILLED, FAILED, NEVER_STARTED, STILL_RUNNING, DELETED)
+LOST: Final = (KILLED, FAILED)
+
+INTERRUPTED: Final = ("preempted", "evicted", "failed")
+"""Values of ``pods.outcome`` for an attempt that was stopped before its end."""
+
+PREEMPTED: Final = "Preempted"
+NODE_LOST: Final = "NodeLost"
+DESCHEDULED: Final = "Descheduled"
+NODE_SCALE_DOWN: Final = "NodeScaleDown"
+GANG_RESTART: Final = "GangRestart"
+EVICTED: Final = "Evicted"
+"""Evicted by the kubelet under node pressure, or by a client that is not known."""
+WAITING_FOR_DEPENDENCY: Final = "WaitingForDependency"
+
+REJECTIONS: Final = "^(OutOf.*|NodeAffinity|NodePorts|TaintToleration)$"
+"""Pattern of the reasons with which a kubelet rejects a pod that was bound to its node."""
