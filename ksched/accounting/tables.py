@@ -32,24 +32,33 @@ def held_node(pods: pa.Table) -> Bools:
     return np.asarray(pc.and_not(pc.is_valid(pods["t_scheduled_us"]), rejected), dtype=np.bool_)
 
 
-def replica_table(submitted: pa.Table, pods: pa.Table, replica_rows: Ints, t_end_us: int) -> pa.Table:
+def replica_rows(pods: pa.Table, replicas: pa.Table) -> tuple[pa.Table, Ints]:
+    """Return the pods that are attempts of ``replicas``, and the row of each one's replica."""
+    workloads = pa.chunked_array([*replicas["workload"].chunks, *pods["workload"].chunks], pa.string())
+    numbers = np.concatenate([ints(replicas["replica"]), ints(pods["replica"])])
+    rows = Groups.of(workloads, numbers - numbers.min(initial=0)).codes[len(replicas) :]
+    known = rows < len(replicas)
+    return (pods, rows) if known.all() else (pods.filter(pa.array(known)), rows[known])
+
+
+def replica_table(submitted: pa.Table, pods: pa.Table, rows: Ints, t_end_us: int) -> pa.Table:
     """Build the table ``replicas``.
 
     Args:
         submitted: One row per replica with ``job``, ``workload``, ``replica``, ``t_submit_us``, ``nominal_s`` and its
             requests. ``t_end_us`` and ``state`` are null unless it has ended. A null ``reason`` is taken from its pods.
         pods: The attempts, in order of creation.
-        replica_rows: The row of ``submitted`` that each pod belongs to.
+        rows: The row of ``submitted`` that each pod belongs to.
         t_end_us: When the run ended.
     """
-    attempts = Groups(replica_rows, len(submitted))
+    attempts = Groups(rows, len(submitted))
     created = ints(pods["t_create_us"])
     bound = np.where(held_node(pods), ints(pods["t_scheduled_us"]), NEVER)
     observed_until = np.minimum(ints(submitted["t_end_us"]), t_end_us)
     # A pod that has been replaced no longer serves its replica, however long it takes to terminate.
-    released = np.minimum.reduce([ints(pods["t_end_us"]), attempts.following(created), observed_until[replica_rows]])
+    released = np.minimum.reduce([ints(pods["t_end_us"]), attempts.following(created), observed_until[rows]])
     wait_us = observed_until - ints(submitted["t_submit_us"]) - attempts.sum(np.maximum(released - bound, 0))
-    started = attempts.min(np.where(bound <= observed_until[replica_rows], bound, NEVER))
+    started = attempts.min(np.where(bound <= observed_until[rows], bound, NEVER))
 
     lost = is_in(submitted["state"], states.LOST)
     state = positions(submitted["state"], pa.array(states.ALL))

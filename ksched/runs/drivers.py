@@ -12,23 +12,25 @@ from typing import Any
 
 import pyarrow as pa
 
+from ksched.accounting import derive_accounts
+from ksched.cluster.apiserver.client import Then
 from ksched.cluster.apiserver.persistent import PersistentClient
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.faults import Faults, FaultsOptions
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
 from ksched.errors import InputError
 from ksched.framework import Decision
-from ksched.objects import KubeObject, Pod
+from ksched.objects import KubeObject, Pod, PriorityClass
 from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.runs.fault_log import fault_table
-from ksched.runs.live_pods import LivePods
-from ksched.runs.loss_log import LossLog
-from ksched.runs.machines import Machines
+from ksched.runs.jobs.dependencies import Dependencies
+from ksched.runs.jobs.ledger import JobLedger
+from ksched.runs.jobs.recovery import Recovery
+from ksched.runs.jobs.run_end import RunEnd
+from ksched.runs.node_changes import NodeChanges
 from ksched.runs.recorder import Recorder
 from ksched.runs.run_spec import Progress
-from ksched.runs.waiting_workloads import WaitingWorkloads
-from ksched.sim.kernel import MINUTE, SECOND, Timer
-from ksched.tables.pod_view import completion_index
+from ksched.sim.kernel import MINUTE, SECOND
 from ksched.traces.nodes import NodeChange
 from ksched.traces.replay import Arrival, Replay
 
@@ -37,8 +39,6 @@ GAP = SECOND
 decision (binding, the deletion of a pod given up), and for history to be compacted on the way."""
 SAMPLES = 400
 """About how many samples a run takes, however long it is."""
-QUIET = 60 * SECOND
-"""When nothing is left that could end, waiting pods get this long, six times the longest back-off, to be placed."""
 
 
 class Driver:
@@ -67,6 +67,8 @@ class Driver:
         self.faults = faults or FaultsOptions()
         self.client = PersistentClient(cluster.api.client("trace"))
         self.end_ns = 0
+        self.arrived_replicas: int | None = None
+        """Replicas whose time of submission has come, where the mode keeps a job ledger."""
         self._arrivals: Iterator[Arrival] = iter(replay)
         self._submitted = 0
         self._over = False
@@ -74,9 +76,23 @@ class Driver:
             scheduler.on_decision.append(recorder.decided)
 
     def set_up(self, objects: Iterable[KubeObject]) -> None:
-        """Create what is there before the first pod."""
+        """Create the objects that precede the first pod, and wait until they are stored."""
+        objects = list(objects)
+        stored: list[object] = []
+
+        def created(result: object, error: Exception | None) -> None:
+            _must_succeed(result, error)
+            stored.append(result)
+
         for obj in objects:
-            self.client.create(obj, _must_succeed)
+            self.client.create(obj, created)
+        self.kernel.run(until=self.kernel.now)
+        # Admission reads priority classes from the watch cache, which may lag behind the response.
+        classes = [obj.name for obj in objects if isinstance(obj, PriorityClass)]
+        find = self.cluster.api.lookup.find
+        while len(stored) < len(objects) or any(find("priorityclasses", None, name) is None for name in classes):
+            if not self.kernel.step():
+                break
         # What controllers and the scheduler do about it at this instant comes before the first arrival.
         self.kernel.run(until=self.kernel.now)
 
@@ -111,17 +127,21 @@ class Driver:
         """Result tables beside the recorder's."""
         return {}
 
-    def _submit(self, arrival: Arrival) -> None:
+    def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
+        """Build the tables ``pods``, ``replicas`` and ``jobs`` from the recorded pods."""
+        return derive_accounts(pods, t_end_us=self.end_ns // 1000, timed=False, config={})
+
+    def _submit(self, arrival: Arrival, then: Then | None = None) -> None:
         if arrival.run_ns.count(None) < len(arrival.run_ns):  # pods without an entry run until they are deleted
             first = arrival.objects[0]
             if isinstance(first, Pod) and COMPLETION_INDEX in first.metadata.annotations:
                 # Bare pods of one workload may come one after the other.
-                run_ns = dict(zip(_indexes(arrival), arrival.run_ns, strict=True))
+                run_ns = dict(zip(arrival.indexes, arrival.run_ns, strict=True))
                 self.cluster.processes.add_pods(arrival.workload, run_ns)
             else:
                 self.cluster.processes.add(arrival.workload, arrival.run_ns)
         for obj in (*arrival.groups, *arrival.objects):
-            self.client.create(obj, _must_succeed)
+            self.client.create(obj, then or _must_succeed)
         self._submitted += 1
         if self._submitted % 64 == 0 or self._submitted == len(self.replay):
             self.progress(self._submitted, len(self.replay))
@@ -132,34 +152,31 @@ class Driver:
 
 
 class Timestamp(Driver):
-    """Submits by the clock; over at the horizon, or when nothing runs or waits with any prospect of an end."""
+    """Submits by the trace's clock. The run ends at the horizon, or when nothing more can happen."""
 
     def begin(self) -> None:
         """See :class:`Driver`."""
+        cluster, horizon = self.cluster, self.options.get("horizon")
         has_faults = self.faults != FaultsOptions()
-        self._losses = LossLog(self.cluster, self.faults.checkpoints) if has_faults else None
-        self._machines = Machines(
-            self.cluster,
-            self.recorder.pods,
-            self.node_changes,
-            self._look_for_end,
-            losses=self._losses,
-            resumes=bool(self.faults.checkpoints),
+        self.arrived_replicas = 0
+        self._ledger = ledger = JobLedger(cluster, self.recorder.pods, self.faults.checkpoints)
+        # Without any of these, a kubelet rejects a pod only if the policy lacks a filter.
+        has_races = has_faults or self.node_changes or cluster.autoscaling is not None or len(cluster.schedulers) > 1
+        self._recovery = Recovery(
+            cluster, ledger, resubmit_preempted=bool(self.faults.checkpoints), resubmit_rejected=bool(has_races)
         )
-        self._faults = Faults(self.cluster, self.faults) if has_faults else None
-        self._held = WaitingWorkloads(
-            self.cluster.api,
+        if self.node_changes:
+            NodeChanges(cluster, ledger, self.node_changes)
+        self._faults = Faults(cluster, self.faults) if has_faults else None
+        self._dependencies = Dependencies(
             self.replay.awaited,
-            # Not at once: others have yet to hear of the pod that ended.
-            lambda arrival: self.kernel.call_later(0, self._let_go, arrival, priority=SUBMIT),
+            # Not at once: other components have yet to see the pod that ended.
+            lambda arrival: self.kernel.call_later(0, self._release, arrival, priority=SUBMIT),
         )
-        self._pods = LivePods(self.cluster.api, self._look_for_end, self._pod_ended if self.replay.awaited else None)
-        self._next: Arrival | None = None
-        self._deletions = 0
-        self._quiet_timer: Timer | None = None
-        horizon = self.options.get("horizon")
-        if horizon is not None:
-            self.kernel.call_at(max(horizon, self.kernel.now), self._stop, priority=OBSERVE + 1)
+        if self.replay.awaited:
+            ledger.on_closed.append(lambda replica: self._dependencies.replica_ended(replica.arrival.workload_id))
+        last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
+        self._end = RunEnd(cluster, ledger, self._faults, self._stop, horizon=horizon, last_node_change=last_change)
         last = self.replay.last_ns()
         self._step_ns = max(1, (last if horizon is None else min(last, horizon)) // SAMPLES)
         self._samples = 0
@@ -167,43 +184,49 @@ class Timestamp(Driver):
         self._sample()
 
     def _wait_for_next(self) -> None:
-        self._next = next(self._arrivals, None)
-        if self._next is None:
-            self._look_for_end()
+        arrival = next(self._arrivals, None)
+        if arrival is None:
+            self._end.changed()
         else:
-            self.kernel.call_at(max(self._next.time_ns, self.kernel.now), self._arrive, priority=SUBMIT)
+            self._end.expected += 1
+            self.kernel.call_at(max(arrival.time_ns, self.kernel.now), self._arrive, arrival, priority=SUBMIT)
 
-    def _arrive(self) -> None:
-        arrival = self._next
-        assert arrival is not None
-        if not (arrival.after and self._held.hold(arrival)):
-            self._let_go(arrival)
+    def _arrive(self, arrival: Arrival) -> None:
+        self.arrived_replicas = (self.arrived_replicas or 0) + len(arrival.run_ns)
+        if not (arrival.after and self._dependencies.hold(arrival)):
+            self._release(arrival)
+        self._end.expected -= 1
         self._wait_for_next()
 
-    def _let_go(self, arrival: Arrival) -> None:
-        """Submit an arrival that waits for nothing; if it had to, what the trace says of its end comes later too."""
-        if arrival.delete_ns is not None:
-            self._deletions += 1
-            due = arrival.delete_ns + (self.kernel.now - arrival.time_ns if arrival.after else 0)
-            self.kernel.call_at(max(due, self.kernel.now), self._delete, arrival, priority=END)
-        elif arrival.run_ns and arrival.run_ns[0] is None:
-            self._pods.endless.add(arrival.workload)
+    def _release(self, arrival: Arrival) -> None:
+        """Submit an arrival. If it had to wait for others, its deletion is postponed by as much."""
         if arrival.censored:
-            self.recorder.pods.cut_off.update((arrival.workload, index) for index in _indexes(arrival))
-        if self.replay.awaited:
-            self._held.submitted(arrival)
-        self._submit(arrival)
+            self.recorder.pods.cut_off.update((arrival.workload, index) for index in arrival.indexes)
+        self._ledger.submit(arrival)
+        if arrival.delete_ns is None:
+            self._submit(arrival)
+            return
+        due = arrival.delete_ns + (self.kernel.now - arrival.time_ns if arrival.after else 0)
+        self._end.expected += 1
+        deletion = self.kernel.call_at(max(due, self.kernel.now), self._expire, arrival, priority=END)
 
-    def _pod_ended(self, pod: Pod) -> None:
-        if pod.metadata.uid not in self._machines.replaced:
-            self._held.pod_ended(pod)
+        def created(result: KubeObject | None, error: Exception | None) -> None:
+            _must_succeed(result, error)
+            if not deletion.pending:  # the deletion may have overtaken this request
+                self._delete(arrival.objects if result is None else [result])
 
-    def _delete(self, arrival: Arrival) -> None:
-        self._deletions -= 1
-        for obj in (*arrival.objects, *arrival.groups):
-            # Said as kubectl says it: Jobs leave their pods behind otherwise.
+        self._submit(arrival, created)
+
+    def _expire(self, arrival: Arrival) -> None:
+        self._ledger.delete(arrival)
+        self._delete((*arrival.objects, *arrival.groups))
+        self._end.expected -= 1
+        self._end.changed()
+
+    def _delete(self, objects: Iterable[KubeObject]) -> None:
+        for obj in objects:
+            # As kubectl does: by default a Job leaves its pods behind.
             self.client.delete(type(obj), obj.metadata.namespace, obj.name, propagation="Background")
-        self._look_for_end()
 
     def _sample(self) -> None:
         self.recorder.sample()
@@ -212,37 +235,21 @@ class Timestamp(Driver):
             self._step_ns *= 2  # far beyond the trace's own span: waiting work drags on
         self.kernel.call_later(self._step_ns, self._sample, priority=OBSERVE)
 
-    def _look_for_end(self) -> None:
-        """End the run soon when nothing is to come and no pod runs that will end; else go on."""
-        if self._quiet_timer is not None:
-            self._quiet_timer.cancel()
-            self._quiet_timer = None
-        if self._next is not None or self._deletions or self._pods.running:
-            return
-        waiting = self._pods.waiting or self._pods.created - len(self._machines.replaced) < self.replay.pods
-        if waiting and self._machines.joining:
-            return
-        # Faults that come later are not waited for: at a given rate there would be no end.
-        quiet_from = self.kernel.now if self._faults is None else max(self.kernel.now, self._faults.over_at)
-        end = quiet_from + QUIET if waiting else self.kernel.now
-        self._quiet_timer = self.kernel.call_at(end, self._end, priority=OBSERVE + 1)
+    def finish(self) -> None:
+        """See :class:`Driver`."""
+        super().finish()
+        self._ledger.finish(self._dependencies.held())
 
-    def _end(self) -> None:
-        """Nothing has happened for long enough; but a node for the pods that wait may be on its way."""
-        autoscaling = self.cluster.autoscaling
-        if self._pods.waiting and autoscaling is not None and autoscaling.may_help:
-            self._look_for_end()
-        else:
-            self._stop()
+    def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
+        """See :class:`Driver`."""
+        return {"pods": pods, **self._ledger.log.tables(pods, self.end_ns // 1000)}
 
     def notes(self) -> tuple[str, ...]:
         """See :class:`Driver`."""
-        refused, preempted, held = self._machines.refused, self._machines.preempted, len(self._held)
-        lost = len(self._machines.replaced) - refused - preempted
+        restarts = ", ".join(f"{count:,} {reason}" for reason, count in sorted(self._recovery.restarts.items()))
+        held = len(self._dependencies.held())
         return (
-            *((f"{refused:,} pods were refused by their node and tried again",) if refused else ()),
-            *((f"{preempted:,} times a pod made room and was submitted again",) if preempted else ()),
-            *((f"{lost:,} pods were lost with their node and tried again",) if lost else ()),
+            *((f"pods that were interrupted and restarted: {restarts}",) if restarts else ()),
             *((f"{held:,} workloads were never submitted: what they wait for did not end",) if held else ()),
         )
 
@@ -250,7 +257,8 @@ class Timestamp(Driver):
         """See :class:`Driver`."""
         missed = () if self._faults is None else self._faults.missed.values()
         now = self.kernel.now
-        return tuple(
+        stopped_early = () if self._end.warning is None else (self._end.warning,)
+        return stopped_early + tuple(
             f"faults: no {entry.kind} at {entry.at / MINUTE:g} min: "
             + (f"the run was over at {now / MINUTE:.1f} min" if entry.at > now else "nothing was there to fail")
             for entry in missed
@@ -258,9 +266,9 @@ class Timestamp(Driver):
 
     def tables(self) -> dict[str, pa.Table]:
         """See :class:`Driver`."""
-        if self._faults is None or self._losses is None:
+        if self._faults is None:
             return {}
-        return {"faults": fault_table(self._faults.records), "losses": self._losses.to_arrow()}
+        return {"faults": fault_table(self._faults.records), "losses": self._ledger.losses.to_arrow()}
 
 
 class Inflate(Driver):
@@ -350,13 +358,6 @@ class Snapshot(Driver):
 
 
 MODES: dict[str, type[Driver]] = {"timestamp": Timestamp, "inflate": Inflate, "snapshot": Snapshot}
-
-
-def _indexes(arrival: Arrival) -> Iterable[int]:
-    """The completion index of each pod of the arrival, as pods carry it."""
-    if isinstance(arrival.objects[0], Pod):
-        return [completion_index(pod.metadata.annotations) for pod in arrival.objects]
-    return range(len(arrival.run_ns))
 
 
 def _must_succeed(result: object, error: Exception | None) -> None:

@@ -4,28 +4,23 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.accounting.arrays import Groups
 from ksched.objects import CPU, MEMORY, Node, Pod, allocatable_amounts, node_devices
-from ksched.objects.meta import condition_of
+from ksched.objects.job_identity import job_name
 from ksched.objects.resources import PODS
-from ksched.objects.wellknown import (
-    DISRUPTION_TARGET,
-    FAILED,
-    FINISHED,
-    PREEMPTION_BY_SCHEDULER,
-    RUNNING,
-    ZONE_LABEL,
-)
+from ksched.objects.wellknown import FAILED, FINISHED, RUNNING, ZONE_LABEL
 from ksched.runs.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
-from ksched.runs.table_file import ROWS, TableFile
+from ksched.runs.jobs.interruptions import PREEMPTION, Interruption, interruption_of
 from ksched.tables import NodeTable, PodView, SpecInfo, compile_spec
 from ksched.tables.pod_view import completion_index, pairing_id
+from ksched.units import SECOND
 
 Ints = npt.NDArray[np.int64]
 
@@ -34,8 +29,8 @@ _ROOM = 1024
 """Rows by which columns that are filled in later grow at once: a multiple of BLOCK."""
 _NEVER = array("q", [NEVER]) * _ROOM
 _ZERO = array("i", [0]) * _ROOM
-
-_LOST = "NodeLost"
+_NO_WORK = array("q", [0]) * _ROOM
+_NO_REPLICA = array("i", [-1]) * _ROOM
 
 _Requests = tuple[int, int, int, int, int]
 """Millicores, bytes, milli-GPU, GPUs and priority."""
@@ -58,14 +53,16 @@ class PodLog:
     """One row per pod, in order of creation. Only living pods are in the index from uid to row.
 
     Names and specs are appended a block of pods at a time. Columns that are filled in later grow by many rows at once,
-    so that a new pod costs nothing there.
+    so that a new pod costs nothing there. The job ledger fills in replicas, work and completions by row.
     """
 
     def __init__(self) -> None:
         self._unwritten: list[Pod] = []
         self._names = Texts()
         self._workload = Texts()
+        self._job = Texts()
         self._index = array("i")
+        self._replica = array("i")
         self._t_create = array("q")
         self._requests = array("i")
         self._codes: dict[_Requests, int] = {}
@@ -74,6 +71,12 @@ class PodLog:
         self._t_running = array("q")
         self._t_finished = array("q")
         self._t_deleted = array("q")
+        self._t_end = array("q")
+        self._t_stopped = array("q")
+        self._useful_ns = array("q")
+        self._wasted_ns = array("q")
+        self._interrupted: set[int] = set()
+        """Rows of existing pods whose outcome is final."""
         self._node = Labels()
         self._outcome = Labels()
         self._reason = Labels()
@@ -122,15 +125,26 @@ class PodLog:
         names, annotations = [pod.key for pod in pods], [pod.metadata.annotations for pod in pods]
         self._names.extend(names)
         self._workload.extend(map(pairing_id, annotations, names))
+        self._job.extend(map(job_name, pods))
         self._index.extend(map(completion_index, annotations))
         codes, requests = self._codes, [_requests_of(compile_spec(pod.spec)) for pod in pods]
         self._requests.extend([codes.setdefault(request, len(codes)) for request in requests])
 
     def _make_room(self) -> None:
         self._room += _ROOM
-        for times_of in (self._t_scheduled, self._t_running, self._t_finished, self._t_deleted):
+        for times_of in (
+            self._t_scheduled,
+            self._t_running,
+            self._t_finished,
+            self._t_deleted,
+            self._t_end,
+            self._t_stopped,
+        ):
             times_of.extend(_NEVER)
         self._attempts.extend(_ZERO)
+        self._replica.extend(_NO_REPLICA)
+        self._useful_ns.extend(_NO_WORK)
+        self._wasted_ns.extend(_NO_WORK)
         self._node.fill(None, _ROOM)
         self._reason.fill(None, _ROOM)
         self._outcome.fill("pending", _ROOM)
@@ -145,30 +159,45 @@ class PodLog:
         if node and self._t_scheduled[row] == NEVER:
             self._t_scheduled[row] = t_us
             self._node[row] = node
-            self._outcome[row] = "scheduled"
-            self._reason[row] = None
+            if row not in self._interrupted:
+                self._outcome[row] = "scheduled"
+                self._reason[row] = None
             self.pending -= 1
             self.running += 1
             self.scheduled += 1
         phase = pod.status.phase
         if phase == RUNNING and self._t_running[row] == NEVER:
             self._t_running[row] = t_us
-        elif phase in FINISHED and self._t_finished[row] == NEVER:
-            self._t_finished[row] = t_us
-            self._left(row)
-            # A pod that was told to stop ends as Failed too; that is no failure.
-            if phase == FAILED and not meta.deletion_timestamp:
-                self._outcome[row] = "failed"
-                self._reason[row] = pod.status.reason
-        if meta.deletion_timestamp and disruption_of(pod) == PREEMPTION_BY_SCHEDULER:
-            self._outcome[row] = "preempted"
+        elif phase in FINISHED and self._t_end[row] == NEVER:
+            self._left(row, t_us)
+        elif not meta.deletion_timestamp or self._t_end[row] != NEVER:
+            return
+        if (phase == FAILED or meta.deletion_timestamp) and row not in self._interrupted:
+            cause = interruption_of(pod)
+            if cause is not None:
+                self.interrupted(row, cause)
 
-    def lost(self, pod: Pod) -> None:
-        """A pod is about to be deleted because its node left or was not ready for too long."""
-        row = self._row.get(pod.metadata.uid or "")
-        if row is not None:
-            self._outcome[row] = "failed"
-            self._reason[row] = _LOST
+    def assigned(self, row: int, replica: int) -> None:
+        """Record which replica a pod is an attempt of."""
+        self._replica[row] = replica
+
+    def interrupted(self, row: int, cause: Interruption) -> None:
+        """Record that a pod is stopped before its end."""
+        self._interrupted.add(row)
+        self._outcome[row] = cause.outcome
+        self._reason[row] = None if cause is PREEMPTION else cause.reason
+
+    def completed(self, row: int) -> None:
+        """Record that a pod which has just ended did all its work."""
+        self._t_finished[row] = self._t_end[row]
+        self._outcome[row] = "scheduled"
+        self._reason[row] = None
+
+    def worked(self, row: int, useful_ns: int, wasted_ns: int, stopped_ns: int | None) -> None:
+        """Add one execution of a pod's process."""
+        self._useful_ns[row] += useful_ns
+        self._wasted_ns[row] += wasted_ns
+        self._t_stopped[row] = NEVER if stopped_ns is None else stopped_ns // 1000
 
     def deleted(self, pod: Pod, t_us: int) -> None:
         """A pod is gone from the api-server."""
@@ -177,10 +206,12 @@ class PodLog:
             return
         if pod.metadata.deletion_timestamp:  # else it had ended, and was removed by garbage collection
             self._t_deleted[row] = t_us
-        if self._t_finished[row] == NEVER:
-            self._left(row)
+        if self._t_end[row] == NEVER:
+            self._left(row, t_us)
+        self._interrupted.discard(row)
 
-    def _left(self, row: int) -> None:
+    def _left(self, row: int, t_us: int) -> None:
+        self._t_end[row] = t_us
         if self._t_scheduled[row] == NEVER:
             self.pending -= 1
         else:
@@ -194,46 +225,20 @@ class PodLog:
         if not self._attempts[row]:
             self._tried.append(row)
         self._attempts[row] = attempt
-        if reason is not None:
+        if reason is not None and self._t_scheduled[row] == NEVER and row not in self._interrupted:
             self._outcome[row] = "unschedulable"
             self._reason[row] = reason
 
-    def finished(self, *, can_end: bool, file: TableFile | None = None) -> pa.Table | TableFile:
-        """The table ``pods`` of a run that is over: in memory, or in the ``file`` if it is long."""
-        if file is None or len(self) <= ROWS:
-            return self.to_arrow(can_end=can_end)
-        before = self._incarnations()
-        for start in range(0, len(self), ROWS):
-            file.append(self._rows(start, min(start + ROWS, len(self)), before, can_end))
-        file.close()
-        return file
+    def _incarnations(self) -> Ints:
+        """Count, for each pod, the earlier pods of its workload and index."""
+        self._write()
+        return Groups.of(self._workload.to_arrow(), numbers(self._index).astype(np.int64)).ranks()
 
     def to_arrow(self, *, can_end: bool) -> pa.Table:
-        """The table ``pods``. ``can_end``: whether pods of this run end at all, so that living ones are censored."""
-        return self._rows(0, len(self), self._incarnations(), can_end)
-
-    def _incarnations(self) -> Ints:
-        """For each pod how many pods of its workload and index came before."""
-        self._write()
-        workloads = self._workload.to_arrow().dictionary_encode().combine_chunks()
-        workload = np.asarray(_one(workloads).indices).astype(np.int64)
-        index = numbers(self._index)
-        key = workload * (int(index.max(initial=0)) + 2) + index + 1
-        order = np.argsort(key, kind="stable")
-        new = np.append(True, key[order][1:] != key[order][:-1])[: len(key)]
-        before: Ints = np.empty(len(key), dtype=np.int64)
-        before[order] = np.arange(len(key)) - np.maximum.accumulate(np.where(new, np.arange(len(key)), 0))
-        return before
-
-    def _rows(self, start: int, stop: int, before: Ints, can_end: bool) -> pa.Table:
-        """The rows from ``start`` to ``stop``."""
-        here = slice(start, stop)
-        finished, deleted = times(self._t_finished[here]), times(self._t_deleted[here])
-        censored = pc.and_(pc.is_null(finished), pc.is_null(deleted)) if can_end else pa.array([False] * (stop - start))
-        reason = self._reason.to_strings(here)
-        lost = pc.fill_null(pc.equal(reason, _LOST), False)
-        if pc.any(pc.and_(lost, pc.is_valid(finished))).as_py():  # its kubelet said later that it was stopped
-            finished = pc.if_else(lost, pa.scalar(None, finished.type), finished)
+        """Build the table. ``can_end``: whether pods of this run end at all, so that living ones are censored."""
+        before, here = self._incarnations(), slice(len(self))
+        ended = times(self._t_end[here])
+        censored = pc.and_(pc.is_null(ended), can_end)
         if self.cut_off:
             of = zip(self._workload.to_arrow()[here].to_pylist(), self._index[here], strict=True)
             censored = pc.or_(censored, pa.array([pod in self.cut_off for pod in of]))
@@ -248,11 +253,11 @@ class PodLog:
                 "t_create_us": integers(self._t_create[here]),
                 "t_scheduled_us": times(self._t_scheduled[here]),
                 "t_running_us": times(self._t_running[here]),
-                "t_finished_us": finished,
-                "t_deleted_us": deleted,
+                "t_finished_us": times(self._t_finished[here]),
+                "t_deleted_us": times(self._t_deleted[here]),
                 "node": self._node.to_strings(here),
                 "outcome": self._outcome.to_arrow(here),
-                "reason": reason,
+                "reason": self._reason.to_strings(here),
                 "attempts": integers(self._attempts[here], i32),
                 "cpu_milli": pa.array(requests[:, 0]),
                 "memory_b": pa.array(requests[:, 1]),
@@ -260,6 +265,12 @@ class PodLog:
                 "gpu_count": pa.array(requests[:, 3]).cast(i32),
                 "priority": pa.array(requests[:, 4]).cast(i32),
                 "censored": censored,
+                "job": self._job.to_arrow(),
+                "replica": integers(self._replica[here], i32),
+                "t_end_us": ended,
+                "t_stopped_us": times(self._t_stopped[here]),
+                "useful_s": numbers(self._useful_ns)[here] / SECOND,
+                "wasted_s": numbers(self._wasted_ns)[here] / SECOND,
             }
         )
 
@@ -286,8 +297,7 @@ class PodLog:
         """Columns of all pods, and which of them are the first of their workload and index."""
         count = len(self)
         created, bound, running = self.start_times()
-        finished, deleted = numbers(self._t_finished)[:count], numbers(self._t_deleted)[:count]
-        left = np.where(finished == NEVER, deleted, finished)
+        left = numbers(self._t_end)[:count]
         first = self._incarnations() == 0
         attempts = numbers(self._attempts)[:count]
         return FirstPods(self._workload.to_arrow(), first, created, bound, running, left, attempts)
@@ -318,17 +328,6 @@ class _Specs:
         return np.array([read(info) for info in self._distinct], dtype=np.int64)[self._numbers]
 
 
-def _one(column: Any) -> pa.Array:
-    """What ``combine_chunks`` returns as one array: it may still be a column of one chunk."""
-    return column.chunk(0) if isinstance(column, pa.ChunkedArray) else column
-
-
-def disruption_of(pod: Pod) -> str | None:
-    """Why a pod is evicted, in Kubernetes' word; None if it is not."""
-    condition = condition_of(pod.status.conditions, DISRUPTION_TARGET)
-    return None if condition is None else condition.reason
-
-
 class NodeLog:
     """One row per lifetime of a node, in order of joining."""
 
@@ -341,6 +340,13 @@ class NodeLog:
         """A node joined."""
         self._row[node.name] = len(self._rows)
         self._rows.append((node, t_us))
+
+    def changed(self, node: Node, t_us: int) -> None:
+        """Begin a new row if a node has been resized."""
+        row = self._row.get(node.name)
+        if row is not None and self._rows[row][0].status.allocatable != node.status.allocatable:
+            self.deleted(node, t_us)
+            self.added(node, t_us)
 
     def deleted(self, node: Node, t_us: int) -> None:
         """A node left."""
@@ -392,15 +398,15 @@ class NodeLog:
 
 
 def _requests_of(info: SpecInfo) -> _Requests:
-    return (*_requested(info), info.gpu.count if info.gpu else 0, info.priority)
+    return (*requested(info), info.gpu.count if info.gpu else 0, info.priority)
 
 
-def _requested(info: SpecInfo) -> tuple[int, int, int]:
-    """Cpu, memory and milli-GPU."""
+def requested(info: SpecInfo) -> tuple[int, int, int]:
+    """Return the millicores, bytes and milli-GPUs that a spec requests."""
     return (info.requests.get(CPU, 0), info.requests.get(MEMORY, 0), info.gpu.total_milli if info.gpu else 0)
 
 
 def _held(info: SpecInfo) -> tuple[int, int, int, int]:
     """What a pod counts for on its node: cpu, memory, pods and milli-GPU."""
-    cpu, memory, gpu_milli = _requested(info)
+    cpu, memory, gpu_milli = requested(info)
     return cpu, memory, 1, gpu_milli

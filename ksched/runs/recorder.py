@@ -142,6 +142,8 @@ class Recorder:
             self.nodes.added(event.object, t_us)
         elif event.type == DELETED:
             self.nodes.deleted(event.object, t_us)
+        elif event.type == MODIFIED:
+            self.nodes.changed(event.object, t_us)
 
     def decided(self, decision: Decision) -> None:
         """The scheduler's hook: one scheduling attempt."""
@@ -203,7 +205,7 @@ class Recorder:
         """The result tables by name, after :meth:`finish`. ``can_end``: see PodLog.to_arrow."""
         demand = self.pods.demand(as_tried=self.arrives_when_tried)
         return {
-            "pods": self.pods.finished(can_end=can_end, file=self._file("pods")),
+            "pods": self.pods.to_arrow(can_end=can_end),
             "nodes": self._final_nodes,
             "decisions": self.decisions.finished(),
             "samples": self.samples.to_arrow(demand),

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import pyarrow as pa
 
+from ksched.accounting.audit import audit
 from ksched.cluster.autoscaling.autoscaling import Autoscaling
 from ksched.cluster.cluster import Cluster, kube_scheduler
 from ksched.cluster.kubelet.runtimes import runtime_source
@@ -32,7 +33,6 @@ from ksched.runs.pod_groups import with_pod_groups
 from ksched.runs.probes import PROBES
 from ksched.runs.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus, make_replay
-from ksched.runs.resuming_jobs import with_resuming_jobs
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.run_time.log import RunTimeLog
 from ksched.runs.run_time.start import run_time_source, start_run_time
@@ -138,8 +138,6 @@ class Simulation:
         replay = arriving.replay
         if parts.images is not None and parts.images.number:
             replay = with_images(replay, self.cluster.registry.image_of)
-        if parts.faults.checkpoints:
-            replay = with_resuming_jobs(replay)
         if self.scheduler.objects.pod_groups is not None:
             replay = with_pod_groups(replay, standalone=configuration.kubernetes.features.pod_groups)
         self._mode = replay.mode
@@ -208,10 +206,14 @@ class Simulation:
             optional["groups"] = self._groups.to_arrow(self._driver.end_ns // 1000)
         if self._run_times is not None:
             optional["run_times"] = self._run_times.to_arrow()
+        kubelets = self.cluster.config.kubelet.enabled
         if close:
             self.cluster.close()
+        tables = self.recorder.tables(can_end=self._mode == "timestamp")
+        tables |= self._driver.accounts(tables["pods"])
+        audit(tables, submitted=self._driver.arrived_replicas, nominal_speed=self._run_times is None, kubelets=kubelets)
         return RunOutput(
-            tables=self.recorder.tables(can_end=self._mode == "timestamp") | optional,
+            tables=tables | optional,
             t_end_us=self._driver.end_ns // 1000,
             pending_time_meaningful=self._mode == "timestamp",
             notes=self._driver.notes(),

@@ -7,7 +7,7 @@ Weng et al., ATC 2023); ``snapshot`` submits everything at once.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 from functools import cache, lru_cache
@@ -18,7 +18,7 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.objects import Deployment, Job, KubeObject, Pod, PodSpec
-from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 from ksched.traces.dependencies import dependencies
 from ksched.traces.load import RESOURCES, capacities, requests
 from ksched.traces.nodes import cluster_nodes, there_at_start
@@ -30,6 +30,8 @@ from ksched.traces.trace import Trace, column, valid
 
 _ENDLESS = (None,)
 """``run_ns`` of an arrival of one pod that never ends."""
+_NO_BACKOFF_LIMIT = 2**31 - 1
+"""A trace does not say when its user would give up; by default a Job fails with its seventh interrupted pod."""
 
 Array = np.ndarray[Any, np.dtype[Any]]
 Expand = Literal["workloads", "pods"]
@@ -56,6 +58,13 @@ class Arrival:
     workload_id: int = -1
     after: tuple[int, ...] = ()
     groups: tuple[KubeObject, ...] = ()
+
+    @property
+    def indexes(self) -> Sequence[int]:
+        """The number of each pod within ``workload``, in the order of ``run_ns``."""
+        if isinstance(self.objects[0], Pod):
+            return [int(pod.metadata.annotations.get(COMPLETION_INDEX, 0)) for pod in self.objects]
+        return range(len(self.run_ns))
 
 
 @dataclass(frozen=True, slots=True)
@@ -440,6 +449,7 @@ class _Submissions:
         name = self.work.workload_name(workload)
         annotations = self.work.metadata.annotations(workload, name)
         if self._part[group]:
+            annotations[JOB_ANNOTATION] = name
             name = f"{name}-part-{self._part[group]}"
         labels = self.work.metadata.labels(workload)
         metadata = {"name": name, "namespace": DEFAULT_NAMESPACE, "labels": labels}
@@ -459,6 +469,7 @@ class _Submissions:
         job: dict[str, Any] = {
             "parallelism": len(rows),
             "completions": len(rows),
+            "backoffLimit": _NO_BACKOFF_LIMIT,
             "ttlSecondsAfterFinished": 0,
             "template": {"metadata": template_meta, "spec": spec},
         }

@@ -46,6 +46,7 @@ class Autoscaling:
             else:
                 self.scaler = ClusterAutoscaler(clock, client, streams, snapshot, self.cloud, options.scaler)
         self.cloud.changed.append(self._changed)
+        self.descheduler: Descheduler | None = None
         if options.descheduler is not None:
             client = api.client("descheduler")
             snapshot = ClusterSnapshot(client, configuration, seed=streams.seed)

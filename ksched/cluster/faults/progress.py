@@ -1,6 +1,6 @@
-"""How far the work of pods has come, so that a pod that takes another's place runs what is left.
+"""Track the work of each attempt, so that a replacement pod runs only what its predecessors did not save.
 
-Times are those of the pod's clock: virtual time, or the work it has done where pods run at different speeds.
+Times are read from the pod's clock: virtual time, or the work it has done where pods run at different speeds.
 """
 
 from __future__ import annotations
@@ -13,108 +13,142 @@ from ksched.objects import Pod
 from ksched.sim.kernel import Kernel
 
 Work = tuple[str, int]
-"""A workload, and which of its pods does the work."""
+"""A workload and the index of one of its replicas."""
 
 
 @dataclass(slots=True, eq=False)
 class _Run:
-    """A pod that does some work. ``left`` is None for one that runs until it is deleted, which has nothing to lose.
-
-    It begins with a ``restart``, which is part of ``left``.
-    """
+    """One execution of a pod's process."""
 
     pod: Pod
     work: Work
     since: int
     done: int
+    """Work that had been saved when it started."""
     left: int | None
-    restart: int = 0
-    replaced_at: int | None = None
+    """How long it has to run, including ``restart``; None until it is deleted."""
+    restart: int
+    was_current: bool
+    until: int | None = None
+    stopped_ns: int | None = None
+    """``until`` in virtual time."""
+    saved: int = 0
+    frozen: bool = False
+    """Whether it writes no more checkpoints."""
 
 
 class Progress:
-    """Kept by the cluster's processes once :attr:`Processes.progress` is set. Of several rules the first counts."""
+    """Work done by the processes of a cluster. Of several checkpoint rules, the first that matches applies.
+
+    ``clock`` reads a pod's clock by uid; the default is virtual time.
+    """
 
     def __init__(
         self, kernel: Kernel, rules: Sequence[Checkpoints], seed: int, clock: Callable[[str], int] | None = None
     ) -> None:
-        """``clock`` gives the time of a pod's clock by its uid; default: virtual time."""
+        self.is_current: Callable[[str], bool] = lambda uid: True
+        """Whether a pod is the latest attempt of its replica. A stalled kubelet may start one that was replaced."""
+        self.on_settled: Callable[[str, int, int, int | None], object] = lambda uid, useful, wasted, stopped: None
+        """Receives the useful and wasted work of each execution, and the virtual time at which it stopped (ns)."""
+        self._kernel = kernel
         self._clock = clock or (lambda uid: kernel.now)
         self._rules = rules
         self._seed = seed
-        self._done: dict[Work, int] = {}
-        """What is safe of the work that was cut short (ns of run time)."""
+        self._saved: dict[Work, int] = {}
         self._runs: dict[str, _Run] = {}
-        """By uid of the pod."""
-        self._doing: dict[Work, list[_Run]] = {}
+        self._latest: dict[Work, _Run] = {}
 
     def start(self, pod: Pod, work: Work, run_ns: int | None) -> int | None:
-        """The pod's process starts; how long it runs if all its work takes ``run_ns``."""
+        """Start a pod's process, and return how long it has to run if all its work takes ``run_ns``."""
         uid = pod.metadata.uid or ""
-        now = self._clock(uid)
         before = self._runs.get(uid)
         if before is not None:
-            if before.since == now:
+            if before.until is None:
                 return before.left  # another container of the pod
-            self._forget(uid, before)
-            if before.left is not None and now - before.since >= before.left:
-                self._done.pop(work, None)  # it has ended by itself, and failed
-        others = self._doing.setdefault(work, [])
-        for other in others:  # still running somewhere out of reach
-            replaced_at = other.replaced_at = self._clock(other.pod.metadata.uid or "")
-            self._done[work] = max(self._done.get(work, 0), other.done + self._safe(other, replaced_at))
-        done = self._done.get(work, 0) if run_ns is not None else 0
-        restart = self._restart(pod) if done else 0
-        left = None if run_ns is None else run_ns - done + restart
-        run = self._runs[uid] = _Run(pod, work, now, done, left, restart)
-        others.append(run)
-        return left
+            self.lose(uid)
+        run = self._runs[uid] = _Run(pod, work, self._clock(uid), 0, None, 0, self.is_current(uid))
+        if run_ns is None:
+            return None
+        if run.was_current:
+            if work in self._latest:  # its predecessor still runs on an unreachable node
+                self._freeze(self._latest[work])
+            self._latest[work] = run
+        run.done = self._saved.get(work, 0)
+        run.restart = self._restart(pod) if run.done else 0
+        run.left = run_ns - run.done + run.restart
+        return run.left
 
-    def runs_on(self, node: str) -> list[Pod]:
-        """The pods that run on a node."""
-        return [run.pod for run in self._runs.values() if run.pod.spec.node_name == node]
+    def stop(self, uid: str) -> None:
+        """Note that a pod's process has exited or received a signal."""
+        run = self._runs.get(uid)
+        if run is not None and run.until is None:
+            run.until, run.stopped_ns = self._clock(uid), self._kernel.now
+
+    def is_executing(self, uid: str) -> bool:
+        """Test whether a pod's process is working toward its end."""
+        run = self._runs.get(uid)
+        return run is not None and run.until is None and run.left is not None and self._elapsed(run) < run.left
+
+    def is_done(self, uid: str) -> bool:
+        """Test whether a pod's process has done all its work."""
+        run = self._runs.get(uid)
+        return run is not None and self._elapsed(run) == run.left
+
+    def freeze(self, uid: str) -> None:
+        """Make a pod's latest checkpoint its last."""
+        if uid in self._runs:
+            self._freeze(self._runs[uid])
 
     def lose(self, uid: str) -> int | None:
-        """A pod has been stopped before its end: how much of its run time is lost (ns); None if it did not run.
+        """Settle an interrupted pod.
 
-        What its successor needs to go on is part of that.
+        Returns:
+            The work that its successor repeats, plus the restart overhead (ns); None if the pod did not run.
         """
         run = self._runs.get(uid)
         if run is None:
             return None
-        self._forget(uid, run)
+        self._freeze(run)
+        self._settle(uid, run)
         if run.left is None:
             return 0
-        now = self._clock(uid)
-        safe = self._safe(run, now if run.replaced_at is None else run.replaced_at)
-        if run.replaced_at is None:
-            self._done[run.work] = max(self._done.get(run.work, 0), run.done + safe)
-        ran = max(min(now - run.since, run.left) - run.restart, 0)
-        return ran - safe + (self._restart(run.pod) if self._done.get(run.work) else 0)
+        return self._worked(run) - run.saved + (self._restart(run.pod) if self._saved.get(run.work) else 0)
 
     def end(self, uid: str) -> None:
-        """A pod has ended by itself, or was deleted by its user."""
+        """Settle a pod that keeps all its work: it completed, its user deleted it, or the simulation is over."""
         run = self._runs.get(uid)
         if run is not None:
-            self._forget(uid, run)
-            self._done.pop(run.work, None)
+            self._save(run, self._worked(run))
+            self._saved.pop(run.work, None)
+            self._settle(uid, run)
 
-    def _forget(self, uid: str, run: _Run) -> None:
+    def _settle(self, uid: str, run: _Run) -> None:
         del self._runs[uid]
-        doing = self._doing[run.work]
-        doing.remove(run)
-        if not doing:
-            del self._doing[run.work]
+        if self._latest.get(run.work) is run:
+            del self._latest[run.work]
+        elapsed = self._elapsed(run)
+        useful = elapsed if run.left is None else run.saved
+        self.on_settled(uid, useful, elapsed - useful, run.stopped_ns)
 
-    def _safe(self, run: _Run, time: int) -> int:
-        """What the run has added by ``time`` that would survive it."""
-        if run.left is None:
-            return 0
-        ran = max(min(time - run.since, run.left) - run.restart, 0)
-        rule = self._rule(run.pod)
-        if rule is None:
-            return 0
-        return ran // rule.every * rule.every if rule.every else ran
+    def _freeze(self, run: _Run) -> None:
+        rule = None if run.frozen else self._rule(run.pod)
+        run.frozen = True
+        if rule is not None and (run.was_current or self.is_current(run.pod.metadata.uid or "")):
+            worked = self._worked(run)
+            self._save(run, worked - worked % rule.every if rule.every else worked)
+
+    def _save(self, run: _Run, worked: int) -> None:
+        gain = run.done + worked - self._saved.get(run.work, 0)
+        if gain > 0 and run.left is not None:
+            run.saved += gain
+            self._saved[run.work] = run.done + worked
+
+    def _elapsed(self, run: _Run) -> int:
+        elapsed = (self._clock(run.pod.metadata.uid or "") if run.until is None else run.until) - run.since
+        return elapsed if run.left is None else min(elapsed, run.left)
+
+    def _worked(self, run: _Run) -> int:
+        return max(self._elapsed(run) - run.restart, 0)
 
     def _restart(self, pod: Pod) -> int:
         rule = self._rule(pod)

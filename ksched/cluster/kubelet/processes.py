@@ -40,6 +40,9 @@ class Progress(Protocol):
     def start(self, pod: Pod, work: tuple[str, int], run_ns: int | None) -> int | None:
         """How long a pod has to run that starts now with the work (workload, index), which takes ``run_ns`` in all."""
 
+    def stop(self, uid: str) -> None:
+        """Note that a pod's process has exited or received a signal."""
+
 
 class Processes:
     """The table. All containers of a workload's pod run equally long; its init containers end at once.
@@ -113,6 +116,11 @@ class Processes:
         workload.attempts[slot] = attempt + 1
         codes = workload.exit_codes[slot]
         return Process(run_ns, codes[min(attempt, len(codes) - 1)])
+
+    def stop(self, pod: Pod) -> None:
+        """Note that a pod's process does no more work."""
+        if self.progress is not None:
+            self.progress.stop(pod.metadata.uid or "")
 
     def _left(self, pod: Pod, index: int, run_ns: int | None) -> int | None:
         if self.progress is None:

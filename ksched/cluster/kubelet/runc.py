@@ -70,6 +70,7 @@ class Runc:
         if container.state != RUNNING:
             return
         _cancel(container)
+        self._processes.stop(container.sandbox.pod)
         if signal == SIGKILL:
             self._end(container, KILLED)
             return
@@ -85,6 +86,8 @@ class Runc:
     def delete(self, container: RuntimeContainer) -> None:
         """Remove what is left of it; the process has ended or ends now, and no exit is reported."""
         _cancel(container)
+        if container.state == RUNNING:
+            self._processes.stop(container.sandbox.pod)
         container.state = EXITED
         if container.use is not None:
             self._now_uses(container, _NOTHING)
@@ -95,6 +98,7 @@ class Runc:
             container.process = self._kernel.call_later(run_ns, self._end, container, exit_code, priority=END)
 
     def _end(self, container: RuntimeContainer, exit_code: int, reason: str | None = None) -> None:
+        self._processes.stop(container.sandbox.pod)
         container.process = None
         container.state = EXITED
         container.finished_ns = self._kernel.now

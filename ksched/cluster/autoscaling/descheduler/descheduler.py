@@ -35,6 +35,9 @@ class Descheduler:
         options: DeschedulerOptions,
         strategies: Sequence[Any],
     ) -> None:
+        self.interval = options.interval
+        self.evicted: set[str] = set()
+        """Uids of the pods whose eviction the latest round requested."""
         self._clock = clock
         self._kernel = clock.kernel
         self._client = client
@@ -44,16 +47,18 @@ class Descheduler:
         self._wait()
 
     def _wait(self) -> None:
-        self._kernel.call_background(self._kernel.now + self._options.interval, self._round, priority=PERIODIC)
+        self._kernel.call_background(self._kernel.now + self.interval, self._round, priority=PERIODIC)
 
     @ignoring_division_by_zero
     def _round(self) -> None:
         cycle = Round(self._clock, self._snapshot, self._options)
+        self.evicted.clear()
         for method in STRATEGY_POINTS.values():
             for strategy in self._strategies:
                 if hasattr(strategy, method):
                     for pod in self._named(strategy, method, cycle):
                         if cycle.take(pod):
+                            self.evicted.add(pod.uid)
                             self._client.evict(pod.namespace, pod.name, uid=pod.uid)
         self._wait()
 

@@ -1,0 +1,1 @@
+"""The life cycle of a trace's jobs during a run: dependencies, attempts, recovery, and when the run is over."""

@@ -1,0 +1,332 @@
+"""Follow each submitted replica through its attempts to one final state.
+
+The ledger only observes. :mod:`ksched.runs.jobs.recovery` acts on interruptions, and :mod:`ksched.runs.jobs.run_end`
+decides when the run is over. Objects exist only for what has not ended; the rest is in columns.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from ksched.accounting import states
+from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.faults.checkpoints import Checkpoints
+from ksched.cluster.faults.progress import Progress
+from ksched.objects import Deployment, Pod
+from ksched.objects.job_identity import job_name
+from ksched.objects.wellknown import FINISHED, GANG_MIN, SUCCEEDED, WORKLOAD_ANNOTATION
+from ksched.runs.jobs import interruptions
+from ksched.runs.jobs.interruptions import Interruption, interruption_of
+from ksched.runs.jobs.loss_log import LossLog
+from ksched.runs.jobs.replica_log import ReplicaLog
+from ksched.runs.pod_log import PodLog
+from ksched.runs.pod_templates import pods_of
+from ksched.tables.pod_view import completion_index
+from ksched.traces.replay import Arrival
+
+
+@dataclass(slots=True, eq=False)
+class Gang:
+    """The unfinished ``members`` of a gang, and how many of them have to run together."""
+
+    quorum: int
+    members: dict[int, Replica] = field(default_factory=dict)
+    lost_to: Interruption | None = None
+    """Why a member will not be restarted, if there is one."""
+
+
+@dataclass(slots=True, eq=False)
+class Replica:
+    """A pod that a job asked for."""
+
+    row: int
+    arrival: Arrival
+    number: int
+    gang: Gang | None
+    attempt: Attempt | None = None
+    """Its latest pod, until that has ended."""
+    lost_to: Interruption | None = None
+    """Set once it is decided that it will not be restarted."""
+    is_open: bool = True
+
+    @property
+    def active(self) -> Attempt | None:
+        """Its latest pod, unless that has been interrupted."""
+        return self.attempt if self.attempt is not None and self.attempt.interruption is None else None
+
+    @property
+    def is_endless(self) -> bool:
+        """Whether it neither completes nor is deleted."""
+        return self.arrival.run_ns[0] is None and self.arrival.delete_ns is None
+
+
+@dataclass(slots=True, eq=False)
+class Attempt:
+    """A pod that has not ended. It has no ``replica`` if its controller created it in excess."""
+
+    uid: str
+    row: int
+    pod: Pod
+    node: str = ""
+    replica: Replica | None = None
+    interruption: Interruption | None = None
+
+
+@dataclass(slots=True, eq=False)
+class _Workload:
+    """The open replicas of one Job, one Deployment, or the bare pods of one name."""
+
+    vacant: deque[Replica] | None
+    """Replicas that need a pod, for a Deployment: its pods have no index."""
+    replicas: dict[int, Replica] = field(default_factory=dict)
+    surplus: list[Attempt] = field(default_factory=list)
+
+
+class JobLedger:
+    """The jobs of one run. The attributes ``on_*`` are lists of listeners."""
+
+    def __init__(self, cluster: Cluster, pods: PodLog, checkpoints: Sequence[Checkpoints]) -> None:
+        self.log = ReplicaLog()
+        self.losses = LossLog()
+        self.attempts: dict[str, Attempt] = {}
+        """By uid."""
+        self.unsettled: set[Replica] = set()
+        """Replicas that have yet to complete, to terminate or, if they are endless, to get a node."""
+        self.futile_restarts: Counter[Replica] = Counter()
+        """Interruptions of each replica since it last saved work and since any replica ended."""
+        self.on_bound: list[Callable[[Attempt], object]] = []
+        self.on_interrupted: list[Callable[[Replica, Attempt, Interruption], object]] = []
+        self.on_closed: list[Callable[[Replica], object]] = []
+        self.on_change: list[Callable[[], object]] = []
+        self._cluster = cluster
+        self._kernel = cluster.kernel
+        self._pods = pods
+        self._workloads: dict[str, _Workload] = {}
+        self._gangs: dict[int, Gang] = {}
+        self._by_node: defaultdict[str, dict[str, Attempt]] = defaultdict(dict)
+        work = cluster.processes.work
+        self.progress = Progress(cluster.kernel, checkpoints, cluster.seed, None if work is None else work.done)
+        self.progress.is_current, self.progress.on_settled = self._is_current, self._record_work
+        cluster.processes.progress = self.progress
+        cluster.kubelets.on_machine.append(self._machine_changed)
+        cluster.api.observe(Pod, self._pod_changed)
+
+    def open_replicas(self) -> Iterator[Replica]:
+        """Iterate over the replicas that have no final state yet."""
+        return (replica for workload in self._workloads.values() for replica in workload.replicas.values())
+
+    def attempts_on(self, node: str) -> list[Attempt]:
+        """List the pods that are bound to a node and have not ended."""
+        return list(self._by_node.get(node, {}).values())
+
+    # -- replicas -------------------------------------------------------------------------------------------
+
+    def submit(self, arrival: Arrival) -> None:
+        """Open the replicas of an arrival, before its objects are created."""
+        first = arrival.objects[0]
+        template = pods_of(first)
+        workload = self._workloads.get(arrival.workload)
+        if workload is None:
+            workload = self._workloads[arrival.workload] = _Workload(deque() if isinstance(first, Deployment) else None)
+        quorum = template.metadata.annotations.get(GANG_MIN)
+        gang = None if quorum is None else self._gangs.setdefault(arrival.workload_id, Gang(int(quorum)))
+        rows = self.log.append(job_name(template), arrival, self._kernel.now // 1000)
+        for row, number in zip(rows, arrival.indexes, strict=True):
+            replica = workload.replicas[number] = Replica(row, arrival, number, gang)
+            self.unsettled.add(replica)
+            if workload.vacant is not None:
+                workload.vacant.append(replica)
+            if gang is not None:
+                gang.members[row] = replica
+
+    def delete(self, arrival: Arrival) -> None:
+        """Close the replicas of an arrival that the trace deletes."""
+        workload = self._workloads.get(arrival.workload)
+        for number in arrival.indexes:
+            if workload is not None and number in workload.replicas:
+                self._close(workload.replicas[number], states.DELETED)
+
+    def abandon(self, replica: Replica, cause: Interruption) -> None:
+        """Declare that a replica will not be restarted. It is lost unless its pod still completes."""
+        replica.lost_to = replica.lost_to or cause
+        if replica.gang is not None:
+            replica.gang.lost_to = cause
+        if replica.attempt is None and replica.is_open:
+            self._close(replica, cause.state)
+
+    def finish(self, held: Sequence[Arrival]) -> None:
+        """Settle the pods that still run, and enter the ``held`` arrivals, whose dependencies never ended."""
+        for uid, attempt in self.attempts.items():
+            if attempt.replica is not None and attempt.interruption is None:
+                self.progress.end(uid)
+            else:
+                self._record_loss(attempt, attempt.interruption)
+        for replica in [replica for replica in self.open_replicas() if replica.lost_to is not None]:
+            self._close(replica, states.KILLED)
+        for arrival in held:
+            job = job_name(pods_of(arrival.objects[0]))
+            self.log.append(job, arrival, arrival.time_ns // 1000, states.WAITING_FOR_DEPENDENCY)
+
+    def _close(self, replica: Replica, state: str) -> None:
+        reason = None
+        if replica.lost_to is not None and state != states.COMPLETED:
+            state, reason = replica.lost_to.state, replica.lost_to.reason
+        self.log.close(replica.row, self._kernel.now // 1000, state, reason)
+        replica.is_open = False
+        if replica.attempt is None:
+            self.unsettled.discard(replica)
+        workload = self._workloads[replica.arrival.workload]
+        del workload.replicas[replica.number]
+        if not workload.replicas:
+            del self._workloads[replica.arrival.workload]
+        if replica.gang is not None:
+            del replica.gang.members[replica.row]
+            replica.gang.quorum -= state not in states.LOST
+        self.futile_restarts.clear()
+        for listener in self.on_closed:
+            listener(replica)
+
+    # -- attempts -------------------------------------------------------------------------------------------
+
+    def interrupt(self, attempt: Attempt, cause: Interruption) -> None:
+        """Record that a pod is being stopped before its end. The first cause counts."""
+        replica = attempt.replica
+        if attempt.interruption is not None or (replica is not None and not replica.is_open):
+            return
+        attempt.interruption = cause
+        self._pods.interrupted(attempt.row, cause)
+        if replica is None:
+            return
+        self.unsettled.add(replica)
+        self.futile_restarts[replica] += 1
+        workload = self._workloads[replica.arrival.workload]
+        if workload.vacant is not None:
+            workload.vacant.append(replica)
+        surplus, workload.surplus = workload.surplus, []
+        for other in surplus:
+            if other.interruption is None and other.uid in self.attempts:
+                self._assign(other)
+        for listener in self.on_interrupted:
+            listener(replica, attempt, cause)
+
+    def _pod_changed(self, event: WatchEvent) -> None:
+        pod: Pod = event.object
+        uid = pod.metadata.uid or ""
+        if event.type == ADDED:
+            self.attempts[uid] = Attempt(uid, len(self._pods) - 1, pod)  # the recorder has seen it first
+            self._assign(self.attempts[uid])
+        attempt = self.attempts.get(uid)
+        if attempt is None:
+            return
+        attempt.pod = pod
+        if event.type == DELETED or pod.status.phase in FINISHED:
+            self._end(attempt)
+        elif pod.metadata.deletion_timestamp is not None:
+            self.interrupt(attempt, self._cause(attempt))
+        elif pod.spec.node_name and not attempt.node:
+            attempt.node = pod.spec.node_name
+            self._by_node[attempt.node][uid] = attempt
+            self._settle_if_endless(attempt)
+            for notify in self.on_bound:
+                notify(attempt)
+        elif event.type != ADDED:
+            return
+        for listener in self.on_change:
+            listener()
+
+    def _assign(self, attempt: Attempt) -> None:
+        """Make a pod the latest attempt of the replica that needs it, if there is one."""
+        annotations = attempt.pod.metadata.annotations
+        workload = self._workloads.get(annotations.get(WORKLOAD_ANNOTATION, ""))
+        if workload is None:
+            return
+        if workload.vacant is None:
+            replica = workload.replicas.get(completion_index(annotations))
+        else:
+            replica = workload.vacant.popleft() if workload.vacant else None
+        if replica is None or replica.active is not None:
+            workload.surplus.append(attempt)
+            return
+        attempt.replica, replica.attempt = replica, attempt
+        self._pods.assigned(attempt.row, replica.number)
+        self._settle_if_endless(attempt)
+
+    def _settle_if_endless(self, attempt: Attempt) -> None:
+        replica = attempt.replica
+        if attempt.node and replica is not None and replica.is_endless and replica.active is attempt:
+            self.unsettled.discard(replica)
+
+    def _end(self, attempt: Attempt) -> None:
+        meta, succeeded = attempt.pod.metadata, attempt.pod.status.phase == SUCCEEDED
+        if succeeded and attempt.replica is None and attempt.interruption is None:
+            self._supersede(attempt)
+        replica = attempt.replica
+        # A process may reach its end while it is being evicted. Its Job counts it as long as it has the finalizer.
+        counts = succeeded and self._is_current(attempt.uid) and (meta.controller is None or bool(meta.finalizers))
+        completed = counts and (attempt.interruption is None or self.progress.is_done(attempt.uid))
+        if completed:
+            self._pods.completed(attempt.row)
+            self.progress.end(attempt.uid)
+        else:
+            self.interrupt(attempt, self._cause(attempt))
+            self._record_loss(attempt, attempt.interruption)
+        del self.attempts[attempt.uid]
+        self._by_node[attempt.node].pop(attempt.uid, None)
+        if replica is None or replica.attempt is not attempt:
+            return
+        replica.attempt = None
+        if not replica.is_open:
+            self.unsettled.discard(replica)
+        elif completed:
+            self._close(replica, states.COMPLETED)
+        elif attempt.interruption and (replica.lost_to or (counts and meta.controller is not None)):
+            # In the second case it exited with 0 on SIGTERM, which its Job takes for success.
+            self.abandon(replica, attempt.interruption)
+
+    def _supersede(self, surplus: Attempt) -> None:
+        """Let a surplus pod that succeeded take the place of its twin, which the Job controller will delete."""
+        annotations = surplus.pod.metadata.annotations
+        workload = self._workloads.get(annotations.get(WORKLOAD_ANNOTATION, ""))
+        replica = None if workload is None else workload.replicas.get(completion_index(annotations))
+        if replica is not None and replica.attempt is not None:
+            self.progress.freeze(replica.attempt.uid)
+            self.interrupt(replica.attempt, interruptions.DELETION)
+
+    def _cause(self, attempt: Attempt) -> Interruption:
+        cause, autoscaling = interruption_of(attempt.pod), self._cluster.autoscaling
+        if cause is not interruptions.EVICTION or autoscaling is None:
+            return cause or interruptions.DELETION
+        descheduler = autoscaling.descheduler
+        if descheduler is not None and (autoscaling.scaler is None or attempt.uid in descheduler.evicted):
+            return interruptions.DESCHEDULING
+        return cause if autoscaling.scaler is None else interruptions.SCALE_DOWN
+
+    # -- work -----------------------------------------------------------------------------------------------
+
+    def _is_current(self, uid: str) -> bool:
+        attempt = self.attempts.get(uid)
+        replica = None if attempt is None else attempt.replica
+        return replica is not None and replica.is_open and replica.attempt is attempt
+
+    def _machine_changed(self, node: str) -> None:
+        """Record the losses of a crash when it happens; the control plane notices it minutes later."""
+        if node not in self._cluster.kubelets.by_node:
+            for attempt in self.attempts_on(node):
+                self.progress.stop(attempt.uid)
+                if not self.progress.is_done(attempt.uid):  # otherwise its final status may be on its way
+                    self._record_loss(attempt, interruptions.NODE_CRASH)
+
+    def _record_loss(self, attempt: Attempt, cause: Interruption | None) -> None:
+        lost_ns = self.progress.lose(attempt.uid)
+        if lost_ns is not None and cause is not None:
+            self.losses.append(self._kernel.now // 1000, attempt.pod, cause.cause, lost_ns)
+
+    def _record_work(self, uid: str, useful_ns: int, wasted_ns: int, stopped_ns: int | None) -> None:
+        attempt = self.attempts.get(uid)
+        if attempt is not None:
+            self._pods.worked(attempt.row, useful_ns, wasted_ns, stopped_ns)
+            if useful_ns and attempt.replica is not None:
+                self.futile_restarts.pop(attempt.replica, None)

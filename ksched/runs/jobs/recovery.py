@@ -1,0 +1,136 @@
+"""React to interrupted pods as the users of a cluster would: resubmit bare pods, and restart gangs as a whole.
+
+Jobs and Deployments replace their pods themselves. docs/background/jobs.md states the rules.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import partial
+
+from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
+from ksched.cluster.apiserver.persistent import PersistentClient
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.kubelet.admission import is_refusal
+from ksched.cluster.priorities import END, SUBMIT
+from ksched.objects import Pod
+from ksched.objects.wellknown import FINISHED
+from ksched.runs.jobs import interruptions
+from ksched.runs.jobs.interruptions import Interruption, interruption_of
+from ksched.runs.jobs.ledger import Attempt, Gang, JobLedger, Replica
+from ksched.sim.kernel import MINUTE, SECOND
+
+_FINAL = (interruptions.NODE_PRESSURE, interruptions.OUT_OF_MEMORY, interruptions.DELETION)
+_IMMEDIATE_RETRIES = 5
+"""Rejections by a kubelet after which resubmission backs off, so that virtual time advances."""
+_MAX_BACKOFF = 10 * MINUTE
+
+
+class Recovery:
+    """Applies the recovery rules to one run.
+
+    Args:
+        resubmit_preempted: Whether a preempted bare pod is submitted again. Otherwise it is lost, as in Kubernetes.
+        resubmit_rejected: Likewise for a bare pod that a kubelet rejected.
+    """
+
+    def __init__(
+        self, cluster: Cluster, ledger: JobLedger, *, resubmit_preempted: bool, resubmit_rejected: bool
+    ) -> None:
+        self.restarts: Counter[str] = Counter()
+        """Interrupted pods that were due to be replaced, by reason."""
+        self._kernel = cluster.kernel
+        self._machines = cluster.kubelets.by_node
+        self._client = PersistentClient(cluster.api.client("trace"))
+        self._ledger = ledger
+        self._resubmit_preempted = resubmit_preempted
+        self._resubmit_rejected = resubmit_rejected
+        self._keeps_gangs = any(framework.permits for framework in cluster.scheduler.frameworks.values())
+        self._due_gangs: set[Gang] = set()
+        self._terminating: dict[str, tuple[Replica, int]] = {}
+        """Bare pods to resubmit once their name is free, by uid, with the delay."""
+        ledger.on_interrupted.append(self._interrupted)
+        cluster.kubelets.on_machine.append(self._machine_changed)
+        cluster.api.observe(Pod, self._pod_changed)
+
+    def _interrupted(self, replica: Replica, attempt: Attempt, cause: Interruption) -> None:
+        if attempt.pod.metadata.controller is not None:
+            self.restarts[cause.reason] += 1
+        elif replica.lost_to is None and self._resubmits(cause):
+            self.restarts[cause.reason] += 1
+            self._terminating[attempt.uid] = (replica, self._backoff(replica) if is_refusal(cause.reason) else 0)
+        else:
+            self._ledger.abandon(replica, cause)
+        gang = replica.gang
+        if gang is None or not self._keeps_gangs or cause is interruptions.GANG_RESTART:
+            return
+        if (attempt.node or replica.lost_to is not None) and gang not in self._due_gangs:
+            self._due_gangs.add(gang)
+            # After the evictions of this instant: a gang that is preempted as a whole has no survivors.
+            self._kernel.call_later(0, self._restart_gang, gang, priority=END)
+
+    # -- bare pods ------------------------------------------------------------------------------------------
+
+    def _resubmits(self, cause: Interruption) -> bool:
+        if cause is interruptions.PREEMPTION:
+            return self._resubmit_preempted
+        return self._resubmit_rejected if is_refusal(cause.reason) else cause not in _FINAL
+
+    def _backoff(self, replica: Replica) -> int:
+        excess = self._ledger.futile_restarts[replica] - _IMMEDIATE_RETRIES
+        return min(SECOND << excess, _MAX_BACKOFF) if excess > 0 else 0
+
+    def _pod_changed(self, event: WatchEvent) -> None:
+        pod: Pod = event.object
+        uid = pod.metadata.uid
+        if uid not in self._terminating:
+            return
+        if event.type == DELETED:
+            replica, delay = self._terminating.pop(uid)
+            self._kernel.call_later(delay, self._resubmit, replica, pod, priority=SUBMIT)
+            return
+        has_failed = pod.status.phase in FINISHED and pod.metadata.deletion_timestamp is None
+        if has_failed or interruption_of(pod) is interruptions.NODE_UNREACHABLE:
+            # No kubelet will remove it, and a Job would replace it without waiting.
+            self._kernel.call_later(0, partial(self._delete, pod, grace_seconds=0), priority=SUBMIT)
+
+    def _resubmit(self, replica: Replica, pod: Pod) -> None:
+        def created(result: object, error: Exception | None) -> None:
+            if not replica.is_open:  # the trace deleted it while the request was under way
+                self._client.delete(Pod, pod.namespace, pod.name)
+
+        if replica.is_open:
+            self._client.create(next(obj for obj in replica.arrival.objects if obj.name == pod.name), created)
+
+    def _delete(self, pod: Pod, grace_seconds: int | None = None) -> None:
+        self._client.delete(Pod, pod.namespace, pod.name, uid=pod.metadata.uid, grace_seconds=grace_seconds)
+
+    # -- gangs ----------------------------------------------------------------------------------------------
+
+    def _restart_gang(self, gang: Gang) -> None:
+        """Stop the survivors of a gang that is below its quorum; for good, if it cannot reach it again."""
+        self._due_gangs.discard(gang)
+        members = [replica for replica in gang.members.values() if replica.lost_to is None]
+        active = [replica.active for replica in members if replica.active is not None]
+        survivors = [attempt for attempt in active if attempt.node]
+        if len(survivors) >= gang.quorum:
+            return
+        if gang.lost_to is not None and len(members) < gang.quorum:
+            survivors = active
+            for replica in members:
+                self._ledger.abandon(replica, gang.lost_to)
+        for attempt in survivors:
+            self._ledger.interrupt(attempt, interruptions.GANG_RESTART)
+            self._delete(attempt.pod)
+
+    def _machine_changed(self, node: str) -> None:
+        """Stop the checkpoints of gangs that a crash has left below their quorum."""
+        if node in self._machines or not self._keeps_gangs:
+            return
+        replicas = [attempt.replica for attempt in self._ledger.attempts_on(node) if attempt.replica is not None]
+        for gang in dict.fromkeys(replica.gang for replica in replicas if replica.gang is not None):
+            active = [replica.active for replica in gang.members.values() if replica.active is not None]
+            survivors = [attempt for attempt in active if attempt.node in self._machines]
+            if len(survivors) < gang.quorum:
+                for attempt in survivors:
+                    self._ledger.progress.freeze(attempt.uid)

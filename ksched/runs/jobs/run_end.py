@@ -1,0 +1,139 @@
+"""Decide when a run that follows the trace's clock is over.
+
+The event queue never empties, because the scheduler retries waiting pods and controllers keep polling. So a run ends
+when every replica is settled, or when the cluster is idle and no component expects to place a waiting pod.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.faults import Faults
+from ksched.cluster.priorities import OBSERVE
+from ksched.runs.jobs.ledger import JobLedger, Replica
+from ksched.sim.kernel import HOUR, MINUTE, Timer
+
+SETTLE = 6 * MINUTE
+"""Idle time after which every waiting pod has had the scheduler's periodic retry (five minutes, checked every 30 s)."""
+MAX_FUTILE_RESTARTS = 100
+"""Restarts without any progress after which a replica no longer keeps a run without a horizon open."""
+MAX_IDLE_CHECKS = 500
+"""Checks without any progress after which a run without a horizon is given up. They span more than a day."""
+_MAX_CHECKS_WHILE_RESTARTING = 10
+_MAX_GRACE = HOUR
+"""How long terminating pods are waited for; those on a node that is cut off for good never end."""
+_DAY = 24 * HOUR
+
+
+class RunEnd:
+    """Calls ``stop`` when the run is over.
+
+    Args:
+        horizon: When the run ends at the latest (ns), or None.
+        last_node_change: When the trace last adds or changes a node (ns).
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        ledger: JobLedger,
+        faults: Faults | None,
+        stop: Callable[[], object],
+        *,
+        horizon: int | None,
+        last_node_change: int,
+    ) -> None:
+        self.expected = 0
+        """Arrivals and deletions that the driver has scheduled."""
+        self.warning: str | None = None
+        """Why the run was given up, if it was."""
+        self._cluster = cluster
+        self._kernel = cluster.kernel
+        self._ledger = ledger
+        self._faults = faults
+        self._stop = stop
+        self._has_horizon = horizon is not None
+        self._last_node_change = last_node_change
+        self._last_change = 0
+        self._repaired_at = 0
+        self._idle_checks = 0
+        self._timer: Timer | None = None
+        ledger.on_change.append(self.changed)
+        ledger.on_closed.append(self._replica_closed)
+        if horizon is not None:
+            self._kernel.call_at(max(horizon, self._kernel.now), stop, priority=OBSERVE + 1)
+
+    def changed(self) -> None:
+        """Note that a pod has changed state, or that ``expected`` has."""
+        if not self.expected:
+            self._last_change = now = self._kernel.now
+            self._check_at(now + SETTLE if self._ledger.unsettled else now)
+
+    def _replica_closed(self, replica: Replica) -> None:
+        self._idle_checks = 0
+
+    def _check_at(self, time: int) -> None:
+        if self._timer is not None:
+            if self._timer.time <= time:
+                return
+            self._timer.cancel()
+        self._timer = self._kernel.call_at(time, self._check, priority=OBSERVE + 1)
+
+    def _check(self) -> None:
+        self._timer, now = None, self._kernel.now
+        if self.expected:
+            return
+        if not self._ledger.unsettled:
+            self._stop()
+        elif any(map(self._makes_progress, self._ledger.open_replicas())):
+            self._idle_checks = 0
+            self._check_at(now + _DAY)  # sooner when the pod ends, unless a fault hides that for good
+        else:
+            self._idle_checks += 1
+            until = max(self._expected_changes()) + SETTLE
+            if until > now and not self._has_horizon:
+                self.warning = self._reason_to_give_up()
+            if until <= now or self.warning is not None:
+                self._stop()
+            else:
+                self._check_at(until)
+
+    def _makes_progress(self, replica: Replica) -> bool:
+        ledger = self._ledger
+        is_executing = replica.attempt is not None and ledger.progress.is_executing(replica.attempt.uid)
+        return is_executing and ledger.futile_restarts[replica] < MAX_FUTILE_RESTARTS
+
+    def _expected_changes(self) -> Iterator[int]:
+        """Yield times, past or future, of events after which an unsettled replica may get further."""
+        now, ledger = self._kernel.now, self._ledger
+        yield self._last_change
+        unfinished = [replica for replica in ledger.unsettled if replica.is_open]
+        if not unfinished:
+            return
+        yield self._last_node_change
+        # Faults that come at a rate never cease, so those that begin much later are not waited for.
+        if self._faults is not None and now <= self._last_change + _DAY:
+            self._repaired_at = self._faults.over_at
+        yield self._repaired_at
+        if any(replica.active is None or replica.active.node for replica in unfinished):
+            yield now  # a controller backs off, or a pod is starting
+        if any(attempt.pod.metadata.deletion_timestamp for attempt in ledger.attempts.values()):
+            yield min(now, self._last_change + _MAX_GRACE)
+        yield self._cluster.scheduler.next_change() or 0
+        autoscaling = self._cluster.autoscaling
+        if autoscaling is not None and autoscaling.may_help:
+            yield now
+        if autoscaling is not None and autoscaling.descheduler is not None:
+            yield self._last_change + autoscaling.descheduler.interval
+
+    def _reason_to_give_up(self) -> str | None:
+        restarts = self._ledger.futile_restarts.most_common(1)
+        if restarts and restarts[0][1] >= MAX_FUTILE_RESTARTS and self._idle_checks >= _MAX_CHECKS_WHILE_RESTARTING:
+            problem = f"{restarts[0][0].arrival.workload} was restarted {restarts[0][1]:,} times without progress"
+        elif self._idle_checks >= MAX_IDLE_CHECKS:
+            first = min(self._ledger.unsettled, key=lambda replica: replica.row)
+            problem = f"{first.arrival.workload} was unfinished and no job had made progress for more than a day"
+        else:
+            return None
+        return f"the run was stopped early: {problem}; set replay.horizon to choose when it ends"
