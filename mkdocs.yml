@@ -78,6 +78,7 @@ nav:
       - notebooks/draw-your-own-figure.ipynb
   - Background:
       - background/what-is-modelled.md
+      - background/jobs.md
       - background/paired-designs.md
       - background/censoring.md
       - background/fragmentation.md

@@ -78,7 +78,8 @@ def result_columns(run: Path) -> set[str]:
     """Every column of the result tables of a finished run, given by its folder. Tables that are not there, or cannot
     be read, have none."""
     found: set[str] = set()
-    for table in TABLES:
+    # Programs refer to axes such as ``replicas`` by these names, so tables that were added later rename none.
+    for table in set(TABLES) - {"jobs", "replicas"}:
         try:
             found.update(pq.read_schema(run / f"{table}.parquet").names)
         except (OSError, ArrowInvalid):

@@ -37,7 +37,7 @@ class ReplayOptions(BaseModel):
     horizon: Duration | None = Field(
         None,
         description="timestamp: virtual time, from the first submission on, at which the run ends (`12h`); default: "
-        "when everything has ended",
+        "when nothing more can happen",
     )
     ratio: float | None = Field(
         None, gt=0, le=10, description="inflate: demand at the end, as a multiple of capacity (1.3)"

@@ -11,8 +11,11 @@ from collections.abc import Callable, Iterator
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.faults import Faults
 from ksched.cluster.priorities import OBSERVE
+from ksched.objects import allocatable_amounts
 from ksched.runs.jobs.ledger import JobLedger, Replica
+from ksched.runs.pod_templates import pods_of
 from ksched.sim.kernel import HOUR, MINUTE, Timer
+from ksched.tables import compile_spec
 
 SETTLE = 6 * MINUTE
 """Idle time after which every waiting pod has had the scheduler's periodic retry (five minutes, checked every 30 s)."""
@@ -113,7 +116,7 @@ class RunEnd:
             return
         yield self._last_node_change
         # Faults that come at a rate never cease, so those that begin much later are not waited for.
-        if self._faults is not None and now <= self._last_change + _DAY:
+        if self._faults is not None and now <= self._last_change + (_DAY if self._may_fit(unfinished) else SETTLE):
             self._repaired_at = self._faults.over_at
         yield self._repaired_at
         if any(replica.active is None or replica.active.node for replica in unfinished):
@@ -126,6 +129,18 @@ class RunEnd:
             yield now
         if autoscaling is not None and autoscaling.descheduler is not None:
             yield self._last_change + autoscaling.descheduler.interval
+
+    def _may_fit(self, replicas: list[Replica]) -> bool:
+        """Test whether a node, if it were healthy and empty, would be large enough for one of the replicas."""
+        if self._cluster.autoscaling is not None:
+            return True
+        sizes = [allocatable_amounts(node.status) for node in self._cluster.scheduler.nodes.store.values()]
+        specs = {compile_spec(pods_of(replica.arrival.objects[0]).spec) for replica in replicas}
+        return any(
+            all(amount <= size.get(name, 0) for name, amount in spec.requests.items())
+            for spec in specs
+            for size in sizes
+        )
 
     def _reason_to_give_up(self) -> str | None:
         restarts = self._ledger.futile_restarts.most_common(1)

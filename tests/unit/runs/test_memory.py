@@ -11,7 +11,7 @@ import pyarrow.parquet as pq
 from ksched.cluster.apiserver import compaction
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.runs import decision_log, pod_log
+from ksched.runs import decision_log
 from ksched.runs.simulation import Simulation, simulate
 from tests.unit.experiments.small import S, experiment_file, make_trace
 
@@ -25,6 +25,9 @@ KINDS = {
     "PodWorker",
     "_Workload",
     "_Change",
+    "Attempt",
+    "Replica",
+    "_Run",
 }
 
 
@@ -55,9 +58,7 @@ def test_long_tables_are_written_as_the_run_goes_with_the_same_values(tmp_path, 
     spec = _spec(tmp_path, 300)
     whole = simulate(spec, lambda *_: None).tables
     monkeypatch.setattr(decision_log, "ROWS", 100)
-    monkeypatch.setattr(pod_log, "ROWS", 100)
     written = simulate(replace(spec, folder=tmp_path), lambda *_: None).tables
-    for name in ("decisions", "pods"):
-        file = pq.ParquetFile(written[name].path)
-        assert file.metadata.num_row_groups > 1 and written[name].num_rows == 300
-        assert file.read().to_pylist() == whole[name].to_pylist()
+    file = pq.ParquetFile(written["decisions"].path)
+    assert file.metadata.num_row_groups > 1 and written["decisions"].num_rows == 300
+    assert file.read().to_pylist() == whole["decisions"].to_pylist()

@@ -52,7 +52,7 @@ def test_groups_that_never_have_a_node_are_refused(folder, options, hint):
 
 def test_pods_that_no_group_can_help_do_not_keep_a_run_going(folder):
     output = run(folder, groups={"a": GROUP | {"resources": {"cpu": "500m"}}}, scaler="cluster-autoscaler")
-    assert output.t_end_us == 3660 * S and not columns(output, "node_costs", "node")
+    assert output.t_end_us == 3960 * S and not columns(output, "node_costs", "node")
     assert output.warnings == ("autoscaling: 3 pods ask for more than a node of any group has",)
 
 

@@ -15,7 +15,7 @@ from ksched.testing.factories import make_pod
     ("reason", "outcome"),
     [
         pytest.param("PreemptionByScheduler", "preempted", id="a victim of preemption"),
-        pytest.param("DeletionByPodGC", "scheduled", id="a pod disrupted for another reason"),
+        pytest.param("DeletionByPodGC", "failed", id="a pod disrupted for another reason"),
     ],
 )
 def test_a_pod_that_is_deleted_gracefully_says_whether_it_was_preempted(reason: str, outcome: str) -> None:
@@ -31,7 +31,7 @@ def test_a_pod_that_is_deleted_gracefully_says_whether_it_was_preempted(reason: 
     log.changed(stopping.replaced(status=stopping.status.replaced(phase="Failed")), 3)
     log.deleted(stopping, 4)
     row = log.to_arrow(can_end=True).to_pylist()[0]
-    assert (row["outcome"], row["node"], row["t_finished_us"], row["t_deleted_us"]) == (outcome, "n0", 3, 4)
+    assert (row["outcome"], row["node"], row["t_end_us"], row["t_deleted_us"]) == (outcome, "n0", 3, 4)
 
 
 def test_pods_of_several_blocks_and_what_they_request_together() -> None:

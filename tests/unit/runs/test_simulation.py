@@ -58,7 +58,7 @@ def test_pods_that_can_never_run_end_the_run_as_censored(tmp_path):
         ("w0", "scheduled", None, False),
         ("w1", "unschedulable", "Insufficient cpu", True),
     ]
-    assert output.t_end_us == 70 * S  # the last departure and one quiet minute
+    assert output.t_end_us == 370 * S  # the last departure, and time for the scheduler's periodic retry
 
 
 def test_a_horizon_cuts_the_run(tmp_path):
@@ -296,7 +296,7 @@ def test_pods_of_a_node_that_leaves_are_lost_and_tried_again(tmp_path, expand):
     assert lost[3:] == (40 * S, "failed", "NodeLost", 0)
     assert (third[0], third[1], third[2], third[4:]) == (lost[0], "n2", 60 * S, ("scheduled", None, 1))
     assert output.t_end_us >= 160 * S
-    assert output.notes == ("1 pods were lost with their node and tried again",)
+    assert sum(output.tables["jobs"]["restarts"].to_pylist()) == 1
 
 
 def test_events_of_nodes_take_effect(tmp_path):
@@ -342,7 +342,7 @@ def test_pods_that_their_node_refuses_are_tried_again(tmp_path, expand):
     refused = [row for row in rows if row[1:3] == ("failed", "OutOfcpu")]
     assert refused
     assert sorted(row[0] for row in rows if row[1] == "scheduled") == [f"w{number}" for number in range(6)]
-    assert output.notes == (f"{len(refused)} pods were refused by their node and tried again",)
+    assert sum(output.tables["jobs"]["restarts"].to_pylist()) == len(refused)
 
 
 @pytest.mark.parametrize(("speeds", "is_told"), [({"V100": 2}, True), ({"T4": 2}, False)])

@@ -87,9 +87,9 @@ def test_a_checkpoint_keeps_the_work_that_was_done_however_slowly(tmp_path, expa
         run_time={"factors": {"half": 0.5}, "label": "speed"},
         faults={"schedule": [crash], "checkpoints": [{"every": "200s"}]},
     )
-    # 1000 s at half speed are 500 s of work, of which 400 are safe. A Job waits for its node with the rest.
+    # 1000 s at half speed are 500 s of work, of which 400 are safe.
     (first, second) = columns(output, "run_times", "node", "run_s", "work_s")
-    assert first == ("n0", 1000, 500) and second == {"pods": ("n1", 600, 600), "workloads": ("n0", 1200, 600)}[expand]
+    assert first == ("n0", 1000, 500) and second == ("n1", 600, 600)
     assert columns(output, "losses", "run_s") == [(100,)]
 
 
