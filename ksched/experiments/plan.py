@@ -28,7 +28,9 @@ from ksched.experiments.file import Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
 from ksched.experiments.node_groups import check_node_groups
 from ksched.experiments.policy import PolicyFragment, canonical_policy, keeping_gangs_whole, scheduler_source
+from ksched.experiments.policy_checks import check_group_placement, declaring_plugins, node_label_keys
 from ksched.framework.kubernetes.version import kubernetes_version
+from ksched.framework.requirements import check_node_labels, check_scheduler_count
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.result_directory.axes import axis_filter
@@ -140,6 +142,8 @@ class _Policy:
     source: SchedulerSource
     canonical: dict[str, Any]
     hashes: dict[str, str]
+    declaring: list[Any]
+    """Instances of the plugins that declare requirements."""
 
 
 @dataclass(frozen=True)
@@ -194,6 +198,11 @@ class _Resolver:
         if any(cluster["faults"].values()):
             check_faults(cluster, replay["mode"], partial(self._nodes, trace), cell.cluster)
             check_checkpoints(cluster["faults"], replay["expand"], partial(self._queues, trace), cell.cluster)
+        instances = cluster["scheduler"]["instances"]
+        if instances > 1:
+            check_scheduler_count(policy.declaring, instances, where=cell.cluster.where(("scheduler", "instances")))
+        labels = partial(node_label_keys, partial(self._nodes, trace), scaling)
+        check_node_labels(policy.declaring, labels, where=cell.policy.where())
         if claims_gpus(replay):
             _check_claims(policy, trace, cluster["kubernetes"], cell.trace.where())
         if cluster["traffic"]["calls"] and replay["mode"] != "timestamp":
@@ -233,7 +242,14 @@ class _Resolver:
             if gangs:
                 source = keeping_gangs_whole(source)
             configuration = source.load()
-            self._policies[key] = _Policy(source, canonical_policy(configuration), configuration.source_hashes())
+            for profile in configuration.profiles if gangs else ():
+                check_group_placement(profile, fragment.where())
+            self._policies[key] = _Policy(
+                source,
+                canonical_policy(configuration),
+                configuration.source_hashes(),
+                declaring_plugins(configuration.profiles),
+            )
         return self._policies[key]
 
     def _replay(self, fragment: Fragment) -> tuple[_Trace, dict[str, Any]]:

@@ -83,6 +83,7 @@ class Cycle:
         "_table",
         "api",
         "attempt",
+        "awaits_admission",
         "claimed_devices",
         "clock_readers",
         "devices",
@@ -127,6 +128,8 @@ class Cycle:
         """Writes to the api-server, where there is one: for PreBind."""
         self.others: OtherPods | None = None
         """The other pods of the scheduler, None where a question is asked and nothing may change."""
+        self.awaits_admission = False
+        """Set by a plugin that rejects the pod for lack of quota. It then blocks no queue and causes no scale-up."""
         self.pre_bound = 0
         """How many PreBind plugins are done."""
         self.plugin = ""
@@ -346,6 +349,7 @@ _refuse(
     (
         *("name", "uid", "key", "pod", "annotations", "workload", "index", "owner", "job", "device_indices"),
         *("label_key", "terminating", "deadline_s", "requested_run_s", "estimated_run_s", "gang", "gang_min"),
+        "start_unit",
     ),
     "its results are shared by all pods with the same signature",
 )

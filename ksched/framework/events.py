@@ -43,7 +43,7 @@ POD = "Pod"
 TARGET_POD = "TargetPod"
 """The pending pod itself, which was rejected; who waits for updates of a POD waits for these, too. Since v1.32."""
 UNSCHEDULED_POD = "UnscheduledPod"
-"""Another pod that has no node; told only to schedulers of pod groups."""
+"""Another pod that has no node; reported only to schedulers with a plugin that needs it."""
 NODE = "Node"
 WORKLOAD = "Workload"
 POD_GROUP = "PodGroup"
@@ -90,6 +90,7 @@ class EventToRegister:
 
 ASSIGNED_POD_ADD = ClusterEvent(POD, Action.ADD, "AssignedPodAdd")
 UNSCHEDULED_POD_ADD = ClusterEvent(UNSCHEDULED_POD, Action.ADD, "UnscheduledPodAdd")
+UNSCHEDULED_POD_DELETE = ClusterEvent(UNSCHEDULED_POD, Action.DELETE, "UnscheduledPodDelete")
 ASSIGNED_POD_UPDATE = ClusterEvent(POD, Action.UPDATE, "AssignedPodUpdate")
 ASSIGNED_POD_DELETE = ClusterEvent(POD, Action.DELETE, "AssignedPodDelete")
 NODE_ADD = ClusterEvent(NODE, Action.ADD, "NodeAdd")

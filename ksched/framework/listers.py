@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any, TypeVar
 
+from ksched.framework.gangs import Gangs
 from ksched.framework.pod_groups import PodGroups
 from ksched.objects import KubeObject
 
@@ -31,6 +32,8 @@ class Listers:
         self._indexes: dict[_Kind, dict[IndexKey, _Index]] = {}
         self.pod_groups: PodGroups | None = None
         """Pods by group, where a plugin has asked for them."""
+        self.gangs = Gangs()
+        """Which members of each gang have succeeded or are leaving."""
         for obj in objects:
             self.put(obj)
 

@@ -101,12 +101,14 @@ class PodGroups:
 class PodGroupInfo:
     """A group whose turn it is (upstream: PodGroupInfo): the ``pods`` that need a node, in the order they are tried.
 
-    ``nodes`` are those of its other pods, by uid.
+    ``nodes`` are those of its other pods, by uid. ``needs_post_filter``: a PostFilter plugin acts on groups that lack
+    free capacity whatever their priority, so their pods have to be tried.
     """
 
     name: GroupName
     pods: tuple[PodView, ...]
     nodes: Mapping[str, str]
+    needs_post_filter: bool = False
 
 
 class PlacementProgress(NamedTuple):

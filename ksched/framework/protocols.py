@@ -80,7 +80,12 @@ FilterResult: TypeAlias = BoolArray | Mapping[str, BoolArray] | Sequence[Reject]
 
 
 class Plugin(Protocol):
-    """What every plugin has."""
+    """What every plugin has.
+
+    A class may declare requirements, as attributes or properties, which are checked before a run starts.
+    ``cluster_wide_state = True`` says that its state (quotas, shares, reservations) must cover all pods, so several
+    schedulers are refused. ``required_node_labels`` lists label keys that some node must have.
+    """
 
     name: str
 
@@ -173,13 +178,15 @@ class PostFilterResult:
 
     Without a ``status`` it succeeded: once ``victims`` are gone the pod should fit on ``nominated_node``; ``message``
     is added to why the pod is pending. Otherwise ``nominated_node`` "" withdraws an earlier nomination and None leaves
-    it as it is.
+    it as it is. ``for_whole_job`` says that the victims make room for the pod's whole gang: they are evicted without
+    trying its other pods.
     """
 
     status: Status | None = None
     nominated_node: str | None = None
     victims: tuple[PodView, ...] = ()
     message: str = ""
+    for_whole_job: bool = False
 
 
 class Victims(NamedTuple):
@@ -281,7 +288,8 @@ class PostFilterPlugin(Protocol):
     """Called when no node fits. ``helper`` tells per node why, and can try what would fit if pods were gone.
 
     Must not change anything: the scheduler evicts the victims and nominates the pod. Pods that Permit holds may be
-    rejected.
+    rejected. ``skips_hopeless_groups = True`` in the class saves the call for a pod group that lacks free capacity
+    while no pod of lower priority runs.
     """
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status: ...

@@ -394,6 +394,10 @@ class SchedulingQueue:
                 moved += 1
         return moved
 
+    def awaits(self, event: ClusterEvent) -> bool:
+        """Return whether any plugin has registered for the event."""
+        return bool(self._interest(event))
+
     def flush(self, now: int) -> None:
         """Do what time alone brings about: end back-offs, retry pods when asked to or that were parked too long."""
         while self._alarms and self._alarms[0][0] <= now:

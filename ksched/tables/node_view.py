@@ -116,6 +116,12 @@ class NodeView:
         self.reads |= NODE
         return self._table.labels[key].text(self.select)
 
+    @property
+    def label_keys(self) -> frozenset[str]:
+        """The label keys that any node of the cluster has."""
+        self.reads |= ELSEWHERE
+        return frozenset(self._table.labels.keys())
+
     def per_label(self, key: str, fn: Callable[[str | None], object], dtype: npt.DTypeLike) -> AnyArray:
         """``fn(value)`` per node, called once per distinct value of label ``key`` (None: absent); dtype[n]."""
         self.reads |= NODE

@@ -195,6 +195,11 @@ class PodView:
         return job_name(self.pod)
 
     @property
+    def start_unit(self) -> tuple[str, str]:
+        """A key that pods share if they start together: namespace and job for a gang, else namespace and uid."""
+        return self.namespace, self.uid if self.gang is None else self.job
+
+    @property
     def gang(self) -> str | None:
         """The group whose pods start together or not at all, None for a pod that starts alone."""
         return gang_name(self.pod)

@@ -14,26 +14,14 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.objects import KubeObject, Node
-from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, MODEL_LABEL
-from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
+from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
+from ksched.objects.node_labels import NODE_LABELS
+from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace, column, valid
 
 DEFAULT_MAX_PODS = 110
-RACK_LABEL = "ksched.dev/rack"
-PARTITION_LABEL = "ksched.dev/partition"
-PLATFORM_LABEL = "ksched.dev/platform"
-GPU_MEMORY_LABEL = "alibabacloud.com/gpu-card-memory"
-NODE_LABELS = {
-    "zone": ZONE_LABEL,
-    "rack": RACK_LABEL,
-    "partition": PARTITION_LABEL,
-    "platform": PLATFORM_LABEL,
-    "gpu_model": MODEL_LABEL,
-    "gpu_mem_b": GPU_MEMORY_LABEL,
-}
-"""Columns of ``nodes`` that a replay turns into labels."""
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 EVICTION_US = 300 * 1_000_000
 """Pods tolerate so long that their node is not ready (admission plugin DefaultTolerationSeconds)."""

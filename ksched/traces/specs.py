@@ -22,9 +22,10 @@ from ksched.errors import InputError
 from ksched.objects import PodSpec, PriorityClass
 from ksched.objects.devices import ResourceClaimTemplate
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
+from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.build import MAX_US
 from ksched.traces.gpu_claims import GPU_CLAIM, gpu_template
-from ksched.traces.nodes import DEFAULT_MAX_PODS, PARTITION_LABEL, cluster_nodes
+from ksched.traces.nodes import DEFAULT_MAX_PODS, cluster_nodes
 from ksched.traces.schema import ConstraintOp
 from ksched.traces.trace import Trace, column, valid
 

@@ -25,6 +25,8 @@ class Attempt:
     """Whether the pod's status names the node because binding takes time."""
     awaits_answer: bool = False
     """Whether PreBind goes on when the api-server has answered."""
+    post_filter_plugin: str = ""
+    """The last PostFilter plugin that was called."""
     posted: bool = False
     """Whether the Binding was sent."""
 

@@ -111,6 +111,7 @@ class BindingCycles:
         attempt.cycle.api = None  # it refers back to the attempt: each pod would wait for the garbage collector
         framework, pod = attempt.framework, attempt.queued.pod
         scheduler.queue.done(pod.uid)
+        scheduler.stalls.record_binding(pod)
         if scheduler.cache.is_assumed(pod.uid) and scheduler.known(pod) is None:
             # Bound and deleted while the watch was interrupted: nothing confirms it.
             scheduler.cache.remove_pod(pod.uid)

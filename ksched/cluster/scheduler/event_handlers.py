@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
 from ksched.cluster.scheduler.changes import changed, counts_differently, node_change, pod_change, preemption_looks_at
+from ksched.cluster.scheduler.gang_members import GangMembers
 from ksched.framework import Action, ClusterEvent
 from ksched.framework.admission import admits
 from ksched.framework.decide.invoke import call_plugin
@@ -19,10 +20,11 @@ from ksched.framework.events import (
     NODE,
     NODE_ADD,
     TARGET_POD,
+    UNSCHEDULED_POD_DELETE,
 )
-from ksched.framework.pod_groups import GroupName
 from ksched.framework.protocols import has_method
 from ksched.objects import Node, Pod
+from ksched.objects.wellknown import GANG
 from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
 from ksched.tables.affinity_terms import terms_of
@@ -47,6 +49,7 @@ class EventHandlers:
         self._accounting = [plugin for plugin in plugins if has_method(plugin, "pod_gone")]
         self._instances = scheduler.config.instances
         self._instance = instance
+        self._gangs = GangMembers(scheduler)
         self._progress = scheduler.progress
         self._has_hints = has_hints
 
@@ -74,6 +77,8 @@ class EventHandlers:
 
     def pod_added(self, pod: Pod) -> None:
         """A pod has come, with a node or without."""
+        if GANG in pod.metadata.annotations:
+            self._gangs.put(pod)
         if pod.spec.node_name:
             self._cache.add_pod(pod)
             self.moved(ASSIGNED_POD_ADD, None, pod, check=self._wants_near)
@@ -86,6 +91,8 @@ class EventHandlers:
 
     def pod_updated(self, old: Pod, new: Pod) -> None:
         """A pod has changed, or has been bound."""
+        if GANG in new.metadata.annotations:
+            self._gangs.put(new)
         if not new.spec.node_name:
             if self._responsible(new) and not self._cache.is_assumed(new.metadata.uid or ""):
                 self._pending_updated(old, new)
@@ -124,6 +131,8 @@ class EventHandlers:
         uid = pod.metadata.uid or ""
         self._scheduler.reject_waiting(uid, "removed")
         self._progress.forget(uid)
+        if GANG in pod.metadata.annotations:
+            self._gangs.remove(pod)
         for plugin in self._accounting:
             call_plugin(plugin, "pod_gone", PodView(pod), self._kernel.now)
         if pod.spec.node_name:
@@ -135,6 +144,8 @@ class EventHandlers:
                 self._cache.remove_pod(uid)
             self._queue.delete(uid)
             self._nominator.remove(uid)
+            if self._queue.awaits(UNSCHEDULED_POD_DELETE):
+                self.moved(UNSCHEDULED_POD_DELETE, pod, None)
 
     def moved(
         self, event: ClusterEvent, old: object, new: object, *, check: Callable[[PodView, Any], bool] | None = None
@@ -153,7 +164,6 @@ class EventHandlers:
         return self._instances == 1 or self._is_of_this_instance(pod)
 
     def _is_of_this_instance(self, pod: Pod) -> bool:
-        """Pods are dealt out by their uid, those of a gang together."""
-        group = GroupName.of(pod)
-        together = PodView(pod).gang or ("/".join(group) if group is not None else pod.metadata.uid) or ""
-        return crc32(together.encode()) % self._instances == self._instance
+        """Shard the pods so that those which start together have the same scheduler."""
+        _, unit = PodView(pod).start_unit
+        return crc32(unit.encode()) % self._instances == self._instance

@@ -34,6 +34,13 @@ class _Round:
             self.done(self.errors)
 
 
+@dataclass(slots=True)
+class _Preemption:
+    """An asynchronous preemption; ``last`` is its last victim once the others have been deleted."""
+
+    last: PodView | None = None
+
+
 class Evictions:
     """Evicts victims for preemptors.
 
@@ -54,8 +61,8 @@ class Evictions:
         self._reject_waiting = reject_waiting
         self._still_there = still_there
         self._recorders = recorders
-        self._running: dict[str, PodView | None] = {}
-        """Uid of a preemptor whose victims are being deleted -> the last victim once the others have been."""
+        self._running: dict[str, _Preemption] = {}
+        """By uid of the preemptor: its latest preemption, while victims are being deleted."""
 
     def start(
         self,
@@ -78,38 +85,44 @@ class Evictions:
         self._evict_all(preemptor, [pod for pod in victims if not self._reject_waiting(pod.uid)], finish)
 
     def start_beside(
-        self, preemptor: PodView, node_name: str, victims: Sequence[PodView], failed: Callable[[], object]
+        self,
+        preemptor: PodView,
+        node_name: str,
+        victims: Sequence[PodView],
+        requeue: Callable[[], object],
+        done: Callable[[list[ApiError]], None],
     ) -> None:
-        """Evict ``victims`` while the scheduler goes on; ``failed()`` is called if one of them cannot be deleted.
+        """Evict ``victims`` while the scheduler goes on, and call ``done(errors)`` when all is answered.
 
-        The last victim is deleted after the others. Victims that are being deleted already are left alone.
+        ``requeue()`` is called once the preemptor is marked as preempting, so that an event during its attempt cannot
+        make it preempt twice. The last victim is deleted after the others. Victims that are being deleted already are
+        left alone.
         """
+        preemption = self._running[preemptor.uid] = _Preemption()
+        requeue()
         self._withdraw_below(preemptor, node_name)
         deleting = [pod for pod in victims if not self._reject_waiting(pod.uid) and not pod.terminating]
-        if not deleting:
-            return
-        *others, last = deleting
-        self._running[preemptor.uid] = None
 
         def evict_last(errors: list[ApiError]) -> None:
-            if errors:
+            if errors or not deleting:
                 end(errors)
                 return
-            self._running[preemptor.uid] = last
-            self._evict_all(preemptor, [last], end)
+            preemption.last = deleting[-1]
+            self._evict_all(preemptor, deleting[-1:], end)
 
         def end(errors: list[ApiError]) -> None:
-            del self._running[preemptor.uid]
-            if errors:
-                failed()
+            # The watch may show the last deletion before it is answered, and the pod may have preempted again since.
+            if self._running.get(preemptor.uid) is preemption:
+                del self._running[preemptor.uid]
+            done(errors)
 
-        self._evict_all(preemptor, others, evict_last)
+        self._evict_all(preemptor, deleting[:-1], evict_last)
 
     def is_running(self, uid: str) -> bool:
         """Whether victims of this preemptor are still to be deleted: until then it stays out of the queue."""
         if uid not in self._running:
             return False
-        last = self._running[uid]
+        last = self._running[uid].last
         return last is None or self._still_there(last)
 
     def _evict_all(

@@ -7,13 +7,13 @@ pkg/scheduler/schedule_one_podgroup.go, since v1.36.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
-from ksched.cluster.scheduler.other_pods import OtherPods
+from ksched.cluster.scheduler.other_pods import DeferredActivations, OtherPods
 from ksched.framework import Decision, Framework, Outcome, PostFilterResult, QueuedPod, Rejection, Status
 from ksched.framework.binding_cycle import failure
 from ksched.framework.decide.invoke import call_plugin
@@ -48,6 +48,10 @@ class _Way:
 
     placement: str
     nodes: frozenset[str] | None
+    post_filters: bool = True
+    """Whether PostFilter is run for pods that find no node."""
+    evicts_for_all: bool = False
+    """Whether one PostFilter result makes room for the whole group, so that no further pod is tried."""
     attempts: list[Attempt] = field(default_factory=list)
     status: Status | None = None
     """Why the group cannot start there."""
@@ -94,6 +98,8 @@ class GroupCycles:
         self._condition = features.texts.pod_group_scheduled
         self._placements = {name: Placements(f.profile, f.plugins) for name, f in scheduler.frameworks.items()}
         self._judges = {name: judges_of(framework) for name, framework in scheduler.frameworks.items()}
+        self._needs_post_filter = {name: _needs_post_filter(f) for name, f in scheduler.frameworks.items()}
+        self._activations = DeferredActivations()
 
     def takes(self, queued: QueuedPod) -> bool:
         """Whether the pod :meth:`belongs` to a group; that is then decided, now or when the time for it is over."""
@@ -132,8 +138,7 @@ class GroupCycles:
             else:
                 scheduler.queue.done(queued.pod.uid)
         if wanted:
-            info = PodGroupInfo(name, tuple(q.pod for q in wanted), dict(self._groups.pods_of(name).nodes))
-            way = self._best_way(info, wanted)
+            way = self._best_way(self._info(name, wanted), wanted)
             if way.status is None and not way.evictions:
                 self._start(way)
                 self._report(name, "True", "Scheduled", "")
@@ -142,7 +147,16 @@ class GroupCycles:
                 why = way.status or Status.unschedulable(_PREEMPTING)
                 reason = "SchedulerError" if why.code is Code.ERROR else "Unschedulable"
                 self._report(name, "False", reason, "; ".join(why.reasons))
+        activated, self._activations.uids = self._activations.uids, []
+        decided = {queued.pod.uid for queued in members}
+        scheduler.queue.activate(uid for uid in activated if uid not in decided)
         self._steps.over()
+
+    def _info(self, name: GroupName, members: Sequence[QueuedPod]) -> PodGroupInfo:
+        pods = tuple(queued.pod for queued in members)
+        leaving = self._scheduler.objects.gangs.leaving(pods[0])
+        nodes = {uid: node for uid, node in self._groups.pods_of(name).nodes.items() if uid not in leaving}
+        return PodGroupInfo(name, pods, nodes, self._needs_post_filter[pods[0].scheduler_name])
 
     # -- finding nodes for all ------------------------------------------------------------------------------
 
@@ -157,7 +171,7 @@ class GroupCycles:
         generated = placements.generate(cycle, group)
         if isinstance(generated, Status):
             return _Way("", None, status=generated)
-        ways = [self._try(_Way(name, nodes), framework, group, members) for name, nodes in generated.items()]
+        ways = self._try_all(generated, framework, group, members)
         good = [way for way in ways if way.status is None]
         if not good:
             first = ways[0]
@@ -178,6 +192,24 @@ class GroupCycles:
         ]
         return good[placements.best(cycle, group, offered)]
 
+    def _try_all(
+        self,
+        placements: Mapping[str, frozenset[str] | None],
+        framework: Framework,
+        group: PodGroupInfo,
+        members: Sequence[QueuedPod],
+    ) -> list[_Way]:
+        """Try the placements. A plugin that evicts for a whole group relies on it, so that ends the search."""
+        if group.needs_post_filter and len(placements) > 1:
+            ways = [_Way(name, nodes, post_filters=False) for name, nodes in placements.items()]
+            if free := [way for way in ways if self._try(way, framework, group, members).status is None]:
+                return free
+        ways = [_Way(name, nodes) for name, nodes in placements.items()]
+        for way in ways:
+            if self._try(way, framework, group, members).evicts_for_all:
+                return [way]
+        return ways
+
     def _try(self, way: _Way, framework: Framework, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Way:
         """Find a node for one pod after the other; the table and the plugins are afterwards as they were before."""
         scheduler, nominator = self._scheduler, self._scheduler.nominator
@@ -190,6 +222,9 @@ class GroupCycles:
                     break
                 attempt = self._attempt(way, queued)
                 way.attempts.append(attempt)
+                if way.evicts_for_all:
+                    way.status = None
+                    break
                 if attempt.decision.outcome is Outcome.ERROR:
                     way.status = Status.error(
                         f"failed to schedule other pod from a pod group: {attempt.decision.message()}"
@@ -212,18 +247,22 @@ class GroupCycles:
         framework, cycle = scheduler.cycle_of(queued)
         if way.nodes is not None:
             cycle.state[PLACEMENT] = way.nodes
+        cycle.others = self._activations
         signature = sign_pod(framework.deciding, queued.pod)
         if signature in way.hopeless:
             same = way.hopeless[signature].of(queued.pod, cycle.attempt)
             return Attempt(framework, cycle, queued, same, "", scheduler.bindings.post)
         decision = framework.schedule(queued.pod, cycle, top=scheduler.config.candidates)
         attempt = Attempt(framework, cycle, queued, decision, decision.node or "", scheduler.bindings.post)
-        if decision.outcome is Outcome.UNSCHEDULABLE:
+        if decision.outcome is Outcome.UNSCHEDULABLE and way.post_filters:
             tried = self._steps.post_filter(attempt)
             if signature is not None and tried.status is not None:
                 way.hopeless[signature] = decision
             if tried.status is None and tried.nominated_node:
                 way.evictions[queued.pod.uid] = tried
+                if tried.for_whole_job:
+                    way.evicts_for_all = True
+                    return attempt
                 attempt.node = tried.nominated_node
                 for victim in tried.victims:
                     table.remove_pod(victim.uid)
@@ -270,12 +309,14 @@ class GroupCycles:
     def _put_back(self, way: _Way, members: Sequence[QueuedPod]) -> None:
         """No pod starts: the group does not fit, or others are evicted for it first."""
         known = {attempt.pod.uid: attempt for attempt in way.attempts}
+        awaits_admission = any(attempt.cycle.awaits_admission for attempt in way.attempts)
         for queued in members:
             attempt = known.get(queued.pod.uid) or self._untried(queued)
-            if way.status is not None or not attempt.node:
-                self._refuse(attempt, way.status or Status.unschedulable(_PREEMPTING))
-            elif queued.pod.uid in way.evictions:
+            attempt.cycle.awaits_admission = awaits_admission
+            if way.status is None and queued.pod.uid in way.evictions:
                 self._steps.preempt(attempt, way.evictions[queued.pod.uid])
+            elif way.status is not None or not attempt.node:
+                self._refuse(attempt, way.status or Status.unschedulable(_PREEMPTING))
             else:
                 attempt.decision = rejected(attempt.decision, Status.unschedulable(_PREEMPTING))
                 self._steps.failed(attempt, _PREEMPTING, frozenset(), attempt.node)
@@ -325,6 +366,11 @@ class GroupCycles:
 def judges_of(framework: Framework) -> list[Any]:
     """The PlacementFeasible plugins of a profile."""
     return [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
+
+
+def _needs_post_filter(framework: Framework) -> bool:
+    plugins = [framework.plugins[enabled.plugin.name] for enabled in framework.profile.points["postFilter"]]
+    return not all(getattr(plugin, "skips_hopeless_groups", False) for plugin in plugins)
 
 
 def rejected(decision: Decision, status: Status) -> Decision:

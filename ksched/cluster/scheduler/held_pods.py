@@ -40,6 +40,9 @@ class HeldPods:
     def __contains__(self, uid: str) -> bool:
         return uid in self._held
 
+    def __len__(self) -> int:
+        return len(self._held)
+
     def __iter__(self) -> Iterator[Attempt]:
         """The attempts that are held, the longest first."""
         return (held.attempt for held in self._held.values())

@@ -25,6 +25,21 @@ class WaitingPod:
     reject: Callable[[str], None]
 
 
+class DeferredActivations:
+    """Stands in for :class:`OtherPods` while a group is only tried: no held pod is released, activations are kept."""
+
+    def __init__(self) -> None:
+        self.uids: list[str] = []
+
+    def waiting(self, plugin: str) -> list[WaitingPod]:
+        """Return no pods."""
+        return []
+
+    def activate(self, uids: Iterable[str]) -> None:
+        """Collect pods to activate when the group has been decided."""
+        self.uids += uids
+
+
 class OtherPods:
     """Pods of one scheduler."""
 

@@ -1,17 +1,25 @@
-"""Whether a scheduler's retries can still lead anywhere."""
+"""Whether a scheduler's retries can still lead anywhere, and detection of endless loops at one instant."""
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from ksched.cluster.scheduler.attempt import Attempt
-from ksched.units import SECOND
+from ksched.errors import PluginError
+from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
+from ksched.tables import PodView
 
 _FUTILE_AFTER = 3
 """Failures in an unchanged cluster after which a pod's back-offs and Permit timeouts only repeat themselves.
 
 One is too few: gangs that block each other release their nodes at a timeout, and one of them may then start.
 """
+_INSTANT = MILLISECOND
+"""Events this close count as simultaneous: ``cycle.retry_after(0)`` advances the clock by a nanosecond."""
+_STALL_AFTER = 500
+"""Repetitions at one instant that are always tolerated."""
 
 
 @dataclass(slots=True)
@@ -24,8 +32,8 @@ class _Failures:
     """How many there were at that version."""
     transient: bool = False
     """Whether the cause of the latest one may pass with time alone."""
-    timed_out: bool = False
-    """Whether the latest one ended in a Permit timeout."""
+    contended: bool = False
+    """Whether the latest one timed out in Permit or met reservations of other pods, which may end without an event."""
 
 
 class Progress:
@@ -36,8 +44,11 @@ class Progress:
         """Incremented for each cluster event that the scheduler receives."""
         self._failures: dict[str, _Failures] = {}
 
-    def record_failure(self, attempt: Attempt, plugins: frozenset[str], now: int) -> None:
-        """Count an attempt that ``plugins`` rejected; none of them means an error."""
+    def record_failure(self, attempt: Attempt, plugins: frozenset[str], now: int, *, contended: bool) -> None:
+        """Count an attempt that ``plugins`` rejected; none of them means an error.
+
+        ``contended``: capacity was reserved for pods that are nominated or held by Permit.
+        """
         cycle, uid = attempt.cycle, attempt.pod.uid
         failures = self._failures.get(uid)
         if failures is None:
@@ -45,7 +56,8 @@ class Progress:
         failures.repeats = failures.repeats + 1 if failures.version == self.version else 1
         failures.version = self.version
         failures.transient = attempt.posted or cycle.retry_at is not None or _depends_on_time(attempt, plugins)
-        failures.timed_out = bool(cycle.waits) and now >= cycle.time_ns + int(min(cycle.waits.values()) * SECOND)
+        timed_out = bool(cycle.waits) and now >= cycle.time_ns + int(min(cycle.waits.values()) * SECOND)
+        failures.contended = contended or timed_out
 
     def forget(self, uid: str) -> None:
         """Drop the record of a pod that was bound or deleted."""
@@ -62,7 +74,80 @@ class Progress:
     def needs_periodic_retry(self, uid: str) -> bool:
         """Return whether an unschedulable pod may succeed later although no event announces it."""
         failures = self._failures.get(uid)
-        return failures is not None and (failures.transient or failures.timed_out)
+        return failures is not None and (failures.transient or failures.contended)
+
+
+class StallDetector:
+    """Raises PluginError when the scheduler repeats itself endlessly at one instant of virtual time.
+
+    There are two such loops: a pod fails again and again in an unchanged cluster, or it is bound, removed and replaced
+    again and again. In a burst every pod may cause a retry of every other, so the limit grows with ``pod_count()``.
+    """
+
+    def __init__(self, kernel: Kernel, pod_count: Callable[[], int]) -> None:
+        self._kernel = kernel
+        self._pod_count = pod_count
+        self._instant_ends = 0
+        self._events = 0
+        self._limit = _STALL_AFTER
+        self._version = -1
+        self._failures: Counter[str] = Counter()
+        self._bindings: Counter[tuple[str, str, int]] = Counter()
+        self._preempting_plugin = ""
+
+    def record_failure(self, attempt: Attempt, plugins: frozenset[str], message: str, version: int) -> None:
+        """Count an attempt that ``plugins`` rejected at this ``version`` of the cluster."""
+        if not self._is_busy_instant():
+            return
+        if version != self._version:
+            self._version = version
+            self._failures.clear()
+        pod = attempt.pod
+        self._failures[pod.uid] += 1
+        if self._failures[pod.uid] > self._limit:
+            names = ", ".join(sorted({*plugins, self._preempting_plugin} - {""})) or attempt.cycle.plugin
+            raise self._error(
+                f"pod {pod.key} was rejected over {self._limit:,} times by {names}: {message}",
+                "call cycle.activate only after a change that helps the pod; to wait, use cycle.retry_after(seconds)",
+            )
+
+    def record_preemption(self, attempt: Attempt) -> None:
+        """Note which plugin evicts pods at this instant."""
+        if self._is_busy_instant():
+            self._preempting_plugin = attempt.post_filter_plugin
+
+    def record_binding(self, pod: PodView) -> None:
+        """Count the binding of a pod together with those of the pods it replaces."""
+        if not self._is_busy_instant():
+            return
+        member = (pod.namespace, pod.job, pod.index)
+        self._bindings[member] += 1
+        if self._bindings[member] <= self._limit:
+            return
+        problem = f"pod {pod.key} of {pod.job} was bound and replaced over {self._limit:,} times"
+        if self._preempting_plugin:
+            raise self._error(
+                f"{problem} while {self._preempting_plugin} kept preempting",
+                "a victim's replacement must neither take the freed capacity nor preempt its preemptor",
+            )
+        raise self._error(problem, "its node may be rejecting it: enable the default Filter plugins")
+
+    def _is_busy_instant(self) -> bool:
+        """Count an event and return whether this instant has had enough of them to count by pod."""
+        if self._kernel.now >= self._instant_ends:
+            if self._events > _STALL_AFTER:
+                self._failures.clear()
+                self._bindings.clear()
+                self._limit, self._preempting_plugin = _STALL_AFTER, ""
+            self._instant_ends, self._events = self._kernel.now + _INSTANT, 0
+        self._events += 1
+        if self._events <= _STALL_AFTER:
+            return False
+        self._limit = max(self._limit, _STALL_AFTER + 2 * self._pod_count())
+        return True
+
+    def _error(self, problem: str, hint: str) -> PluginError:
+        return PluginError(f"the run makes no progress at {self._kernel.now / SECOND:,.3f} s: {problem}", hint=hint)
 
 
 def _depends_on_time(attempt: Attempt, plugins: frozenset[str]) -> bool:

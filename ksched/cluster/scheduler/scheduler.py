@@ -28,7 +28,7 @@ from ksched.cluster.scheduler.group_pods import PodHandlers, following
 from ksched.cluster.scheduler.held_pods import HeldPods
 from ksched.cluster.scheduler.other_pods import OtherPods
 from ksched.cluster.scheduler.plugin_api import PluginApi
-from ksched.cluster.scheduler.progress import Progress
+from ksched.cluster.scheduler.progress import Progress, StallDetector
 from ksched.framework import (
     Action,
     ClusterEvent,
@@ -53,7 +53,9 @@ from ksched.framework.decide.node_order import NodeOrder
 from ksched.framework.events import ASSIGNED_POD_DELETE, POD
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.nominator import Nominator
+from ksched.framework.queue import Place
 from ksched.framework.queue_view import OtherPodsView
+from ksched.framework.requirements import check_scheduler_count
 from ksched.objects import Condition, Node, Pod
 from ksched.objects.meta import condition_of, with_condition
 from ksched.sim.delays import Constant, Delay, Sampler
@@ -154,6 +156,8 @@ class Scheduler:
             )
             for profile in configuration.profiles
         }
+        for framework in self.frameworks.values():
+            check_scheduler_count(framework.plugins.values(), self.config.instances)
         first = next(iter(self.frameworks.values()))
         events = {name: found for framework in self.frameworks.values() for name, found in framework.events().items()}
         events[_PREEMPTION] = _AFTER_EVICTION
@@ -175,6 +179,7 @@ class Scheduler:
         self.on_decision: list[Callable[[Decision], object]] = []
         self.recorders: list[EventRecorder] = []
         self.progress = Progress()
+        self.stalls = StallDetector(kernel, lambda: len(self.pods.store))
         self.stepwise = False
         self.held: QueuedPod | None = None
         self.cycle_began = 0
@@ -424,7 +429,9 @@ class Scheduler:
         decision = attempt.decision
         if decision.outcome is Outcome.UNSCHEDULABLE and decision.nodes:
             attempt.cycle.api = PluginApi(self.client)
-            return attempt.framework.post_filter(attempt.cycle, attempt.pod, decision)
+            result = attempt.framework.post_filter(attempt.cycle, attempt.pod, decision)
+            attempt.post_filter_plugin = attempt.cycle.plugin
+            return result
         return _NO_NOMINATION
 
     def _preempt(self, attempt: Attempt, tried: PostFilterResult) -> bool:
@@ -433,11 +440,10 @@ class Scheduler:
             self._unschedulable(attempt, tried.nominated_node)
             return False
         node_name = tried.nominated_node
+        self.stalls.record_preemption(attempt)
         if self._features.scheduler_async_preemption:
-            self._unschedulable(attempt, node_name)
-            self._evictions.start_beside(
-                attempt.pod, node_name, tried.victims, partial(self._activate, attempt.pod.uid)
-            )
+            requeue, done = partial(self._unschedulable, attempt, node_name), partial(self._evicted, attempt.queued)
+            self._evictions.start_beside(attempt.pod, node_name, tried.victims, requeue, done)
             return False
 
         def evicted(errors: list[ApiError]) -> None:
@@ -448,9 +454,10 @@ class Scheduler:
         self._evictions.start(attempt.pod, node_name, tried.victims, evicted)
         return True
 
-    def _activate(self, uid: str) -> None:
-        self.queue.activate([uid])
-        self.wake()
+    def _evicted(self, queued: QueuedPod, errors: list[ApiError]) -> None:
+        """Retry a preemptor whose evictions failed, or that they kept from following an event."""
+        if errors or (queued.place is Place.GATED and queued.gate == _PREEMPTION):
+            self._others.activate([queued.pod.uid])
 
     def _unschedulable(self, attempt: Attempt, nominated: str | None) -> None:
         decision = attempt.decision
@@ -525,7 +532,7 @@ class Scheduler:
             return other.uid != pod.uid
         queued = self.queue.find(other.uid)
         tried_since = queued is not None and queued.cycle > attempt.queued.cycle
-        return tried_since and (other.namespace, other.gang) != (pod.namespace, pod.gang)
+        return tried_since and other.start_unit != pod.start_unit
 
     def _rejected(self, attempt: Attempt, status: Status) -> None:
         plugins = frozenset({status.plugin}) if status.rejected and status.plugin else frozenset()
@@ -543,12 +550,16 @@ class Scheduler:
             return
         if current is not pod.pod:
             attempt.queued.pod = PodView(current)
-        self.progress.record_failure(attempt, plugins, self._kernel.now)
+        contended = bool(self._held) or self.nominator.concerns(pod)
+        self.progress.record_failure(attempt, plugins, self._kernel.now, contended=contended)
+        self.stalls.record_failure(attempt, plugins, message, self.progress.version)
         self.queue.requeue(attempt.queued, self._kernel.now, plugins=plugins, retry_at=attempt.cycle.retry_at)
         self.nominator.add(attempt.pod, nominated)
         for recorder in self.recorders:
             recorder.failed(attempt.decision, message)
         reason = "SchedulerError" if attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
+        if attempt.cycle.awaits_admission:
+            reason = "SchedulingGated"
         if attempt.announced or not _says(current, reason, message, nominated):
             self._report_unschedulable(current, reason, message, nominated)
 

@@ -46,6 +46,11 @@ class Backfill:
         self.batch_size = args.batch_size
         self._reservations = math.inf if args.reservations is None else args.reservations
 
+    @property
+    def cluster_wide_state(self) -> bool:
+        """Whether there are reservations, which other schedulers would ignore."""
+        return self._reservations > 0
+
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
         """Rows for the pods of the jobs that start now."""
         waiting = WaitingJobs(cycle, pods, nodes)

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
+from functools import cached_property
 from typing import NamedTuple
 
 import numpy as np
 
 from ksched.framework import Batch, Cycle
-from ksched.framework.pod_groups import GroupName
 from ksched.framework.queue_view import QueuedPods
 from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched.tables.pod_columns import PodColumns
 from ksched_plugins.backfilling.forecast import Release
 from ksched_plugins.batches.room import Room
+from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.kubernetes.node_selection import selected_by
 
 _AT_LEAST_S = 1.0
@@ -64,9 +66,10 @@ class WaitingJobs:
         members: dict[Hashable, list[_Described]] = {}
         # The queue has all pods of the batch but the first.
         for one in (next(_described(self._batch)), *_described(self._cycle.queue)):
-            members.setdefault(_job_of(one.pod), []).append(one)
+            members.setdefault(one.pod.start_unit, []).append(one)
         able = [pods for pods in members.values() if not all(one.is_gated for one in pods)]
-        for pods in sorted(able, key=lambda pods: min(one.rank for one in pods)):
+        able.sort(key=lambda pods: min(one.rank for one in pods))
+        for pods in (part for whole in able for part in self._split(whole)):
             own = tuple([one.pod for one in pods])
             yield Job(
                 own,
@@ -75,6 +78,18 @@ class WaitingJobs:
                 max(one.length for one in pods),
                 any(one.is_ready or one.pod.uid in numbers for one in pods),
             )
+
+    def _split(self, pods: list[_Described]) -> list[list[_Described]]:
+        """Separate the pods that complete a gang's quorum from the rest, which start one by one."""
+        if len(pods) == 1:
+            return [pods]
+        first = pods[0].pod
+        missing = max(quorum(self._cycle.objects, first) - self._placed[first.start_unit], 1)
+        return [pods[:missing], *([one] for one in pods[missing:] if not one.is_gated)]
+
+    @cached_property
+    def _placed(self) -> Counter[Hashable]:
+        return Counter(pod.start_unit for pod in self._cycle.running if not pod.terminating)
 
     def releases(self) -> Iterable[Release]:
         """When running pods give back what they hold."""
@@ -114,9 +129,3 @@ def _expected(pods: PodColumns) -> FloatArray:
     """How long pods will run in seconds: as estimated, else as asked for; infinite where neither is known."""
     estimated = np.where(np.isnan(pods.estimated_run_s), pods.requested_run_s, pods.estimated_run_s)
     return np.where(np.isnan(estimated), np.inf, estimated)
-
-
-def _job_of(pod: PodView) -> Hashable:
-    if pod.gang is not None:
-        return pod.namespace, pod.gang
-    return GroupName.of(pod) or pod.uid

@@ -22,9 +22,11 @@ from ksched.framework import (
     PostFilterResult,
     Status,
 )
-from ksched.framework.events import NODE, POD
+from ksched.framework.events import NODE, POD, UNSCHEDULED_POD_DELETE
+from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
 from ksched.tables import PodView, SpecInfo
+from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.groups.room import too_little_room
 from ksched_plugins.plugin_args import PluginArgs
 
@@ -40,15 +42,17 @@ class CoschedulingArgs(PluginArgs):
 
 
 class _Gang:
-    """A gang that has not started."""
+    """The pods of a gang that exist."""
 
-    __slots__ = ("first", "held", "pods")
+    __slots__ = ("first", "held", "pods", "started")
 
     def __init__(self) -> None:
         self.pods: dict[str, SpecInfo] = {}
-        """Its pods by uid."""
+        """Those that have not passed Permit, by uid."""
         self.held: set[str] = set()
         """Those that have a node."""
+        self.started: set[str] = set()
+        """The pods that have passed Permit."""
         self.first: str | None = None
         """The pod that found no node last time, and so is tried before the others."""
 
@@ -62,53 +66,61 @@ class Coscheduling:
 
     name = "Coscheduling"
     Args = CoschedulingArgs
+    skips_hopeless_groups = True
 
     def __init__(self, args: CoschedulingArgs) -> None:
         self._timeout_s = args.permit_waiting_time_seconds
-        self._gangs: dict[tuple[str, str], _Gang | None] = {}
-        """By namespace and name; None for one that has started: a pod that comes later, for one that failed or was
-        evicted, starts at once. Pods that come when none of it is left have to start together again."""
-        self._later: dict[tuple[str, str], dict[str, SpecInfo]] = {}
-        """Pods that came after their gang had started."""
+        self._objects = Listers()
+        self._gangs: dict[tuple[str, str], _Gang] = {}
         self._first: set[str] = set()
         """The ``first`` of every gang: asked for each waiting pod whenever one ends."""
 
+    def observe(self, objects: Listers) -> None:
+        """Keep the objects that say which members count toward a quorum."""
+        self._objects = objects
+
     def _gang(self, pod: PodView) -> _Gang | None:
-        name = pod.gang
-        return None if name is None else self._gangs.get((pod.namespace, name))
+        return self._gangs.get(pod.start_unit) if self._gangs else None
+
+    def _join(self, pod: PodView) -> _Gang | None:
+        """Add a pending pod to its gang and return that; None for a pod that starts alone."""
+        if pod.gang_min == 1 or pod.gang is None:
+            return None
+        gang = self._gang(pod) or self._gangs.setdefault(pod.start_unit, _Gang())
+        if pod.uid not in gang.pods:
+            gang.pods[pod.uid] = pod.info
+            self._try_first(gang, None)  # it may replace that one
+        return gang
+
+    def _missing(self, gang: _Gang, pod: PodView) -> int:
+        """Return how many more pods must start together; not positive while the gang has its quorum."""
+        return quorum(self._objects, pod) - self._objects.gangs.count_staying(pod, gang.started)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
         """Room on a node, for the pod of a gang that is tried first."""
         freed = ClusterEvent(POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
         node = ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE)
-        return (EventToRegister(freed, self._is_first), EventToRegister(node, self._is_first))
+        return [EventToRegister(event, self._is_first) for event in (freed, node, UNSCHEDULED_POD_DELETE)]
 
     def _is_first(self, pod: PodView, old: object, new: object) -> bool:
         return pod.uid in self._first
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
         """Notes a new pod, and keeps one out that comes back while another is to be tried first."""
-        name = pod.gang
-        if name is None:
+        gang = self._join(pod)
+        if gang is None or gang.first in (None, pod.uid):
             return None
-        gang = self._gangs.setdefault((pod.namespace, name), _Gang())
-        if gang is None:
-            self._later.setdefault((pod.namespace, name), {})[pod.uid] = pod.info
-            return None
-        if pod.uid not in gang.pods:
-            gang.pods[pod.uid] = pod.info
-            self._try_first(gang, None)  # it may replace that one
-        return _NOT_FIRST if gang.first not in (None, pod.uid) else None
+        return _NOT_FIRST if self._missing(gang, pod) > 1 else None
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         """Not before the gang's pods exist, nor while another is to be tried first, nor without room for all.
 
         Where preemption can make room, each pod has to ask for it.
         """
-        gang = self._gang(pod) or self._new_gang(cycle, pod)
-        if gang is None:
+        # A pod that was never enqueued joins no gang: an autoscaler only asks where it would fit.
+        gang = self._gang(pod) if cycle.others is None else self._join(pod)
+        if gang is None or (least := self._missing(gang, pod)) <= 1:
             return None
-        least = pod.gang_min
         if len(gang.pods) < least:
             text = f"{len(gang.pods)} of the {least} pods that start together exist"
             return Status.unschedulable(text, resolvable=False)
@@ -124,7 +136,9 @@ class Coscheduling:
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
         """The pod finds no node: its siblings give theirs back."""
         gang = self._gang(pod)
-        if gang is not None and gang.first is None and len(gang.pods) >= pod.gang_min:
+        if gang is not None and cycle.awaits_admission and not gang.held:
+            self._try_first(gang, None)  # all its pods are tried on admission
+        elif gang is not None and gang.first is None and len(gang.pods) >= self._missing(gang, pod) > 1:
             self._give_back(cycle, gang, pod)
         return Status.unschedulable()
 
@@ -139,7 +153,12 @@ class Coscheduling:
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """The pod gives its node back: so do its siblings."""
         gang = self._gang(pod)
-        if gang is not None and pod.uid in gang.held:
+        if gang is None:
+            return
+        if pod.uid in gang.started:  # its binding failed
+            gang.started.remove(pod.uid)
+            gang.pods[pod.uid] = pod.info
+        elif pod.uid in gang.held:
             self._give_back(cycle, gang, pod)
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
@@ -147,31 +166,33 @@ class Coscheduling:
         gang = self._gang(pod)
         if gang is None:
             return None
-        others = [uid for uid in gang.pods if uid not in gang.held]
-        if len(gang.held) < pod.gang_min:
-            if len(gang.held) == 1:
-                cycle.activate(others)
+        missing = self._missing(gang, pod)
+        is_complete = self._objects.gangs.count_staying(pod, gang.held) >= missing
+        if missing > 0 and (is_complete or len(gang.held) == 1):
+            cycle.activate([uid for uid in gang.pods if uid not in gang.held])
+        if not is_complete:
             return Status.wait(self._timeout_s)
-        self._gangs[pod.namespace, pod.gang or ""] = None
+        held, gang.held = gang.held, set()
+        gang.started |= held
+        for uid in held:
+            gang.pods.pop(uid, None)
         for waiting in cycle.waiting_pods():
-            if waiting.pod.uid in gang.held:
+            if waiting.pod.uid in held:
                 waiting.allow()
-        cycle.activate(others)
         return None
 
-    def _new_gang(self, cycle: Cycle, pod: PodView) -> _Gang | None:
-        """The gang of a pod that comes after it had started, if no other pod of it still runs."""
-        if pod.gang is None:
-            return None
-        key = (pod.namespace, pod.gang)
-        later = self._later.pop(key, {})
-        if any((other.namespace, other.gang) == key and not other.terminating for other in cycle.running.pods):
-            later.pop(pod.uid, None)
-            self._later[key] = later
-            return None
-        gang = self._gangs[key] = _Gang()
-        gang.pods = {pod.uid: pod.info, **later}
-        return gang
+    def pod_gone(self, pod: PodView, now: int) -> None:
+        """Forget the pod, and its gang with the last one."""
+        gang = self._gang(pod)
+        if gang is None:
+            return
+        gang.pods.pop(pod.uid, None)
+        gang.held.discard(pod.uid)
+        gang.started.discard(pod.uid)
+        if gang.first == pod.uid:
+            self._try_first(gang, next(iter(gang.pods), None))
+        if not gang.pods and not gang.started:
+            del self._gangs[pod.start_unit]
 
     def _try_first(self, gang: _Gang, uid: str | None) -> None:
         if gang.first is not None:

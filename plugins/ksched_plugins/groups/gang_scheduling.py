@@ -7,7 +7,7 @@ enough. Later a group is tried as a whole, and ``placement_feasible`` says wheth
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from typing import Any
 
 from ksched.framework import (
@@ -21,14 +21,14 @@ from ksched.framework import (
 from ksched.framework.events import POD, POD_GROUP, UNSCHEDULED_POD, WORKLOAD
 from ksched.framework.listers import Listers
 from ksched.framework.pod_groups import PLACEMENT, GroupName, GroupPods, PlacementProgress, PodGroupInfo
-from ksched.objects import Pod, PodGroup, PodGroupSchedulingPolicy, Workload
+from ksched.objects import Pod, PodGroup
 from ksched.tables import PodView
 from ksched.units import SECOND
+from ksched_plugins.groups.quorum import group_policy, quorum
 from ksched_plugins.groups.room import too_little_room
 
 _TIMEOUT_S = 5 * 60
 """A group that is not complete this long after its first pod found a node gives all nodes back."""
-_NO_GROUP = "waiting for pods's {} {!r} to appear in scheduling queue"
 _TOO_FEW = "waiting for minCount pods from a gang to appear in scheduling queue"
 
 
@@ -72,23 +72,15 @@ class GangScheduling:
         name = GroupName.of(pod)
         if name is None:
             return None
-        policy = self._policy(name)
+        policy = group_policy(self._objects, name)
         if isinstance(policy, str):
             return Status.unschedulable(policy, resolvable=False)
-        if policy.gang is not None and len(self._groups.pods_of(name).pods) < (policy.gang.min_count or 0):
+        if policy.gang is not None and not self._are_enough(pod, self._groups.pods_of(name).pods):
             return Status.unschedulable(_TOO_FEW, resolvable=False)
         return None
 
-    def _policy(self, name: GroupName) -> PodGroupSchedulingPolicy | str:
-        """How a group is to be scheduled, or what is missing to know that."""
-        if not name.workload:
-            group = self._objects.get(PodGroup, name.namespace, name.name)
-            return _NO_GROUP.format("pod group", name.name) if group is None else group.spec.scheduling_policy
-        workload = self._objects.get(Workload, name.namespace, name.workload)
-        if workload is None:
-            return _NO_GROUP.format("workload", name.workload)
-        policy = workload.policy(name.name)
-        return f'pod group "{name.name}" doesn\'t exist for a workload "{name.workload}"' if policy is None else policy
+    def _are_enough(self, pod: PodView, uids: Collection[str]) -> bool:
+        return self._objects.gangs.count_staying(pod, uids) >= quorum(self._objects, pod)
 
     # -- pod by pod -----------------------------------------------------------------------------------------
 
@@ -114,13 +106,13 @@ class GangScheduling:
         name = GroupName.of(pod)
         if name is None:
             return None
-        policy = self._policy(name)
+        policy = group_policy(self._objects, name)
         if isinstance(policy, str):
             return Status.error(policy)
         if policy.gang is None:
             return None
         group = self._groups.pods_of(name)
-        if len(group.nodes) < (policy.gang.min_count or 0):
+        if not self._are_enough(pod, group.nodes):
             cycle.activate(group.without_node())
             return Status.wait(self._time_left(name, cycle.now))
         self._deadlines.pop(name, None)
@@ -138,10 +130,10 @@ class GangScheduling:
 
     def placement_feasible(self, cycle: Cycle, group: PodGroupInfo, progress: PlacementProgress) -> Status | None:
         """Whether ``minCount`` pods have found a node, or still can."""
-        policy = self._policy(group.name)
+        policy = group_policy(self._objects, group.name)
         if isinstance(policy, str):
             return Status.error(policy)
-        least = 1 if policy.gang is None else policy.gang.min_count or 0
+        least = quorum(self._objects, group.pods[0])
         text = f"{progress.scheduled} scheduled, {progress.remaining} remaining"
         if progress.scheduled + progress.remaining < least:
             return Status.unschedulable(f"minCount ({least}) cannot be satisfied: {text}")
@@ -158,7 +150,7 @@ def _no_room(cycle: Cycle, group: PodGroupInfo, least: int) -> str:
     """
     first = group.pods[0]
     alike = least - sum(pod.info is not first.info for pod in group.pods)
-    if cycle.cluster.any_priority_below(first.priority):
+    if group.needs_post_filter or cycle.cluster.any_priority_below(first.priority):
         return ""
     return too_little_room(first, alike, cycle.cluster, cycle.state.get(PLACEMENT))
 

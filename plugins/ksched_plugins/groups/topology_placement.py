@@ -11,13 +11,15 @@ import numpy as np
 from ksched.framework import Cycle, Status
 from ksched.framework.pod_groups import PodGroupInfo
 from ksched.objects import PodGroup
+from ksched.objects.node_labels import resolve_label
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
 from ksched_plugins.plugin_args import PluginArgs
 
 
 class TopologyPlacementArgs(PluginArgs):
-    """``topologyKey``: the node label for groups that name none, as those of a trace; upstream has no such argument."""
+    """``topologyKey``: the node label for groups that name none, as those of a trace, or a column of the trace's nodes
+    such as ``rack`` or ``zone``; upstream has no such argument."""
 
     topology_key: str | None = None
 
@@ -36,11 +38,18 @@ class TopologyPlacementGenerator:
     def __init__(self, args: TopologyPlacementArgs) -> None:
         self._default_key = args.topology_key
 
+    @property
+    def required_node_labels(self) -> tuple[str, ...]:
+        """The ``topologyKey``: no group could start without it."""
+        return () if self._default_key is None else (self._default_key,)
+
     def generate_placements(self, cycle: Cycle, group: PodGroupInfo, nodes: NodeView) -> dict[str, BoolArray] | Status:
         """Each domain of the label that the group names; where its pods have nodes already, theirs alone."""
         found = cycle.objects.get(PodGroup, group.name.namespace, group.name.name)
-        key = (None if found is None else found.topology_key) or self._default_key
-        if key is None:
+        key = None if found is None else found.topology_key
+        if not key and self._default_key is not None:
+            key = resolve_label(self._default_key, nodes.label_keys)
+        if not key:
             return {"": np.ones(len(nodes), dtype=np.bool_)}
         values = nodes.label(key)
         labelled: BoolArray = nodes.per_label(key, lambda value: value is not None, np.bool_)

@@ -216,6 +216,7 @@ class DefaultPreemption:
 
     name = "DefaultPreemption"
     Args = DefaultPreemptionArgs
+    skips_hopeless_groups = True
 
     def __init__(self, args: DefaultPreemptionArgs, features: Features = DEFAULT_FEATURES) -> None:
         self._said = features.texts.preempting

@@ -81,6 +81,7 @@ class DynamicResources:
     """Rejects nodes where the pod's claims cannot be used, or no devices are left for them."""
 
     name = "DynamicResources"
+    skips_hopeless_groups = True
     Args = DynamicResourcesArgs
     normalizer = DefaultNormalizer()
 

@@ -1,6 +1,7 @@
 """What queue policies share: jobs wait in an order, may wait for the one before them, and may have to make room.
 
-A job is a pod, or all pods of a gang. A policy says in ``rank`` which job is next; the rest is the same for all.
+A gang is ranked and preempted as a whole, the replicas of any other job one by one. A policy says in ``rank`` which
+is next; the rest is the same for all.
 """
 
 from __future__ import annotations
@@ -12,9 +13,11 @@ from typing import Any, ClassVar, NamedTuple
 from pydantic import Field
 
 from ksched.framework import Cycle, EventToRegister, PostFilterResult, Status
+from ksched.framework.events import ASSIGNED_POD_DELETE, UNSCHEDULED_POD_DELETE
 from ksched.framework.protocols import PreemptionHelper
 from ksched.tables import PodView
 from ksched.units import SECOND
+from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.queues.making_room import RunningJob, make_room
 from ksched_plugins.queues.waiting_line import WaitingLine
@@ -77,6 +80,20 @@ class JobOrder:
         """Pods that wait for the claim."""
         self._known: tuple[tuple[PodView, ...], int, list[_Placed]] | None = None
         """What was found out about the running pods, and when."""
+        self._gang_created: dict[Job, str] = {}
+        """When the first pod of each waiting gang was created: no other job may come between its pods."""
+        self._unblocked: set[str] = set()
+        """Pods that came to the head of the line because the pod before them was deleted."""
+
+    @property
+    def cluster_wide_state(self) -> bool:
+        """Whether the policy blocks or preempts jobs, for which it has to know all of them."""
+        return self._args.head_of_line or self._args.preempt
+
+    @property
+    def skips_hopeless_groups(self) -> bool:
+        """Whether PostFilter has nothing to do."""
+        return not (self._args.head_of_line or self._args.preempt)
 
     def rank(self, pod: PodView, ran_s: float) -> float:
         """Smaller is earlier; ``ran_s`` is for how long the job has run, over all its attempts."""
@@ -90,15 +107,29 @@ class JobOrder:
 
     def queue_sort_key(self, pod: PodView, queued_at: int) -> Place:
         """By priority, rank and time of submission."""
-        return (*self._place(pod), pod.gang or "", queued_at)
+        gang = pod.gang
+        if gang is not None:
+            self._gang_created.setdefault(job_of(pod), pod.pod.metadata.creation_timestamp or "")
+        return (*self._place(pod), gang or "", queued_at)
 
     def _place(self, pod: PodView, running_s: float = 0.0) -> Place:
-        ran_s = self._ran.get(job_of(pod), 0.0) + running_s
-        return (-pod.priority, self.rank(pod, ran_s), pod.pod.metadata.creation_timestamp or "")
+        job = job_of(pod)
+        created = self._gang_created.get(job) or pod.pod.metadata.creation_timestamp or ""
+        return (-pod.priority, self.rank(pod, self._ran.get(job, 0.0) + running_s), created)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """No event helps a pod that is kept back: it is activated when its turn has come."""
-        return ()
+        """Wait for the deletion of the head of the line. Otherwise a pod is activated when its turn has come."""
+        events = (UNSCHEDULED_POD_DELETE, ASSIGNED_POD_DELETE) if self._args.head_of_line else ()
+        return [EventToRegister(event, self._is_unblocked) for event in events]
+
+    def _is_unblocked(self, pod: PodView, old: object, new: object) -> bool:
+        return pod.uid in self._unblocked
+
+    def pod_gone(self, pod: PodView, now: int) -> None:
+        """Take a deleted pod out of the line."""
+        if pod.uid in self._line or not pod.pod.spec.node_name:
+            self._line.remove(pod.uid)
+            self._unblocked = set(self._line.first())
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         """Keeps a pod back that would overtake another."""
@@ -126,6 +157,7 @@ class JobOrder:
 
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """A pod starts: those it kept back may follow."""
+        self._gang_created.pop(job_of(pod), None)
         if self._claim is not None and self._claim.job == job_of(pod):
             self._give_up_claim(cycle)
         if self._args.head_of_line:
@@ -141,6 +173,10 @@ class JobOrder:
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
         """Evicts whole jobs that come after this one, the last of them first, if it fits then."""
         if _KEPT_BACK in cycle.state:
+            return Status.unschedulable()
+        if cycle.awaits_admission:  # the jobs behind it may hold the quota that it waits for
+            if self._line.remove_job(job_of(pod)):
+                cycle.activate(self._line.first())
             return Status.unschedulable()
         if self._args.preempt:
             result = self._preempt(cycle, pod, helper)
@@ -168,17 +204,17 @@ class JobOrder:
             cycle.retry_after(1)
         if not behind:
             return None
-        placed = sum(len(job.pods) for job in running if job.job == own)
+        placed = sum(not other.terminating for job in running if job.job == own for _, other in job.pods)
         leaving = [job for job in running if job.leaving and job.job != own]
         jobs = [RunningJob(job.pods) for job in (*leaving, *behind)]
-        eviction = make_room(pod, max(pod.gang_min - placed, 1), jobs, cycle.cluster, helper)
+        eviction = make_room(pod, max(quorum(cycle.objects, pod) - placed, 1), jobs, cycle.cluster, helper)
         victims = () if eviction is None else tuple(other for other in eviction.pods if not other.terminating)
         if eviction is None or not victims:
             return None
         evicted = {job_of(victim) for victim in victims}
         self._ran |= {job.job: job.ran_s for job in behind if job.job in evicted}
         self._claim = _Claim(own, place, cycle.now + _PATIENCE)
-        return PostFilterResult(nominated_node=helper.name(eviction.row), victims=victims)
+        return PostFilterResult(nominated_node=helper.name(eviction.row), victims=victims, for_whole_job=True)
 
     def _running_jobs(self, cycle: Cycle) -> list[_Placed]:
         """The jobs that have nodes, the last in order first; the same for all pods that are tried at one moment."""
@@ -204,5 +240,5 @@ class JobOrder:
 
 
 def job_of(pod: PodView) -> Job:
-    """What a pod belongs to; the same for the pod that comes again after an eviction."""
-    return (pod.namespace, pod.gang) if pod.gang else (pod.namespace, pod.workload, pod.index)
+    """Return the part of the pod's job that is ranked as one: a gang, or a replica. A replacement has the same."""
+    return pod.start_unit if pod.gang else (pod.namespace, pod.job, pod.workload, pod.index)

@@ -14,6 +14,7 @@ class WaitingLine:
         self._places: dict[str, tuple[tuple[Any, ...], tuple[Any, ...]]] = {}
         """By uid: place and job."""
         self._heap: list[tuple[tuple[Any, ...], tuple[Any, ...], str]] = []
+        self._pods_of: dict[tuple[Any, ...], dict[str, None]] = {}
 
     def __bool__(self) -> bool:
         return bool(self._places)
@@ -25,15 +26,28 @@ class WaitingLine:
         """Line a pod up."""
         if self._places.get(uid) != (place, job):
             self._places[uid] = (place, job)
+            self._pods_of.setdefault(job, {})[uid] = None
             heappush(self._heap, (place, job, uid))
 
     def remove(self, uid: str) -> None:
         """The pod has left; nothing happens if it did not wait."""
-        self._places.pop(uid, None)
+        if uid in self._places:
+            _, job = self._places.pop(uid)
+            del self._pods_of[job][uid]
+            if not self._pods_of[job]:
+                del self._pods_of[job]
+
+    def remove_job(self, job: tuple[Any, ...]) -> bool:
+        """Remove all pods of a job and return whether there were any."""
+        uids = list(self._pods_of.get(job, ()))
+        for uid in uids:
+            self.remove(uid)
+        return bool(uids)
 
     def keep(self, uids: Set[str]) -> None:
         """All others have left."""
-        self._places = {uid: entry for uid, entry in self._places.items() if uid in uids}
+        for uid in self._places.keys() - uids:
+            self.remove(uid)
         self._heap = [(*entry, uid) for uid, entry in self._places.items()]
         heapify(self._heap)
 
@@ -43,9 +57,9 @@ class WaitingLine:
         return first is not None and first[0] < place and first[1] != job
 
     def first(self) -> list[str]:
-        """The uid of the first pod, if any waits."""
+        """Return the uids of the first job's pods: a gang plugin may let only one of them into the queue."""
         first = self._first()
-        return [] if first is None else [first[2]]
+        return [] if first is None else sorted(self._pods_of[first[1]])
 
     def _first(self) -> tuple[tuple[Any, ...], tuple[Any, ...], str] | None:
         while self._heap and self._places.get(self._heap[0][2]) != self._heap[0][:2]:

@@ -31,9 +31,17 @@ class _Line:
         self.untried: list[_Waiting] = []
         self.parked: list[_Waiting] = []
         self.hopeless: set[object] = set()
+        self.preemptor: Workload | None = None
+        """The workload that waits for evictions. It gets the freed quota first, or its victims could take it back."""
+        self._retry_due = False
 
     def first(self) -> Workload | None:
         """The next to look at."""
+        if self._retry_due and not (self.untried and self.untried[0].workload is self.preemptor):
+            self.untried = sorted([*self.parked, *self.untried])
+            self.parked.clear()
+            self.hopeless.clear()
+            self._retry_due = False
         while self.untried and self.untried[0].shape in self.hopeless:
             self.park()
         if not self.untried or (self.queue.strict and self.parked and self.parked[0] < self.untried[0]):
@@ -42,13 +50,14 @@ class _Line:
 
     def park(self) -> None:
         """The first cannot be admitted before quota becomes free."""
+        if self.untried[0].workload is self.preemptor:
+            self.preemptor = None
         insort(self.parked, self.untried.pop(0))
 
     def retry(self) -> None:
-        """Quota became free."""
-        self.untried = sorted([*self.parked, *self.untried])
-        self.parked.clear()
+        """Quota became free: look at the parked workloads again, after the preemptor."""
         self.hopeless.clear()
+        self._retry_due = True
 
 
 class _Head(NamedTuple):
@@ -138,6 +147,7 @@ class Admission:
                 goes_on = True
             # One that waits for an eviction stays the first of its queue, so that no other takes what becomes free.
             elif new := [target for target in head.targets if not target.workload.evicted]:
+                head.line.preemptor = workload
                 preempting.setdefault(workload.name, []).extend(new)
                 for target in new:
                     target.workload.evicted = True
@@ -163,11 +173,13 @@ class Admission:
         return _Head(line, workload, False, found, True)
 
     def _in_order(self, heads: list[_Head]) -> Iterator[_Head]:
-        """Those that need not borrow first; under fair sharing each time the one whose queue will have the least."""
+        """Yield preemptors, then those that need not borrow; under fair sharing, by the share their queue will have."""
+        preemptors = [head for head in heads if head.workload is head.line.preemptor]
+        left = [head for head in heads if head.workload is not head.line.preemptor]
+        yield from preemptors
         if self._strategies is None:
-            yield from sorted(heads, key=lambda head: (head.borrows, _order(head.workload)))
+            yield from sorted(left, key=lambda head: (head.borrows, _order(head.workload)))
             return
-        left = list(heads)
         while left:
             head = min(left, key=_by_share)
             left.remove(head)

@@ -17,6 +17,7 @@ class DominantResourceFairness:
     name = "DominantResourceFairness"
     Args = OwnerArgs
     order_changes = True
+    cluster_wide_state = True
 
     def __init__(self, args: OwnerArgs) -> None:
         self._args = args

@@ -68,6 +68,7 @@ class FairShare:
     name = "FairShare"
     Args = FairShareArgs
     order_changes = True
+    cluster_wide_state = True
 
     def __init__(self, args: FairShareArgs) -> None:
         self._args = args

@@ -6,11 +6,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from ksched.framework import Action, ClusterEvent, Cycle, EventToRegister, PostFilterResult, Status
-from ksched.framework.events import POD
+from ksched.framework.events import POD, UNSCHEDULED_POD_DELETE
+from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
 from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables import PodView
+from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues, requests_of
 from ksched_plugins.shares.owners import owner_of
@@ -18,7 +20,7 @@ from ksched_plugins.shares.quota import Amounts, ClusterQueue, Workload
 from ksched_plugins.shares.reclaim import Target
 
 _Key = tuple[str, str]
-"""Namespace, and name of the gang or workload."""
+"""The namespace and name of a job."""
 
 
 @dataclass(eq=False)
@@ -28,10 +30,12 @@ class _Job:
     key: _Key
     queue: ClusterQueue
     workload: Workload
-    least: int
+    least: int = 1
     """How many pods there must be before it can be admitted."""
     waiting: dict[str, PodView] = field(default_factory=dict)
     placed: dict[str, tuple[PodView, str]] = field(default_factory=dict)
+    is_queued: bool = False
+    """Whether it has enough pods and waits for admission."""
     is_admitted: bool = False
     is_evicted: bool = False
     evicts: list[Target] = field(default_factory=list)
@@ -49,6 +53,7 @@ class Kueue:
 
     name = "Kueue"
     Args = KueueArgs
+    cluster_wide_state = True
 
     def __init__(self, args: KueueArgs) -> None:
         self._args = args
@@ -63,6 +68,11 @@ class Kueue:
         """The jobs that are not admitted: pods that come join them."""
         self._created: dict[_Key, int] = {}
         """Numbers the workloads in the order they came; one that was preempted keeps its own."""
+        self._with_quota: dict[_Key, set[str]] = {}
+        """The pods of each job that were admitted and not preempted."""
+        self._additions = 0
+        """Numbers the workloads of pods that came after their job was admitted."""
+        self._objects = Listers()
         self._changed = False
         """Whether there may be something to admit."""
         self._released: dict[str, None] = {}
@@ -70,9 +80,14 @@ class Kueue:
 
     # -- what is asked of it --------------------------------------------------------------------------------
 
+    def observe(self, objects: Listers) -> None:
+        """Keep the objects that say which members of a gang count toward its quorum."""
+        self._objects = objects
+
     def events_to_register(self) -> Sequence[EventToRegister]:
         """A pod that ends frees quota: for the pods whose workload gets it."""
-        return (EventToRegister(ClusterEvent(POD, Action.DELETE), self._is_released),)
+        events = (ClusterEvent(POD, Action.DELETE), UNSCHEDULED_POD_DELETE)
+        return [EventToRegister(event, self._is_released) for event in events]
 
     def _is_released(self, pod: PodView, old: object, new: object) -> bool:
         self._admit()
@@ -85,16 +100,24 @@ class Kueue:
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         """Not before the workload has quota."""
-        job = self._note(pod)
+        # A pod that was never enqueued takes no quota: an autoscaler only asks where it would fit.
+        job = self._job_of.get(pod.uid) if cycle.others is None else self._note(pod)
         if job is None:
             missing = self._missing(pod)
-            return None if missing is None else Status.unschedulable(missing, resolvable=False)
+            return None if missing is None else _not_admitted(cycle, missing)
+        if not job.is_admitted and job.least != self._least(job, pod):
+            self._dequeue(job)
+            self._enqueue(job, pod)
+        self._activate_released(cycle, pod)
+        return None if job.is_admitted else _not_admitted(cycle, self._why(job, pod))
+
+    def _activate_released(self, cycle: Cycle, pod: PodView) -> None:
         cycle.activate([uid for uid in self._admit() if uid != pod.uid])
         self._released.pop(pod.uid, None)
-        return None if job.is_admitted else Status.unschedulable(self._why(job, pod), resolvable=False)
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
         """Has the workloads evicted that hold what this one is entitled to."""
+        self._activate_released(cycle, pod)  # another plugin may have rejected the pod before PreFilter got here
         job = self._job_of.get(pod.uid)
         if job is None or not job.evicts:
             return Status.unschedulable()
@@ -102,7 +125,7 @@ class Kueue:
         reasons = []
         for target in job.evicts:
             evicted = self._jobs.get(target.workload.name)
-            if evicted is not None:
+            if evicted is not None and evicted.workload is target.workload:
                 victims += self._evict(evicted)
                 reasons.append(f"{target.workload.name} ({target.reason})")
         job.evicts = []
@@ -110,7 +133,9 @@ class Kueue:
         if not victims:
             return Status.unschedulable()
         message = f"preempted for quota: {', '.join(reasons)}"
-        return PostFilterResult(None, victims[0][1], tuple(victim for victim, _ in victims), message)
+        return PostFilterResult(
+            None, victims[0][1], tuple(victim for victim, _ in victims), message, for_whole_job=True
+        )
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Notes where the pod is."""
@@ -146,31 +171,50 @@ class Kueue:
         queue = self._queue_of(pod)
         if queue is None or self._undeclared(pod, queue):
             return None
-        key = (pod.namespace, pod.gang or pod.workload)
+        key = (pod.namespace, pod.job)
         job = self._open.get(key)
         if job is None:
             number = self._created.setdefault(key, len(self._created))
             name = _name_of(key)
-            before = self._jobs.get(name)
-            if before is not None:  # pods that come when their workload has been admitted are a workload of their own
-                name = f"{name}+{pod.uid}"
-            least = pod.gang_min if before is None or before.workload.evicted else 1
-            job = self._open[key] = self._jobs[name] = _Job(key, queue, Workload(name, {}, pod.priority, number), least)
-        elif len(job.waiting) >= job.least:
-            self._admission.remove(queue, job.workload)
+            if name in self._jobs:  # pods that come when their workload has been admitted are a workload of their own
+                self._additions += 1
+                name = f"{name}+{self._additions}"
+            job = self._open[key] = self._jobs[name] = _Job(key, queue, Workload(name, {}, pod.priority, number))
+        self._dequeue(job)
         job.waiting[pod.uid] = pod
         self._job_of[pod.uid] = job
-        job.workload.requests = _sum(job.workload.requests, self._requests(pod, queue), 1)
-        if len(job.waiting) >= job.least:
-            self._admission.add(queue, job.workload)
-            self._changed = True
+        job.workload.requests = _sum(job.workload.requests, self._requests(pod, job.queue), 1)
+        self._enqueue(job, pod)
         return job
+
+    def _least(self, job: _Job, pod: PodView) -> int:
+        """Return how many pods a workload needs so that its gang has a quorum with quota."""
+        admitted = self._objects.gangs.count_staying(pod, self._with_quota.get(job.key, ()))
+        return max(quorum(self._objects, pod) - admitted, 1)
+
+    def _enqueue(self, job: _Job, pod: PodView) -> None:
+        """Submit a workload for admission if it has enough pods."""
+        job.least = self._least(job, pod)
+        if len(job.waiting) >= job.least:
+            self._admission.add(job.queue, job.workload)
+            job.is_queued = self._changed = True
+
+    def _dequeue(self, job: _Job) -> None:
+        if job.is_queued:
+            self._admission.remove(job.queue, job.workload)
+            job.is_queued, self._changed = False, True
+
+    def _revoke_quota(self, job: _Job, uids: Iterable[str]) -> None:
+        admitted = self._with_quota.get(job.key, set())
+        admitted.difference_update(uids)
+        if not admitted:
+            self._with_quota.pop(job.key, None)
 
     def _leave(self, job: _Job, pod: PodView) -> None:
         """A pod has gone, or belongs to another job from now on."""
         workload, queue, requests = job.workload, job.queue, self._requests(pod, job.queue)
-        if not job.is_admitted and len(job.waiting) >= job.least:
-            self._admission.remove(queue, workload)
+        self._dequeue(job)
+        self._revoke_quota(job, [pod.uid])
         job.waiting.pop(pod.uid, None)
         job.placed.pop(pod.uid, None)
         del self._job_of[pod.uid]
@@ -180,8 +224,8 @@ class Kueue:
             queue.add(requests, -1)
             self._admission.released(queue)
             self._changed = True
-        elif len(job.waiting) >= job.least:
-            self._admission.add(queue, workload)
+        else:
+            self._enqueue(job, pod)
         if job.waiting or job.placed:
             return
         del self._jobs[workload.name]
@@ -191,7 +235,7 @@ class Kueue:
             queue.release(workload)
         else:
             del self._open[job.key]
-            _spare(job)
+            self._spare(job)
 
     def _admit(self) -> list[str]:
         """Admit what can be admitted: the pods that may be tried since."""
@@ -201,21 +245,33 @@ class Kueue:
             admitted, preempting = self._admission.run()
             for workload in admitted:
                 job = self._jobs[workload.name]
-                job.is_admitted = True
+                job.is_admitted, job.is_queued = True, False
+                self._with_quota.setdefault(job.key, set()).update(job.waiting)
                 del self._open[job.key]
-                _spare(job)
+                self._spare(job)
                 found += job.waiting
             for name, going in preempting.items():
                 job = self._jobs[name]
                 if not job.is_admitted:
                     job.evicts += going
-                    found.append(next(iter(job.waiting)))
+                    found += job.waiting  # a gang plugin may let only one of them into the queue
+                else:
+                    job.evicts = going
+                    self._spare(job)
         self._released |= dict.fromkeys(found)
         return found
+
+    def _spare(self, job: _Job) -> None:
+        """Cancel the evictions for a job that was admitted or has gone. Another may now have to ask for them."""
+        for target in job.evicts:
+            target.workload.evicted = False
+            self._changed = True
+        job.evicts = []
 
     def _evict(self, job: _Job) -> list[tuple[PodView, str]]:
         """Preempt a job: the pods to evict, with their nodes. Those that have none wait for quota again."""
         job.is_evicted = True
+        self._revoke_quota(job, [*job.waiting, *job.placed])
         placed = list(job.placed.values())
         for pod in list(job.waiting.values()):
             self._leave(job, pod)
@@ -266,19 +322,16 @@ class Kueue:
 def _name_of(key: _Key) -> str:
     """The workload's name, with its namespace unless that is the default one."""
     namespace, name = key
-    is_plain = namespace == DEFAULT_NAMESPACE or name.startswith(f"{namespace}/")
-    return name if is_plain else f"{namespace}/{name}"
+    return name if namespace == DEFAULT_NAMESPACE else f"{namespace}/{name}"
+
+
+def _not_admitted(cycle: Cycle, why: str) -> Status:
+    cycle.awaits_admission = True
+    return Status.unschedulable(why, resolvable=False)
 
 
 def _named(resources: Iterable[str]) -> str:
     return ", ".join("GPU" if resource == GPU_MILLI else resource for resource in resources)
-
-
-def _spare(job: _Job) -> None:
-    """A job was admitted or has gone: the workloads that were to be evicted for it may stay."""
-    for target in job.evicts:
-        target.workload.evicted = False
-    job.evicts = []
 
 
 def _sum(requests: Amounts, more: Amounts, sign: int) -> dict[str, int]:

@@ -1,0 +1,33 @@
+"""How many pods of a gang must hold a node at once, for every plugin that admits, places or preempts for gangs."""
+
+from __future__ import annotations
+
+from ksched.framework.listers import Listers
+from ksched.framework.pod_groups import GroupName
+from ksched.objects import PodGroup, PodGroupSchedulingPolicy, Workload
+from ksched.tables import PodView
+
+_NO_GROUP = "waiting for pods's {} {!r} to appear in scheduling queue"
+
+
+def quorum(objects: Listers, pod: PodView) -> int:
+    """Return the minimum size of the pod's gang less the members that have succeeded; at least 1."""
+    name = GroupName.of(pod)
+    policy = None if name is None else group_policy(objects, name)
+    if isinstance(policy, PodGroupSchedulingPolicy):
+        least = 1 if policy.gang is None else policy.gang.min_count or 1
+    else:
+        least = pod.gang_min
+    return max(least - objects.gangs.succeeded(pod), 1)
+
+
+def group_policy(objects: Listers, name: GroupName) -> PodGroupSchedulingPolicy | str:
+    """Return the scheduling policy of a group, or a message that names the missing object."""
+    if not name.workload:
+        group = objects.get(PodGroup, name.namespace, name.name)
+        return _NO_GROUP.format("pod group", name.name) if group is None else group.spec.scheduling_policy
+    workload = objects.get(Workload, name.namespace, name.workload)
+    if workload is None:
+        return _NO_GROUP.format("workload", name.workload)
+    policy = workload.policy(name.name)
+    return f'pod group "{name.name}" doesn\'t exist for a workload "{name.workload}"' if policy is None else policy
