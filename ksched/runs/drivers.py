@@ -20,7 +20,7 @@ from ksched.cluster.faults import Faults, FaultsOptions
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
 from ksched.errors import InputError
 from ksched.framework import Decision
-from ksched.objects import KubeObject, Pod, PriorityClass
+from ksched.objects import KubeObject, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.runs.fault_log import fault_table
 from ksched.runs.jobs.dependencies import Dependencies
@@ -86,13 +86,8 @@ class Driver:
 
         for obj in objects:
             self.client.create(obj, created)
-        self.kernel.run(until=self.kernel.now)
-        # Admission reads priority classes from the watch cache, which may lag behind the response.
-        classes = [obj.name for obj in objects if isinstance(obj, PriorityClass)]
-        find = self.cluster.api.lookup.find
-        while len(stored) < len(objects) or any(find("priorityclasses", None, name) is None for name in classes):
-            if not self.kernel.step():
-                break
+        while len(stored) < len(objects) and self.kernel.step():
+            pass
         # What controllers and the scheduler do about it at this instant comes before the first arrival.
         self.kernel.run(until=self.kernel.now)
 

@@ -24,8 +24,6 @@ MAX_FUTILE_RESTARTS = 100
 MAX_IDLE_CHECKS = 500
 """Checks without any progress after which a run without a horizon is given up. They span more than a day."""
 _MAX_CHECKS_WHILE_RESTARTING = 10
-_MAX_GRACE = HOUR
-"""How long terminating pods are waited for; those on a node that is cut off for good never end."""
 _DAY = 24 * HOUR
 
 
@@ -91,7 +89,7 @@ class RunEnd:
             self._stop()
         elif any(map(self._makes_progress, self._ledger.open_replicas())):
             self._idle_checks = 0
-            self._check_at(now + _DAY)  # sooner when the pod ends, unless a fault hides that for good
+            self._check_at(now + _DAY)  # sooner when the pod ends
         else:
             self._idle_checks += 1
             until = max(self._expected_changes()) + SETTLE
@@ -122,7 +120,7 @@ class RunEnd:
         if any(replica.active is None or replica.active.node for replica in unfinished):
             yield now  # a controller backs off, or a pod is starting
         if any(attempt.pod.metadata.deletion_timestamp for attempt in ledger.attempts.values()):
-            yield min(now, self._last_change + _MAX_GRACE)
+            yield now
         yield self._cluster.scheduler.next_change() or 0
         autoscaling = self._cluster.autoscaling
         if autoscaling is not None and autoscaling.may_help:

@@ -149,10 +149,10 @@ def test_a_job_that_is_always_descheduled_is_unfinished(tmp_path):
 
 
 @pytest.mark.parametrize("fault", [{"partition": {"node": "n0"}}, {"partition": {"component": "scheduler"}}])
-def test_a_fault_that_is_never_repaired_does_not_keep_a_run_going(tmp_path, fault):
+def test_a_run_waits_for_a_long_fault_to_be_repaired(tmp_path, fault):
     make_trace(tmp_path, [{"run_us": 600 * S}, {"t_submit": 200 * S}])
-    output = run_one(tmp_path, {}, faults={"schedule": [{"at": "100s", **fault}]})
-    assert jobs(output, "state")[1] == ("never_started",)
+    output = run_one(tmp_path, {}, faults={"schedule": [{"at": "100s", "for": "5h", **fault}]})
+    assert jobs(output, "state") == [("completed",)] * 2
 
 
 @pytest.mark.parametrize(
