@@ -136,7 +136,7 @@ class PodGarbageCollector:
                 if error is not None:
                     failure = failure if error.is_not_found else error
                     continue
-            _, error = yield call(self._client.delete, *where, grace_seconds=0)
+            _, error = yield call(self._client.delete, *where, grace_seconds=0, uid=pod.metadata.uid)
             if error is not None and not error.is_not_found:
                 failure = error
         return failure

@@ -23,7 +23,8 @@ from ksched.objects.wellknown import DISRUPTION_TARGET
 from ksched.sim.kernel import SECOND, Timer
 
 COMPONENT = "taint-eviction-controller"
-Key = tuple[str, str]
+Key = tuple[str, str, str | None]
+"""Namespace, name and uid: a pod that reuses the name of an evicted one must not be deleted in its place."""
 
 
 class _Eviction(NamedTuple):
@@ -34,7 +35,7 @@ class _Eviction(NamedTuple):
 
 
 class TaintEvictionController:
-    """``queue`` holds (namespace, name) of pods that have to go now, ``nodes`` the names of nodes whose taints changed.
+    """``queue`` holds the keys of pods that have to go now, ``nodes`` the names of nodes whose taints changed.
 
     Pods are watched from the first such taint on.
     """
@@ -83,7 +84,7 @@ class TaintEvictionController:
                 self._consider(new, taints)
 
     def _pod_gone(self, pod: Pod) -> None:
-        self._cancel((pod.namespace, pod.name))
+        self._cancel((pod.namespace, pod.name, pod.metadata.uid))
 
     # -- who has to go, and when ------------------------------------------------------------------------------
 
@@ -93,7 +94,7 @@ class TaintEvictionController:
             self._consider(pod, self._taints.get(name, ()))
 
     def _consider(self, pod: Pod, taints: Sequence[Taint]) -> None:
-        key = (pod.namespace, pod.name)
+        key = (pod.namespace, pod.name, pod.metadata.uid)
         seconds = tolerated_for(taints, pod.spec.tolerations)
         if seconds is None:
             self._cancel(key)
@@ -126,8 +127,9 @@ class TaintEvictionController:
     def sync(self, key: Key) -> Steps:
         """Say in the pod's status why it goes, then delete it."""
         self._record(key, f"Marking for deletion Pod {key[0]}/{key[1]}")
-        pod, error = yield call(self._client.get, Pod, *key)
-        if error is None:
+        namespace, name, uid = key
+        pod, error = yield call(self._client.get, Pod, namespace, name)
+        if error is None and pod.metadata.uid == uid:
             reason = Condition(
                 type=DISRUPTION_TARGET,
                 observed_generation=pod.metadata.generation,
@@ -138,10 +140,9 @@ class TaintEvictionController:
             now = self._context.clock.timestamp()
             if set_pod_condition(pod, reason, now) is not pod:
                 change = partial(set_pod_condition, new=reason, now=now)
-                uid = pod.metadata.uid
-                _, error = yield call(self._client.patch, Pod, *key, change, subresource="status", uid=uid)
+                _, error = yield call(self._client.patch, Pod, namespace, name, change, subresource="status", uid=uid)
             if error is None:
-                _, error = yield call(self._client.delete, Pod, *key)
+                _, error = yield call(self._client.delete, Pod, namespace, name, uid=uid)
         if error is not None and not error.is_not_found:
             raise error
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from ksched.objects.meta import condition_of
 from ksched.objects.node import Node
 from ksched.objects.pod import Pod
@@ -148,3 +150,28 @@ def test_a_machine_may_fail_while_its_kubelet_hangs_and_is_back_when_both_are_ov
     cluster.kubelets.resume("n0")
     seconds(cluster, 60)
     assert condition_of(node(cluster, "n0").status.conditions, "Ready").status == "True"  # type: ignore[union-attr]
+
+
+@pytest.mark.parametrize("cause", ["taint", "node deletion"])
+def test_a_pod_that_reuses_the_name_of_a_disrupted_pod_is_not_deleted(cause: str) -> None:
+    cluster = Cluster(nodes=3, options={"apiserver": {"response": "1s"}})
+    cluster.apply(make_pod("bare", cpu=1))
+    seconds(cluster, 20)
+    old = cluster.pods()["default/bare"]
+    replaced = []
+
+    def replace_once_marked(event: Any) -> None:
+        if condition_of(event.object.status.conditions, "DisruptionTarget") and not replaced:
+            replaced.append(True)
+            cluster.client.delete(Pod, "default", "bare", grace_seconds=0)
+            cluster.kernel.call_later(1000, cluster.client.create, make_pod("bare", cpu=1))
+
+    cluster.api.observe(Pod, replace_once_marked)
+    cluster.kubelets.fail(old.spec.node_name)
+    if cause == "node deletion":
+        cluster.client.delete(Node, None, old.spec.node_name)
+    seconds(cluster, 500)
+
+    new = cluster.pods()["default/bare"]
+    assert new.metadata.uid != old.metadata.uid
+    assert (new.status.phase, new.metadata.deletion_timestamp) == ("Running", None)
