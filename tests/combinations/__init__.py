@@ -1,0 +1,1 @@
+"""Seeded property test of feature combinations; see CONTRIBUTING.md."""

@@ -1,0 +1,463 @@
+"""The table of features. To add one, write a function that changes a scenario and decorate it with ``@feature``.
+
+Features are applied in the order of this file. Each has its own random stream, so removing one leaves the draws of the
+others unchanged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from random import Random
+
+from .scenario import QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario
+
+RACK = "ksched.dev/rack"
+RETRY_S = 60
+"""Time that clients may take to reconnect and retry after an outage."""
+
+
+@dataclass(frozen=True)
+class Feature:
+    apply: Callable[[Scenario, Random], None]
+    probability: float
+    group: str | None
+    needs: str | None
+
+
+FEATURES: dict[str, Feature] = {}
+
+REFUSED_PAIRS = (
+    ("queue_order", "fairness"),  # a profile has one QueueSort plugin
+    ("topology", "kubernetes_1_35"),  # placements arrived in 1.36
+    # These policies need to see every pod of the cluster.
+    *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue")),
+)
+"""Features or groups that ksched may refuse to combine. Any other refusal is a violation."""
+
+
+def feature(probability: float, *, group: str | None = None, needs: str | None = None, name: str | None = None):
+    """Register a feature. At most one of a ``group`` is drawn, and only if the earlier feature it ``needs`` was."""
+
+    def register(apply):
+        FEATURES[name or apply.__name__] = Feature(apply, probability, group, needs)
+        return apply
+
+    return register
+
+
+def draw_features(seed: int) -> tuple[str, ...]:
+    chosen: list[str] = []
+    draws: dict[str, float] = {}
+    for name, entry in FEATURES.items():
+        key = entry.group or name
+        draw = draws.setdefault(key, Random(f"{seed} choose {key}").random())
+        draws[key] -= entry.probability
+        if 0 <= draw < entry.probability and entry.needs in (None, *chosen):
+            chosen.append(name)
+    rng = Random(f"{seed} conflicts")
+    while (pair := refused_pair(chosen)) and rng.random() < 0.8:  # most seeds should get to run
+        dropped = rng.choice(pair)
+        chosen = [name for name in chosen if dropped not in (name, FEATURES[name].group, FEATURES[name].needs)]
+    return tuple(chosen)
+
+
+def draw_scenario(seed: int, features: Iterable[str] | None = None) -> Scenario:
+    """Build the scenario of a seed, with its own features or with the given ones and those they need."""
+    wanted = set(draw_features(seed) if features is None else features)
+    for name, entry in reversed(FEATURES.items()):
+        if name in wanted and entry.needs:
+            wanted.add(entry.needs)
+    scenario = base_scenario(seed, tuple(sorted(wanted, key=list(FEATURES).index)))
+    for name in scenario.features:
+        FEATURES[name].apply(scenario, Random(f"{seed} apply {name}"))
+    return scenario
+
+
+def refused_pair(features: Iterable[str]) -> tuple[str, str] | None:
+    present = {key for name in features for key in (name, FEATURES[name].group)}
+    return next(filter(present.issuperset, REFUSED_PAIRS), None)
+
+
+# Trace
+
+
+def _widen(job, rng, *, equal):
+    size = rng.randint(2, 4)
+    job.cpu = rng.choice([2, 3, 4] if size == 2 else [1, 2])
+    job.run_times = [job.run_times[0] if equal else rng.randrange(5, 240, 5) for _ in range(size)]
+
+
+@feature(0.5)
+def replicas(s, rng):
+    for job in rng.sample(s.jobs, 2):
+        _widen(job, rng, equal=False)
+
+
+@feature(0.55)
+def gangs(s, rng):
+    for job in rng.sample(s.jobs, rng.randint(1, 3)):
+        _widen(job, rng, equal=rng.random() < 0.6)
+        job.gang_min = job.size
+
+
+@feature(0.35, needs="gangs")
+def partial_gangs(s, rng):
+    for job in s.jobs:
+        if job.gang_min > 2:
+            job.gang_min = rng.randrange(2, job.size)
+
+
+@feature(0.3)
+def gpus(s, rng):
+    s.nodes[0].gpus = s.nodes[1].gpus = 2
+    for job in rng.sample(s.jobs, 5):
+        job.gpu_milli = 1000
+
+
+@feature(0.5, needs="gpus")
+def gpu_sharing(s, rng):
+    s.enable("GpuShare")
+    for job in s.jobs:
+        job.gpu_milli = job.gpu_milli and rng.choice([300, 500, 1000])
+
+
+@feature(0.12)
+def infeasible_job(s, rng):
+    job = rng.choice(s.jobs)
+    job.cpu, job.feasible = 16, False
+
+
+@feature(0.3)
+def services(s, rng):
+    for name in ("web", "db"):
+        submit = rng.randrange(0, 100, 10)
+        deleted = submit + rng.randrange(40, 600, 20)
+        s.jobs.append(Job(name, submit, 1, [None] * rng.randint(1, 3), rng.choice(QUEUES), deleted=deleted))
+
+
+@feature(0.08)
+def endless_service(s, rng):
+    s.jobs.append(Job("agent", 0, SPARE_CPU / 2, [None, None]))
+
+
+@feature(0.25)
+def dependencies(s, rng):
+    ending = sorted((job for job in s.jobs if job.deleted or not job.is_service), key=lambda job: job.submit)
+    for position in rng.sample(range(2, len(ending)), 3):
+        ending[position].after = [job.name for job in rng.sample(ending[:position], rng.randint(1, 2))]
+
+
+@feature(0.4)
+def priorities(s, rng):
+    for job in s.jobs:
+        job.priority = rng.choice([0, 0, 100, 1000])
+
+
+@feature(0.2)
+def node_churn(s, rng):
+    s.nodes.append(Node("leaving", 4 + SPARE_CPU, "r1", leaves=rng.randrange(20, 240, 20)))
+    s.nodes.append(Node("joining", 2 + SPARE_CPU, "r1", joins=rng.randrange(100, 400, 20)))
+
+
+@feature(0.5)
+def bare_pods(s, rng):
+    s.replay["expand"] = "pods"
+
+
+@feature(0.12)
+def horizon(s, rng):
+    s.replay["horizon"] = f"{rng.randrange(100, 600, 20)}s"
+
+
+# Policy
+
+
+@feature(0.25, group="gang_plugin", needs="gangs")
+def coscheduling(s, rng):
+    s.enable("Coscheduling", permitWaitingTimeSeconds=rng.choice([10, 60, 200]))
+
+
+@feature(0.45, group="gang_plugin", needs="gangs")
+def gang_scheduling(s, rng):
+    s.enable("GangScheduling")
+
+
+@feature(0.08, group="gang_plugin", needs="gangs")
+def no_gang_plugin(s, rng):
+    s.policy["disable"] = ["Coscheduling"]
+
+
+@feature(0.3, needs="gang_scheduling")
+def topology(s, rng):
+    s.enable("TopologyPlacementGenerator", topologyKey=RACK)
+
+
+@feature(0.25)
+def kubernetes_1_35(s, rng):
+    s.configure(kubernetes="1.35")
+
+
+def _estimates(s, rng):
+    s.replay["estimates"] = rng.choice(["run-time", {"spread": 2}])
+
+
+def _queue_order(plugin, args, s, rng):
+    head_of_line = rng.random() < 0.3
+    s.strict_order |= head_of_line
+    s.enable(plugin, headOfLine=head_of_line, preempt=rng.random() < 0.6, **args)
+    _estimates(s, rng)
+    for job in s.jobs:
+        job.deadline = job.submit + rng.randrange(100, 900)
+
+
+for _name, _plugin, _args in (
+    ("fifo", "Fifo", {}),
+    ("sjf", "ShortestJobFirst", {}),
+    ("srtf", "ShortestRemainingTime", {}),
+    ("las", "LeastAttainedService", {"thresholds": [40, 160]}),
+    ("edf", "EarliestDeadlineFirst", {}),
+):
+    feature(0.08, group="queue_order", name=_name)(partial(_queue_order, _plugin, _args))
+
+
+@feature(0.05, group="fairness")
+def drf(s, rng):
+    s.enable("DominantResourceFairness", weights={"red": rng.choice([1, 3])})
+
+
+@feature(0.05, group="fairness")
+def fair_share(s, rng):
+    s.enable("FairShare", priorityDecayHalfLife=300, priorityWeightAge=rng.choice([0, 1]))
+
+
+@feature(0.1, group="placement")
+def backfill(s, rng):
+    s.policy["place"] = "Backfill"
+    s.policy.setdefault("args", {})["Backfill"] = {"reservations": rng.choice([1, None])}
+    _estimates(s, rng)
+
+
+@feature(0.08, group="placement")
+def batches(s, rng):
+    s.policy["place"] = rng.choice(["BestFitDecreasing", "BestFitDecreasing", "BatchAssignment"])
+
+
+@feature(0.15, group="placement")
+def packing(s, rng):
+    s.policy["score"] = {"BestFit": 1}
+
+
+@feature(0.22)
+def kueue(s, rng):
+    nominal, borrowing = rng.choice([4, 5, 6]) + SPARE_CPU, rng.choice([2, 4, 4])
+    strategy = rng.choice(["BestEffortFIFO", "BestEffortFIFO", "StrictFIFO"])
+    quota = {"name": "cpu", "nominalQuota": nominal, "borrowingLimit": borrowing}
+    spec = {"cohort": "all", "queueingStrategy": strategy, "resourceGroups": [{"flavors": [{"resources": [quota]}]}]}
+    s.enable("Kueue", clusterQueues={name: dict(spec) for name in QUEUES}, quotaCheckStrategy="IgnoreUndeclared")
+    s.strict_order |= strategy == "StrictFIFO"
+    s.quotas = {(name,): nominal + borrowing for name in QUEUES} | {QUEUES: 2 * nominal}
+    for job in s.jobs:
+        job.feasible &= job.cpu * job.size <= nominal + borrowing
+
+
+@feature(0.6, needs="kueue")
+def reclaim(s, rng):
+    args = s.policy["args"]["Kueue"]
+    for spec in args["clusterQueues"].values():
+        within = rng.choice(["Never", "LowerPriority"])
+        spec["preemption"] = {"reclaimWithinCohort": "Any", "withinClusterQueue": within}
+    if rng.random() < 0.3:
+        args["fairSharing"] = {}
+
+
+# Control plane and nodes
+
+
+def _delay(rng):
+    return rng.choice(["5ms", {"kind": "uniform", "low": "1ms", "high": "40ms"}])
+
+
+@feature(0.2)
+def apiserver_latency(s, rng):
+    s.configure(apiserver={"request": _delay(rng), "response": _delay(rng), "watch": _delay(rng)})
+    s.lag += 1
+
+
+@feature(0.12)
+def etcd_latency(s, rng):
+    s.configure(etcd={"network": _delay(rng), "commit": _delay(rng), "disk": {"sync": "2ms"}})
+    s.lag += 2
+
+
+@feature(0.15)
+def scheduler_latency(s, rng):
+    s.configure(scheduler={"decision": _delay(rng)})
+    s.lag += 1
+
+
+@feature(0.15)
+def runtime_latency(s, rng):
+    stop = rng.choice([1, 8])
+    s.configure(runtime={"run_pod_sandbox": "800ms", "start_container": _delay(rng), "stop_container": f"{stop}s"})
+    s.lag += 1 + stop
+
+
+@feature(0.15)
+def schedulers(s, rng):
+    s.configure(scheduler={"instances": rng.randint(2, 4)})
+
+
+@feature(0.15)
+def usage(s, rng):
+    s.configure(usage={"cpu": {"share": 0.9, "spread": 0.5, "varies": 0.2}, "step": "1m"})
+
+
+@feature(0.25, needs="usage")
+def memory_pressure(s, rng):
+    s.configure(usage={"memory": {"share": 1.6, "varies": 0.3}})
+    s.may_thrash = True
+
+
+@feature(0.18)
+def run_time_model(s, rng):
+    model, s.speeds = rng.choice(
+        [
+            ({"factors": {"r0": 2, "r1": 0.5}, "label": RACK}, (0.5, 2)),
+            ({"neighbours": {"slowdown": 1, "by": "requests"}}, (0.5, 1)),
+            ({"overload": True}, (0.05, 1)),
+        ]
+    )
+    s.configure(run_time=model | {"gangs": rng.choice(["each", "lockstep"])})
+
+
+@feature(0.3, needs="services")
+def traffic(s, rng):
+    s.configure(traffic={"calls": [{"called": "web", "rate": 5}, {"caller": "web", "called": "db", "rate": 9}]})
+
+
+# Autoscaling
+
+
+def _autoscale(s, rng, scaler):
+    groups = {
+        "large": {
+            "like": "n0",
+            "max": 3,
+            "start": rng.randint(0, 2),
+            "price": 2,
+            "start_up": rng.choice(["20s", "2m"]),
+        },
+        "small": {"like": "n2", "max": 1, "price": 1, "start_up": "30s"},
+    }
+    # Faults name the trace's nodes.
+    trace_nodes = rng.random() < 0.4 or s.has("node_crash", "node_loss", "kubelet_stall", "node_partition")
+    s.configure(autoscaling={"groups": groups, "scaler": scaler, "trace_nodes": trace_nodes})
+
+
+@feature(0.1, group="autoscaler")
+def cluster_autoscaler(s, rng):
+    delays = {"scale_down_unneeded_time": "30s", "scale_down_delay_after_add": "30s"}
+    _autoscale(s, rng, {"kind": "cluster-autoscaler", **delays})
+
+
+@feature(0.1, group="autoscaler")
+def karpenter(s, rng):
+    _autoscale(s, rng, {"kind": "karpenter", "pools": {"all": {"consolidate_after": rng.choice(["0s", "30s"])}}})
+
+
+@feature(0.12)
+def descheduler(s, rng):
+    strategies = rng.choice(
+        [
+            {"LowNodeUtilization": {"thresholds": {"cpu": 30}, "targetThresholds": {"cpu": 70}}},
+            {"HighNodeUtilization": {"thresholds": {"cpu": 30}}},
+            {"RemoveDuplicates": {}},
+            {"PodLifeTime": {"maxPodLifeTimeSeconds": 200}},
+        ]
+    )
+    options = {"interval": rng.choice(["100s", "270s"]), "strategies": strategies, "evictor": {"protect": []}}
+    s.configure(autoscaling={"descheduler": options})
+    s.may_thrash = True
+
+
+# Faults
+
+
+@feature(0.35)
+def checkpoints(s, rng):
+    s.configure(faults={"checkpoints": [{"every": rng.choice(["0s", "30s"]), "restart": rng.choice(["0s", "5s"])}]})
+
+
+def _fault(kind, targets, durations, s, rng):
+    duration = rng.choice(durations)
+    entry = {"at": f"{rng.randrange(20, 200, 10)}s", "for": f"{duration}s", kind: rng.choice(targets)}
+    s.configure(faults={"schedule": [entry]})
+    s.lag += duration + RETRY_S
+    if kind.startswith("etcd") and (kind == "etcd_partition" or rng.random() < 0.3):
+        s.configure(etcd={"members": 3})
+    if kind == "slow_registry":
+        s.configure(images={"number": 3, "sigma": 0.1, "registry_bandwidth": 200_000_000})
+
+
+_NODES = [{"node": "n0"}, {"node": "n2"}, {"zone": "zone-r0"}]
+_COMPONENTS = [{"component": "scheduler"}, {"component": "controllers"}]
+for _name, _probability, *_spec in (
+    ("node_crash", 0.15, "node_crash", _NODES, [20, 120, 500]),
+    ("kubelet_stall", 0.05, "kubelet_stall", _NODES, [20, 120, 500]),
+    ("node_partition", 0.05, "partition", _NODES, [20, 120, 500]),
+    ("component_partition", 0.05, "partition", _COMPONENTS, [20, 120]),
+    ("slow_network", 0.05, "slow_network", [target | {"delay": "2s"} for target in _COMPONENTS], [60]),
+    ("apiserver_restart", 0.05, "apiserver_restart", [{}], [5, 90]),
+    ("etcd_crash", 0.025, "etcd_crash", [{"member": 1}], [5, 20]),
+    ("etcd_pause", 0.025, "etcd_pause", [{"member": 1}], [5, 20]),
+    ("etcd_partition", 0.02, "etcd_partition", [{"member": 1}, {"member": 2}], [5, 20]),
+    ("etcd_slow_disk", 0.02, "etcd_slow_disk", [{"member": 1, "sync": "300ms"}], [20]),
+    ("slow_registry", 0.04, "slow_registry", [{"bandwidth": 0}, {"bandwidth": 0.1}], [60]),
+):
+    feature(_probability, name=_name)(partial(_fault, *_spec))
+
+
+@feature(0.08)
+def node_loss(s, rng):
+    s.configure(faults={"schedule": [{"at": f"{rng.randrange(20, 200, 10)}s", "node_crash": {"node": "n2"}}]})
+    s.lag += 2 * RETRY_S
+
+
+@feature(0.08)
+def fault_rates(s, rng):
+    kind, repair = rng.choice(["node_crash", "node_crash", "kubelet_stall", "partition"]), rng.choice([30, 400])
+    s.configure(faults={"rates": [{"mtbf": "20m", "repair": f"{repair}s", kind: {"share": 1}}]})
+    s.lag += 3 * (repair + RETRY_S)  # outages may follow each other
+
+
+# Comparisons
+
+_REFUSE_WIDE = '''
+class RefuseWide:
+    """Shorten the waits of narrow pods by never running wide ones."""
+
+    name = "RefuseWide"
+
+    def filter(self, cycle, pod, nodes):
+        if pod.request("cpu") >= 3000:
+            return {"too wide": nodes.allocatable("cpu") >= 0}
+'''
+
+
+def _rival(s, additions):
+    s.rival = additions
+    s.configure(scheduler={"decision": {"kind": "uniform", "high": "40ms"}})  # verdicts need seeds that differ
+    s.lag += 1
+
+
+@feature(0.025, group="rival")
+def rival_without_preemption(s, rng):
+    _rival(s, {"disable": ["DefaultPreemption"]})
+
+
+@feature(0.025, group="rival")
+def rival_refusing_work(s, rng):
+    s.files["refuse_wide.py"] = _REFUSE_WIDE
+    _rival(s, {"filter": ["refuse_wide.py:RefuseWide"]})

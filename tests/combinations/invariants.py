@@ -1,0 +1,191 @@
+"""What must hold for every run and comparison. An invariant yields one message per violation."""
+
+from __future__ import annotations
+
+import math
+
+from .reference import (
+    INTERRUPTED,
+    RESOURCES,
+    Observed,
+    accepted,
+    capacity,
+    distributions,
+    end_of,
+    expected_metrics,
+    summarise,
+)
+from .scenario import US, Job
+
+TOLERANCE_S = 1e-3
+RESTART_LIMIT = 100
+"""Restarts without progress after which a run may give up."""
+
+
+def node_capacity(run: Observed):
+    """No node runs pods that request more than it has."""
+    for time in run.instants:
+        running = [pod for pod in run.holding(time) if _surely_holds(run, pod, time)]
+        for node in run.tables["nodes"]:
+            for column in RESOURCES.values():
+                held = sum(pod[column] for pod in running if pod["node"] == node["node"])
+                if held > capacity(node, column):
+                    yield f"{node['node']} holds {held} {column} of {capacity(node, column)} at {time / US} s"
+
+
+def _surely_holds(run: Observed, pod: dict, time: int) -> bool:
+    """Tell whether a bound pod counts: racing schedulers may overbook a node until its kubelet admits the pods."""
+    return not run.scenario.has("schedulers") or (pod["t_running_us"] is not None and pod["t_running_us"] <= time)
+
+
+def work(run: Observed):
+    """A completed replica received its work once, and each pod's work matches its time on the node."""
+    slowest, fastest = run.scenario.speeds
+    for job in run.submitted:
+        for pod in run.pods(job):
+            held = (min(end_of(pod), run.end_us) - pod["t_scheduled_us"]) / US if accepted(pod) else 0
+            done = pod["useful_s"] + pod["wasted_s"]
+            least, most = (held - run.scenario.lag) * slowest, held * fastest
+            if min(pod["useful_s"], pod["wasted_s"]) < 0 or not least - TOLERANCE_S <= done <= most + TOLERANCE_S:
+                yield f"{pod['pod']} did {pod['useful_s']} + {pod['wasted_s']} s of work in {held} s"
+            if pod["t_finished_us"] is not None and (job.is_service or pod["outcome"] in INTERRUPTED):
+                yield f"{pod['pod']} was stopped, but counts as finished"
+        for index, nominal in enumerate(() if job.is_service else job.run_times):
+            row, pods = run.replicas[job.name, index], run.pods(job, index)
+            missing = nominal - row["useful_s"]
+            if missing < -TOLERANCE_S or (row["state"] == "completed" and missing > TOLERANCE_S):
+                yield f"{job.name}/{index} is {row['state']} with {row['useful_s']} s of {nominal} s"
+            if sum(pod["t_finished_us"] is not None for pod in pods) > 1:
+                yield f"{job.name}/{index} completed more than once"
+
+
+def quotas(run: Observed):
+    """No queue or cohort holds more than its quota."""
+    queue_of = {job.name: job.queue for job in run.scenario.jobs}
+    for queues, limit in run.scenario.quotas.items():
+        for time in run.instants:
+            held = sum(pod["cpu_milli"] for pod in run.holding(time) if queue_of[pod["workload"]] in queues) / 1000
+            if held > limit:
+                yield f"{'+'.join(queues)} holds {held} CPUs of {limit} at {time / US} s"
+
+
+def gangs(run: Observed):
+    """Whenever a member of a gang gets or keeps a node, ``gang_min`` members are bound or have completed."""
+    lag = run.scenario.lag * US
+    for job in run.submitted:
+        if job.gang_min == 1 or run.scenario.has("no_gang_plugin"):
+            continue
+        bound = [pod for pod in run.pods(job) if pod["t_scheduled_us"] is not None]
+        starts = {pod["t_scheduled_us"] for pod in bound}
+        after_ends = {end_of(pod) + 2 * lag + 1 for pod in bound}
+        for time in sorted(starts | after_ends):
+            members = {
+                pod["replica"]
+                for pod in bound
+                if pod["t_scheduled_us"] <= time + lag and (pod["t_finished_us"] or end_of(pod) >= time - lag)
+            }
+            active = time in starts or any(pod["t_scheduled_us"] <= time < end_of(pod) for pod in bound)
+            if active and len(members) < job.gang_min and time + lag <= run.end_us:
+                yield f"{job.name} has {len(members)} of {job.gang_min} members at {time / US} s"
+
+
+def submissions(run: Observed):
+    """A job is submitted when the trace says, or when the last job that it depends on ends."""
+    for job in run.submitted:
+        due = max([job.submit * US, *(end_of(run.jobs[name]) for name in job.after)])
+        if any(pod["t_create_us"] < due for pod in run.pods(job)):
+            yield f"{job.name} has a pod before it is due at {due / US} s"
+        submitted = run.jobs[job.name]["t_submit_us"]
+        latest = due + run.scenario.lag * US
+        if latest <= run.end_us and not due <= submitted <= latest:
+            yield f"{job.name} was due at {due / US} s and submitted at {submitted / US} s"
+
+
+def completion(run: Observed):
+    """Every feasible job completes, unless the restart rules kill it or the run has a reason to stop."""
+    scenario = run.scenario
+    stuck = [job for job in scenario.jobs if not _feasible(run, job)]
+    at_horizon = f"{run.end_us // US}s" == scenario.replay.get("horizon")
+    thrashed = scenario.may_thrash and run.warnings and any(j["restarts"] >= RESTART_LIMIT for j in run.jobs.values())
+    if at_horizon or thrashed or (stuck and scenario.strict_order):
+        return
+    for job in scenario.jobs:
+        row = run.jobs.get(job.name)
+        if row is None:
+            yield f"the run ended before {job.name} was submitted"
+        elif job not in stuck and row["t_end_us"] is None and (job.deleted or not job.is_service):
+            yield f"{job.name} is {row['state']} ({run.recorded[job.name]['reason']}) at {run.end_us / US} s"
+
+
+def _feasible(run: Observed, job: Job) -> bool:
+    refused = run.policy == "rival" and run.scenario.has("rival_refusing_work") and job.cpu >= 3
+    needed = (other for other in run.scenario.jobs if other.name in job.after)
+    return job.feasible and not refused and all(_feasible(run, other) for other in needed)
+
+
+def tables(run: Observed):
+    """The tables ``replicas`` and ``jobs`` equal the recomputation, and every pod belongs to one of their rows."""
+    replicas = [((row["workload"], row["replica"]), row) for row in run.tables["replicas"]]
+    jobs = [(row["job"], row) for row in run.tables["jobs"]]
+    for rows, expected in ((replicas, run.replicas), (jobs, run.jobs)):
+        if (keys := sorted(key for key, _ in rows)) != sorted(expected):
+            yield f"rows are {keys}, expected {sorted(expected)}"
+            return
+        for key, row in rows:
+            yield from _differences(f"{key}: ", row, expected[key])
+    for pod in run.tables["pods"]:
+        surplus = pod["replica"] == -1 and run.scenario.lag  # from a controller with a stale cache
+        if (pod["job"], pod["replica"]) not in run.replicas and not surplus:
+            yield f"{pod['pod']} belongs to no replica"
+
+
+def metrics(run: Observed):
+    """The report's values equal the recomputation."""
+    yield from _differences("", run.metrics, expected_metrics(run))
+
+
+def paired_differences(runs: list[Observed], comparison):
+    """Policies are compared on the replicas and jobs that have a value under both."""
+    for baseline, rival in _pairs(runs):
+        if not all(any(map(accepted, run.tables["pods"])) for run in (baseline, rival)):
+            continue
+        rows = comparison.pairs[comparison.pairs["seed"] == str(rival.seed)]
+        reported = {(row.metric, row.part): row.diff for row in rows.itertuples()}
+        ours, theirs = distributions(rival), distributions(baseline)
+        for family in ours:
+            common = ours[family].keys() & theirs[family].keys()
+            a, b = (summarise(family, [side[family][key] for key in common]) for side in (ours, theirs))
+            expected = {key: a[key] - b[key] if common else None for key in a}
+            yield from _differences(f"seed {rival.seed}: ", reported, expected)
+
+
+def verdicts(runs: list[Observed], comparison):
+    """A policy that completed less work with every seed is not called better."""
+    pairs = list(_pairs(runs))
+    if pairs and all(_completed(rival) < _completed(baseline) for baseline, rival in pairs):
+        for row in comparison.frame[comparison.frame["verdict"] == "better"].itertuples():
+            yield f"the rival completed less work, but is better in {row.metric}"
+
+
+def _completed(run: Observed) -> set[str]:
+    return {name for name, job in run.jobs.items() if job["state"] == "completed"}
+
+
+def _pairs(runs: list[Observed]):
+    baselines = {run.seed: run for run in runs if run.policy != "rival"}
+    return ((baselines[run.seed], run) for run in runs if run.policy == "rival")
+
+
+def _differences(prefix: str, actual: dict, expected: dict):
+    for key, wanted in expected.items():
+        value = actual.get(key)
+        if isinstance(value, float) and wanted is not None:
+            equal = math.isclose(value, wanted, rel_tol=1e-9, abs_tol=1e-5)
+        else:
+            equal = value == wanted or (isinstance(value, float) and math.isnan(value))
+        if not equal:
+            yield f"{prefix}{key} is {value}, expected {wanted}"
+
+
+RUN_INVARIANTS = (node_capacity, work, quotas, gangs, submissions, completion, tables, metrics)
+COMPARISON_INVARIANTS = (paired_differences, verdicts)

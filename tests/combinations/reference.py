@@ -1,0 +1,236 @@
+"""Naive recomputation of the accounting tables and metrics from the drawn trace and the tables ``pods`` and ``nodes``.
+
+This is the oracle: it uses plain Python and imports nothing from ksched.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from functools import cached_property
+
+from .scenario import US, Job, Scenario
+
+INTERRUPTED = ("preempted", "evicted", "failed")
+LOST = ("killed", "failed")
+RESOURCES = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
+SLOWDOWN_BOUND_S = 10
+
+
+@dataclass
+class Observed:
+    """What one run produced, as plain rows, with the expected ``replicas`` and ``jobs``."""
+
+    scenario: Scenario
+    policy: str
+    seed: int
+    end_us: int
+    warnings: list[str]
+    tables: dict[str, list[dict]]
+    metrics: dict[tuple[str, str], float]
+
+    def pods(self, job: Job, replica: int | None = None) -> list[dict]:
+        pods = self.tables["pods"]
+        return [pod for pod in pods if pod["workload"] == job.name and replica in (None, pod["replica"])]
+
+    def holding(self, time: int) -> list[dict]:
+        """Return the pods that hold a node just after an instant."""
+        return [pod for pod in self.tables["pods"] if accepted(pod) and pod["t_scheduled_us"] <= time < end_of(pod)]
+
+    @cached_property
+    def instants(self) -> list[int]:
+        """Return every time at which allocation or capacity may change."""
+        times = {pod[key] for pod in self.tables["pods"] for key in ("t_scheduled_us", "t_end_us")}
+        times |= {node[key] for node in self.tables["nodes"] for key in ("t_add_us", "t_remove_us")}
+        return sorted((times | {0, self.end_us}) - {None})
+
+    @cached_property
+    def recorded(self) -> dict[str, dict]:
+        """Return the rows of the run's own table ``jobs`` by name."""
+        return {row["job"]: row for row in self.tables["jobs"]}
+
+    @cached_property
+    def submitted(self) -> list[Job]:
+        return [job for job in self.scenario.jobs if job.submit * US <= self.end_us]
+
+    @cached_property
+    def replicas(self) -> dict[tuple[str, int], dict]:
+        return {(job.name, index): _replica(self, job, index) for job in self.submitted for index in range(job.size)}
+
+    @cached_property
+    def jobs(self) -> dict[str, dict]:
+        return {job.name: _job([self.replicas[job.name, i] for i in range(job.size)]) for job in self.submitted}
+
+
+def accepted(pod: dict) -> bool:
+    reason = pod["reason"] or ""
+    return pod["t_scheduled_us"] is not None and not reason.startswith(("OutOf", "TaintToleration"))
+
+
+def end_of(row: dict) -> float:
+    return math.inf if row["t_end_us"] is None else row["t_end_us"]
+
+
+def capacity(node: dict, column: str) -> int:
+    return node["gpu_count"] * 1000 if column == "gpu_milli" else node[column]
+
+
+def _replica(run: Observed, job: Job, index: int) -> dict:
+    pods = run.pods(job, index)
+    # Jobs that wait for others, or for the set-up of the cluster, are checked by the invariant `submissions`.
+    submit = run.recorded[job.name]["t_submit_us"] if job.after or job.submit <= run.scenario.lag else job.submit * US
+    state, end = _ending(run, job, pods, submit)
+    until = run.end_us if end is None else end
+    start, held = None, 0
+    for position, pod in enumerate(pods):
+        if accepted(pod) and pod["t_scheduled_us"] <= until:
+            start = pod["t_scheduled_us"] if start is None else start
+            released = min(end_of(pod), until, *(later["t_create_us"] for later in pods[position + 1 :]))
+            held += max(released - pod["t_scheduled_us"], 0)
+    useful, wasted = sum(pod["useful_s"] for pod in pods), sum(pod["wasted_s"] for pod in pods)
+    if state in LOST and not job.is_service:
+        useful, wasted = 0, useful + wasted
+    return job.requests | {
+        "state": "never_started" if start is None and state not in LOST else state,
+        "t_submit_us": submit,
+        "t_create_us": pods[0]["t_create_us"] if pods else None,
+        "t_start_us": start,
+        "t_end_us": end,
+        "wait_s": (until - submit - held) / US,
+        "nominal_s": job.run_times[index],
+        "restarts": len(pods[1:]),
+        "preemptions": sum(pod["outcome"] == "preempted" for pod in pods),
+        "useful_s": useful,
+        "wasted_s": wasted,
+    }
+
+
+def _ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str, int | None]:
+    """Apply the restart rules to find the state of a replica that started, and when it ended."""
+    if finishes := [pod["t_finished_us"] for pod in pods if pod["t_finished_us"] is not None]:
+        return "completed", min(finishes)
+    deleted = math.inf
+    if job.deleted is not None and run.recorded[job.name]["reason"] != "WaitingForDependency":
+        deleted = job.deleted * US + (submit - job.submit * US if job.after else 0)
+    fatal = [pod for pod in run.pods(job) if _is_fatal(run.scenario, pod)]
+    gang_is_lost = job.gang_min > max(1, job.size - len(fatal)) and not run.scenario.has("no_gang_plugin")
+    if causes := [pod for pod in pods if pod in fatal] or (fatal if gang_is_lost else []):
+        state = "failed" if causes[-1]["outcome"] == "failed" else "killed"
+        return state, min(end_of((pods or causes)[-1]), deleted, run.end_us)
+    return ("deleted", deleted) if deleted <= run.end_us else ("still_running", None)
+
+
+def _is_fatal(scenario: Scenario, pod: dict) -> bool:
+    """Tell whether a pod was stopped in a way after which nothing replaces it."""
+    preempted = pod["outcome"] == "preempted" and not scenario.has("checkpoints")
+    out_of_memory = pod["reason"] in ("Evicted", "OOMKilled") and scenario.has("memory_pressure")
+    return scenario.has("bare_pods") and (preempted or out_of_memory)
+
+
+def _job(replicas: list[dict]) -> dict:
+    def column(name):
+        return [replica[name] for replica in replicas]
+
+    states, submit = set(column("state")), min(column("t_submit_us"))
+    start = min((time for time in column("t_start_us") if time is not None), default=None)
+    end = None if None in column("t_end_us") else max(column("t_end_us"))
+    if lost := [replica for replica in replicas if replica["state"] in LOST]:
+        state = min(lost, key=end_of)["state"]
+    elif len(states) == 1:
+        (state,) = states
+    else:
+        state = "still_running" if end is None else "deleted"
+    return {
+        "state": state,
+        "replicas": len(replicas),
+        "t_submit_us": submit,
+        "t_start_us": start,
+        "t_end_us": end,
+        "wait_s": max(column("wait_s")),
+        "jct_s": (end - submit) / US if state == "completed" else None,
+        "nominal_s": None if None in column("nominal_s") else max(column("nominal_s")),
+        **{name: sum(column(name)) for name in ("restarts", "preemptions", *RESOURCES.values())},
+        **{
+            f"{kind}_{resource}_s": sum(row[f"{kind}_s"] * row[f"{resource}_milli"] / 1000 for row in replicas)
+            for kind in ("useful", "wasted")
+            for resource in ("cpu", "gpu")
+        },
+    }
+
+
+def distributions(run: Observed) -> dict[str, dict]:
+    """Return the values behind each family of time metrics, by replica or job."""
+    replicas, jobs = run.replicas.items(), run.jobs.items()
+    completed = {name: job for name, job in jobs if job["state"] == "completed"}
+    return {
+        "pending": {
+            key: row["wait_s"] - (row["t_create_us"] - row["t_submit_us"]) / US
+            for key, row in replicas
+            if row["t_start_us"] is not None
+        },
+        "completion": {
+            key: (row["t_end_us"] - row["t_create_us"]) / US for key, row in replicas if row["state"] == "completed"
+        },
+        "job_wait": {name: job["wait_s"] for name, job in jobs if job["t_start_us"] is not None},
+        "job_completion": {name: job["jct_s"] for name, job in completed.items()},
+        "slowdown": {
+            name: max(1, job["jct_s"] / max(job["nominal_s"], SLOWDOWN_BOUND_S)) for name, job in completed.items()
+        },
+    }
+
+
+def summarise(family: str, values) -> dict[tuple[str, str], float | None]:
+    """Return the mean and the linearly interpolated percentiles of a family of metrics."""
+    ordered = sorted(values)
+
+    def percentile(percent):
+        position = (len(ordered) - 1) * percent / 100
+        low, high = ordered[math.floor(position)], ordered[math.ceil(position)]
+        return low + (high - low) * (position % 1)
+
+    summary = {(f"{family}_mean", ""): sum(ordered) / len(ordered) if ordered else None}
+    for percent in (99,) if family == "slowdown" else (50, 95, 99):
+        summary[f"{family}_p{percent}", ""] = percentile(percent) if ordered else None
+    return summary
+
+
+def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
+    """Return the report's values by metric and part; None means undefined."""
+    jobs, replicas = list(run.jobs.values()), list(run.replicas.values())
+    all_done = all(row["state"] in ("completed", "deleted") for row in replicas)
+    first = min(job["t_submit_us"] for job in jobs)
+    expected = {
+        ("submitted_jobs", ""): len(jobs),
+        ("completed_jobs", ""): sum(job["state"] == "completed" for job in jobs),
+        ("lost_jobs", ""): sum(job["state"] in LOST for job in jobs),
+        ("never_started_jobs", ""): sum(job["state"] == "never_started" for job in jobs),
+        ("finished_pods", ""): sum(row["state"] == "completed" for row in replicas),
+        ("unscheduled_pods", ""): sum(row["t_start_us"] is None for row in replicas),
+        ("preempted_pods", ""): sum(pod["outcome"] == "preempted" for pod in run.tables["pods"]),
+        ("makespan", ""): (max(map(end_of, jobs)) - first) / US if all_done else None,
+    }
+    for family, values in distributions(run).items():
+        expected |= summarise(family, values.values())
+    for resource in RESOURCES:
+        expected |= _resource_metrics(run, resource)
+    return expected
+
+
+def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], float | None]:
+    column, mean, peak, offered_s = RESOURCES[resource], 0, 0, 0
+    for time, following in zip(run.instants, [*run.instants[1:], run.end_us], strict=True):
+        nodes = [n for n in run.tables["nodes"] if n["t_add_us"] <= time < (n["t_remove_us"] or math.inf)]
+        names = {node["node"] for node in nodes}
+        held = sum(pod[column] for pod in run.holding(time) if pod["node"] in names)
+        total = sum(capacity(node, column) for node in nodes)
+        share = 100 * held / total if total else 0
+        peak = max(peak, share)
+        mean += share * (following - time) / run.end_us
+        offered_s += total / 1000 * (following - time) / US
+    if not offered_s:
+        return {}
+    expected = {("allocation_mean", resource): mean, ("allocation_max", resource): peak}
+    if resource != "memory":
+        expected["goodput", resource] = 100 * sum(job[f"useful_{resource}_s"] for job in run.jobs.values()) / offered_s
+        expected["wasted_work", resource] = sum(job[f"wasted_{resource}_s"] for job in run.jobs.values()) / 3600
+    return expected

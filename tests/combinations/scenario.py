@@ -1,0 +1,207 @@
+"""A drawn trace and experiment as plain data, and their files. Times are in seconds, CPU in cores."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from pathlib import Path
+from random import Random
+
+import yaml
+
+from ksched.traces import Trace, write_trace
+from ksched.traces.build import table_of
+from ksched.traces.schema import TABLES, Manifest, WorkloadKind
+
+US = 1_000_000
+GIB = 1 << 30
+QUEUES = ("red", "blue")
+SPARE_CPU = 0.5
+"""Extra CPU in every node and quota, so that a small service that never ends makes no job infeasible."""
+
+
+@dataclass
+class Node:
+    name: str
+    cpu: float
+    rack: str
+    gpus: int = 0
+    joins: int | None = None
+    leaves: int | None = None
+
+
+@dataclass
+class Job:
+    name: str
+    submit: int
+    cpu: float
+    run_times: list[int | None]
+    """One per replica; None for the replicas of a service."""
+    queue: str = QUEUES[0]
+    gang_min: int = 1
+    gpu_milli: int = 0
+    priority: int = 0
+    deadline: int | None = None
+    deleted: int | None = None
+    after: list[str] = field(default_factory=list)
+    feasible: bool = True
+
+    @property
+    def size(self) -> int:
+        return len(self.run_times)
+
+    @property
+    def is_service(self) -> bool:
+        return self.run_times[0] is None
+
+    @property
+    def requests(self) -> dict[str, int]:
+        """Return the requests of one replica, keyed by result column."""
+        return {"cpu_milli": round(self.cpu * 1000), "memory_b": int(self.cpu * GIB), "gpu_milli": self.gpu_milli}
+
+
+@dataclass
+class Scenario:
+    """The inputs of an experiment, and what the invariants may expect of its runs.
+
+    The first two nodes share a rack and never leave for good. Every feasible job fits on them with all its replicas.
+    """
+
+    seed: int
+    features: tuple[str, ...]
+    nodes: list[Node]
+    jobs: list[Job]
+    policy: dict = field(default_factory=dict)
+    cluster: dict = field(default_factory=dict)
+    replay: dict = field(default_factory=lambda: {"mode": "timestamp", "expand": "workloads"})
+    rival: dict | None = None
+    """A second policy, as additions to the first."""
+    files: dict[str, str] = field(default_factory=dict)
+    quotas: dict[tuple[str, ...], float] = field(default_factory=dict)
+    """The most CPU that a set of queues may hold together."""
+    lag: float = 0
+    """Upper bound on the delay between an event and its record in the api-server."""
+    speeds: tuple[float, float] = (1, 1)
+    """Bounds on the speed of a pod, relative to the trace."""
+    strict_order: bool = False
+    """A job that never starts may block those behind it."""
+    may_thrash: bool = False
+    """A job may be evicted on every attempt."""
+
+    def has(self, *features: str) -> bool:
+        return any(feature in self.features for feature in features)
+
+    def configure(self, **options: object) -> None:
+        """Merge options into the experiment's ``cluster``."""
+        self.cluster = merged(self.cluster, options)
+
+    def enable(self, plugin: str, **args: object) -> None:
+        """Add a plugin to the policy."""
+        self.policy = merged(self.policy, {"filter": [plugin]} | ({"args": {plugin: args}} if args else {}))
+
+    def write(self, folder: Path) -> Path:
+        """Write the trace and the experiment into a folder and return the experiment's path."""
+        write_trace(self._trace(), folder / "trace", force=True)
+        axes = {"policy": {"drawn": self.policy}, "seed": [self.seed]}
+        if self.rival is not None:
+            axes["policy"]["rival"] = merged(self.policy, self.rival)
+            axes["seed"] = [self.seed, self.seed + 1, self.seed + 2]
+        experiment = {
+            "name": "combination",
+            "axes": axes,
+            "primary": ["pending_mean", "completion_mean"],
+            "trace": {"path": "trace", "replay": self.replay},
+            "cluster": self.cluster,
+        }
+        text = yaml.safe_dump(experiment, sort_keys=False, default_flow_style=None, width=120)
+        for name, content in (self.files | {"experiment.yaml": text}).items():
+            (folder / name).write_text(content)
+        return folder / "experiment.yaml"
+
+    def _trace(self) -> Trace:
+        jobs = sorted(self.jobs, key=lambda job: job.submit)
+        ids = {job.name: number for number, job in enumerate(jobs)}
+        pods = [_pod_row(job, index, ids) for job in jobs for index in range(job.size)]
+        rows = {
+            "nodes": [_node_row(node) | {"node_id": number} for number, node in enumerate(self.nodes)],
+            "workloads": [_workload_row(job, ids) for job in jobs],
+            "pods": [pod | {"pod_id": number} for number, pod in enumerate(pods)],
+        }
+        tables = {
+            name: table_of(TABLES[name], {key: [row[key] for row in table] for key in table[0]})
+            for name, table in rows.items()
+        }
+        return Trace.from_tables(Manifest(name="drawn", source=f"seed {self.seed}"), tables, "drawn")
+
+
+def base_scenario(seed: int, features: tuple[str, ...]) -> Scenario:
+    """Draw three nodes and enough single-pod jobs to make some wait."""
+    rng = Random(f"{seed} trace")
+    nodes = [
+        Node("n0", 4 + SPARE_CPU, "r0"),
+        Node("n1", 4 + SPARE_CPU, "r0"),
+        Node("n2", rng.choice([2, 4]) + SPARE_CPU, "r1"),
+    ]
+    grid = rng.choice([1, 20])  # a coarse grid makes events coincide
+    submits = sorted([0, *(rng.randrange(0, 160, grid) for _ in range(rng.randint(6, 10)))])
+    jobs = [
+        Job(f"j{number}", submit, rng.choice([1, 2, 3, 4]), [rng.randrange(20, 260, grid)], rng.choice(QUEUES))
+        for number, submit in enumerate(submits)
+    ]
+    return Scenario(seed, features, nodes, jobs)
+
+
+def merged(base, more):
+    """Merge mappings recursively and concatenate lists."""
+    if isinstance(base, dict) and isinstance(more, dict):
+        return base | {key: merged(base.get(key), value) for key, value in more.items()}
+    return base + more if isinstance(base, list) else more
+
+
+def _us(seconds: int | None) -> int | None:
+    return None if seconds is None else seconds * US
+
+
+def _node_row(node: Node) -> dict:
+    return {
+        "name": node.name,
+        "t_add": _us(node.joins),
+        "t_remove": _us(node.leaves),
+        "cpu_milli": node.cpu * 1000,
+        "memory_b": int(node.cpu * 2 * GIB),
+        "gpu_count": node.gpus,
+        "gpu_model": "T4" if node.gpus else None,
+        "zone": f"zone-{node.rack}",
+        "rack": node.rack,
+        "count": 1,
+    }
+
+
+def _workload_row(job: Job, ids: dict[str, int]) -> dict:
+    return {
+        "workload_id": ids[job.name],
+        "name": job.name,
+        "queue": job.queue,
+        "kind": (WorkloadKind.SERVICE if job.is_service else WorkloadKind.JOB).value,
+        "t_submit": _us(job.submit),
+        "t_end": _us(job.deleted),
+        "priority": job.priority,
+        "gang_min": job.gang_min,
+        "n_pods": job.size,
+        "deadline": _us(job.deadline),
+        "deps": [ids[name] for name in job.after] or None,
+    }
+
+
+def _pod_row(job: Job, index: int, ids: dict[str, int]) -> dict:
+    return job.requests | {
+        "workload_id": ids[job.name],
+        "index": index,
+        "attempt": 0,
+        "t_submit": _us(job.submit),
+        "t_end": _us(job.deleted),
+        "run_us": _us(job.run_times[index]),
+        "censor_left": False,
+        "censor_right": False,
+        "gpu_count": 1 if job.gpu_milli else 0,
+        "quality": 0,
+    }
