@@ -121,7 +121,7 @@ class QueueOptions:
 class _Heap:
     """The pods of one place by key; equal keys leave in the order they came.
 
-    A pod that is removed leaves its entry behind, which is dropped when it comes to the top.
+    A pod that is removed leaves its entry behind, which is dropped when it comes to the top or most are stale.
     """
 
     def __init__(self, place: Place) -> None:
@@ -156,6 +156,9 @@ class _Heap:
         self.size -= 1
         if not self.size:
             self._entries.clear()
+        elif len(self._entries) > 2 * self.size + 32:
+            self._entries = [entry for entry in self._entries if entry[2].entry is entry]
+            heapify(self._entries)
 
     def resort(self, queued: QueuedPod, key: Any) -> None:
         assert queued.entry is not None
