@@ -10,6 +10,8 @@ import importlib
 from importlib import metadata as _metadata
 from typing import TYPE_CHECKING, Any
 
+from ksched import _compat
+
 if TYPE_CHECKING:
     from ksched.experiments import run_experiment as run_experiment
     from ksched.framework import Framework as Framework
@@ -18,9 +20,9 @@ if TYPE_CHECKING:
     from ksched.framework.explain.manifests import explain_objects as explain  # noqa: F401
     from ksched.inspection.diff import diff as diff
     from ksched.inspection.divergence import divergences as divergences
+    from ksched.inspection.explain import explain_run as explain_run
     from ksched.inspection.life import life as life
     from ksched.inspection.session import RunSession as RunSession
-    from ksched.inspection.session import explain_run as explain_run
     from ksched.inspection.session import open_run as open_run
     from ksched.inspection.session import start_run as start_run
     from ksched.inspection.session import start_trace as start_trace
@@ -33,6 +35,8 @@ if TYPE_CHECKING:
     from ksched.testing import check_plugin as check_plugin
     from ksched.traces import load_trace as load_trace
     from ksched.tuning import tune as tune
+
+_compat.install()
 
 try:
     __version__ = _metadata.version("ksched")
@@ -49,7 +53,7 @@ _PUBLIC = {
     "diff": "ksched.inspection.diff:diff",
     "divergences": "ksched.inspection.divergence:divergences",
     "explain": "ksched.framework.explain.manifests:explain_objects",
-    "explain_run": "ksched.inspection.session:explain_run",
+    "explain_run": "ksched.inspection.explain:explain_run",
     "life": "ksched.inspection.life:life",
     "load_configuration": "ksched.framework:load_configuration",
     "load_trace": "ksched.traces:load_trace",

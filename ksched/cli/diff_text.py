@@ -34,6 +34,8 @@ def print_diff(found: RunDiff, *, limit: int) -> None:
     console = Console(highlight=False, soft_wrap=False)
     for side, run in (("a", found.a), ("b", found.b)):
         console.print(Text(f"{side}: {run.label} (run {run.run_id})"))
+    for note in dict.fromkeys(note for decision in found.decisions for note in decision.notes):
+        console.print(Text(note, style="dim"))
     if not found.differing:
         console.print(Text("\nno decision differs", style=_TITLE))
     for number, decision in enumerate(found.decisions, start=1):
@@ -58,6 +60,8 @@ def _print_decision(console: Console, decision: DecisionDiff) -> None:
 
 
 def _amounts(free: dict[str, int]) -> str:
+    if not free:
+        return "no such node"
     return ", ".join(f"{name.removesuffix('_milli').removesuffix('_b')} {_amount(name, n)}" for name, n in free.items())
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import json
+import math
 import sys
 from dataclasses import asdict
 from pathlib import Path
@@ -73,7 +74,7 @@ def explain(
     if not pod:
         raise InputError("which pod?", where="--pod", hint="for example --pod default/web-0")
     if results is not None:
-        from ksched.inspection.session import explain_run
+        from ksched.inspection.explain import explain_run
 
         for option, given in (("profile", profile), ("kubernetes", kubernetes)):
             if given is not None:
@@ -143,11 +144,14 @@ def _message(said: Explanation) -> str | None:
 
 def as_json(said: Explanation, wanted: frozenset[str]) -> dict[str, Any]:
     """An explanation as plain data, with the rejections and scores of the ``wanted`` nodes."""
+    from ksched.inspection.stored_explanation import StoredExplanation
+
     decision = said.decision
     rejections = said.rejections().to_dict("records")
     scores: dict[str, dict[str, Any]] = {}
     for row in said.score_table().to_dict("records"):
         cell = {key: row[key] for key in ("raw", "normalized", "weight", "points")}
+        cell["raw"] = cell["raw"] if math.isfinite(cell["raw"]) else None
         scores.setdefault(row["node"], {})[row["plugin"]] = cell
     ranking = said.ranking()
     tried = said.gated is None and said.refused is None
@@ -159,14 +163,14 @@ def as_json(said: Explanation, wanted: frozenset[str]) -> dict[str, Any]:
         "total": decision.score if tried else None,
         "tied": decision.tied,
         "message": _message(said),
-        "rejections": [row for row in rejections if row["node"] in wanted],
+        "rejections": [row for row in rejections if row["node"] is None or row["node"] in wanted],
         "scores": [
             {"node": name, "total": total, "plugins": scores.get(name, {})}
             for name, total in zip(ranking["node"].tolist(), ranking["total"].tolist(), strict=True)
             if name in wanted
         ],
         "obstacles": {name: [asdict(each) for each in found] for name, found in said.obstacles.items()},
-        "lookedAt": int(said.looked_at.sum()),
+        "lookedAt": decision.evaluated if isinstance(said, StoredExplanation) else int(said.looked_at.sum()),
         "skippedFilters": sorted(said.pre_filter.skipped),
         "skippedScores": sorted(said.skipped_scores),
         "notes": list(said.notes),

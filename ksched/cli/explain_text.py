@@ -17,6 +17,7 @@ from rich.text import Text
 
 from ksched.framework.explain.missing import command
 from ksched.framework.status import Code
+from ksched.inspection.stored_explanation import StoredExplanation
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -37,6 +38,9 @@ def print_explanation(said: Explanation, wanted: frozenset[str], *, limit: int, 
     ``seed`` is named where it decided between equals, if the user gave it.
     """
     console = Console(highlight=False, soft_wrap=False)
+    if isinstance(said, StoredExplanation):
+        _print_stored(console, said, wanted, limit)
+        return
     feasible = int(said.feasible.sum())
     console.print(Text(said.answer, style=_TITLE))
     for remark in said.remarks:
@@ -51,6 +55,25 @@ def print_explanation(said: Explanation, wanted: frozenset[str], *, limit: int, 
     _print_scores(console, said, wanted, limit)
     console.print()
     console.print(_choice(said, seed))
+
+
+def _print_stored(console: Console, explanation: StoredExplanation, wanted: frozenset[str], limit: int) -> None:
+    decision = explanation.decision
+    console.print(Text(explanation.answer, style=_TITLE))
+    _title(console, f"{explanation.pod.key}: {_nodes(decision.nodes)}, {decision.feasible} feasible")
+    for note in explanation.notes:
+        console.print(Text(note, style="dim"))
+    if decision.rejections:
+        _title(console, "Rejected")
+    for each in decision.rejections:
+        console.print(Text.assemble("  ", (each.plugin, "yellow"), f": {each.reason} ({_nodes(each.nodes)})"))
+    ranking = explanation.ranking()
+    shown = ranking[ranking["node"].isin(wanted)]
+    if not shown.empty:
+        _title(console, "Points, best node first")
+        console.print(_ranking_table(explanation, shown.head(limit), console.width))
+    if wanted != set(explanation.nodes) and (unranked := wanted - set(shown["node"])):
+        console.print(Text(f"\nNo points are stored for {', '.join(sorted(unranked))}."))
 
 
 def _nodes(count: int) -> str:

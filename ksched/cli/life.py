@@ -30,6 +30,6 @@ def life(
     found = life_of(results, pod, run, only=only or (), experiment=experiment, data=data)
     if output == "json":
         events = found.table.to_dict("records")
-        typer.echo(json.dumps({"pod": found.pod, "run": found.run, "events": events}, indent=2))
+        typer.echo(json.dumps({"pod": found.pod, "run": found.run, "events": events, "notes": found.notes}, indent=2))
     else:
         typer.echo(found.text(limit))

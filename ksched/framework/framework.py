@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from ksched.framework.batch_plan import BatchPlan
-from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
+from ksched.framework.binding_cycle import PluginsBySpec, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
@@ -31,6 +31,7 @@ from ksched.framework.decide.evaluator import Algorithm, evaluator
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
 from ksched.framework.decide.node_order import NodeOrder
 from ksched.framework.decide.plain import best
+from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decisions import Candidate, Decision, Outcome, Tally
@@ -44,6 +45,7 @@ from ksched.framework.preempt.preemption import DryRuns, Failure, RowMemory
 from ksched.framework.preempt.what_if import WhatIf
 from ksched.framework.protocols import PostFilterResult, has_method
 from ksched.framework.queue_view import OtherPodsView
+from ksched.framework.released import ReleasedDryRuns, ReleasedFramework
 from ksched.framework.served_resources import ServedResources
 from ksched.framework.status import Code, Status
 from ksched.objects import Node
@@ -54,7 +56,7 @@ _MEMORIES = 8
 """Memories that PostFilter plugins share between signatures; each may hold a line of pods for every node."""
 
 
-class Framework(BindingCycle):
+class Framework(ReleasedFramework):
     """The plugins of one profile and their caches over one table.
 
     ``seed`` keys every draw. ``tie_break`` says how one of several best nodes is chosen. ``plugins`` are instances by
@@ -233,19 +235,41 @@ class Framework(BindingCycle):
 
     # -- nominated pods -------------------------------------------------------------------------------------
 
-    def what_if(self, evaluation: Evaluation) -> WhatIf:
-        """The filters that do not skip the pod, for asking about a table that is changed in a fork."""
+    def what_if(
+        self,
+        evaluation: Evaluation | None = None,
+        cycle: Cycle | None = None,
+        pod: PodView | None = None,
+        outcome: PreFilterOutcome | None = None,
+        *,
+        entry: object = None,
+    ) -> WhatIf:
+        """Return the filters that do not skip the pod, for asking about a table that is changed in a fork.
+
+        Only ``evaluation`` is needed. The form of 0.1.0, ``what_if(entry, cycle, pod, outcome)``, is accepted too.
+        """
+        if evaluation is None or cycle is not None:
+            evaluation = self._evaluation_of(cycle, pod, outcome)
         return WhatIf(self.deciding, evaluation, self.nominator)
 
-    def nominated_verdicts(self, evaluation: Evaluation, rows: IntArray | None = None) -> Int32Array:
-        """Verdict ids int32 of ``rows`` (None: all) while the nominated pods the pod must yield to run there.
+    def nominated_verdicts(
+        self,
+        evaluation: Evaluation | WhatIf | None = None,
+        rows: IntArray | None = None,
+        *,
+        what_if: WhatIf | None = None,
+        entry: object = None,
+    ) -> Int32Array:
+        """Return verdict ids of ``rows`` (None: all) with the nominated pods that the pod must yield to in place.
 
-        0 where there are none.
+        The id is 0 where there are none. The form of 0.1.0, ``nominated_verdicts(what_if, entry)``, is accepted too.
         """
-        what_if = self.what_if(evaluation)
+        if isinstance(evaluation, WhatIf):
+            what_if, evaluation, rows = evaluation, None, None
+        what_if = what_if or self.what_if(evaluation)
         if rows is not None:
             return what_if.with_nominated(rows)
-        if what_if.is_local:
+        if what_if.is_local and evaluation is not None:
             if evaluation.kept.nominated is None:
                 evaluation.kept.nominated = NominatedPass(self.table, self.nominator)
             column: NominatedPass = evaluation.kept.nominated
@@ -338,7 +362,7 @@ class Framework(BindingCycle):
         failure = cycle.failure
         if failure is None:
             raise RuntimeError("PostFilter is for a cycle in which schedule found no node")
-        return DryRuns(
+        return ReleasedDryRuns(
             failure,
             self.deciding,
             what_if=partial(self.what_if, failure.evaluation),

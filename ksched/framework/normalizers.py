@@ -65,6 +65,11 @@ class MinMaxNormalizer:
             return np.zeros_like(raw)
         return _scaled(raw - low, high - low)
 
+    def within_bounds(self, inputs: Any) -> bool:
+        """Return whether :meth:`apply` is certain to give 0..100: the range is finite and cannot overflow."""
+        low, high = inputs
+        return bool(high - low <= np.iinfo(np.int64).max // MAX_NODE_SCORE)
+
 
 def _scaled(raw: Raw, highest: Any) -> Raw:
     """``raw`` as a share of ``highest`` in 0..100; what is not finite is judged afterwards."""

@@ -7,15 +7,18 @@ at the very first did both face the same state; later ones differ in what came b
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field
+from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ksched.errors import InputError
+from ksched.inspection.explain import RunExplainer
 from ksched.inspection.recorded_choices import Choice, RecordedChoices
-from ksched.inspection.reopen import RecordedRun, cells_of, check_known, find_run, open_directory, pods_table, spec_of
-from ksched.inspection.session import RunSession
+from ksched.inspection.reopen import RecordedRun, cells_of, check_known, find_run, open_directory, pods_table
 from ksched.inspection.side_by_side import Row, compared
 
 if TYPE_CHECKING:
@@ -33,6 +36,7 @@ class DecisionDiff:
 
     ``numbers`` are the decisions' ``seq`` in a and b. ``rows`` hold the nodes as both policies judged them, a first
     (as ``policy``), each in its own run's state. ``state``: node -> what was free there in a and in b.
+    If a side is answered from its stored tables, ``state`` is empty and ``notes`` say why.
     """
 
     numbers: tuple[int | None, int | None]
@@ -40,6 +44,7 @@ class DecisionDiff:
     b: Choice | None
     rows: tuple[Row, ...] = ()
     state: Mapping[str, tuple[dict[str, int], dict[str, int]]] = field(default_factory=dict)
+    notes: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Everything as plain values, by side."""
@@ -48,6 +53,7 @@ class DecisionDiff:
             "b": self.b and {"decision": self.numbers[1], **self.b._asdict()},
             "free": {node: {"a": a, "b": b} for node, (a, b) in self.state.items()},
             "rows": [{"node": row.node, "a": asdict(row.policy), "b": asdict(row.baseline)} for row in self.rows],
+            "notes": list(self.notes),
         }
 
 
@@ -96,20 +102,20 @@ def diff(
         ksched.diff({"policy": "default"}, {"policy": "free-memory"}, results="results/weights").pods
 
     ``a`` and ``b`` are folders of runs, or, of one result directory ``results``, run ids or axis -> value. Axes named
-    for neither agree, and have the first values for which both runs are finished. ``count`` decisions are rebuilt.
-    Raises InputError if a run is not there, cannot be simulated again, or the two replayed different traces.
+    for neither agree, and have the first values for which both runs are finished. ``count`` decisions are explained,
+    as by :func:`explain_run`. Raises InputError if a run is missing or the two replayed different traces.
     """
     first, second = _chosen(a, b, results)
-    traces = [run.directory.facts(run.run_id).get("trace", {}) for run in (first, second)]
+    traces = [run.facts.get("trace", {}) for run in (first, second)]
     if traces[0].get("content_hash") != traces[1].get("content_hash"):
         raise InputError(
             f"the two runs replayed different traces ({first.label}; {second.label})",
             hint="decisions can be compared for the same workload only",
         )
     choices = RecordedChoices.read(first.folder), RecordedChoices.read(second.folder)
-    pairs = list(_differing(_named(first), _named(second), choices))
+    pairs = list(_differing(_decision_keys(first, choices[0]), _decision_keys(second, choices[1]), choices))
     shown = tuple(_asked(first, second, pairs[:count], choices, experiment, data)) if count else ()
-    pods, counts = _outcomes(first, second)
+    pods, counts = _outcomes(first, second, choices[0].offset_us - choices[1].offset_us)
     return RunDiff(first, second, len(pairs), shown, pods, counts)
 
 
@@ -153,33 +159,38 @@ def _matching(results: Path, a: Mapping[str, Any], b: Mapping[str, Any]) -> tupl
 
 # -- which decisions ----------------------------------------------------------------------------------------
 
-_Named = dict[str, tuple[str, int, int]]
 
-
-def _named(run: RecordedRun) -> _Named:
-    """Pod name -> (workload, index, incarnation): what a pod is called in every run."""
-    table = pods_table(run, ["pod", *_KEY])
-    return {
-        pod: (workload, index, incarnation) for pod, workload, index, incarnation in zip(*table.values(), strict=True)
-    }
+def _decision_keys(run: RecordedRun, choices: RecordedChoices) -> Iterator[Hashable]:
+    """Identify each decision across runs. A name is not enough: a resubmitted pod keeps its name."""
+    by_name: dict[str, list[tuple[Any, ...]]] = {}
+    table = pods_table(run, ["pod", "t_create_us", *_KEY])
+    for row in zip(*table.values(), strict=True):
+        by_name.setdefault(row[0], []).append(row[1:])
+    seen: Counter[Hashable] = Counter()
+    for choice in choices.rows:
+        pods = by_name.get(choice.pod) or [(0, choice.pod)]
+        key = (*pods[bisect_right(pods, choice.t_us, key=itemgetter(0)) - 1][1:], choice.attempt)
+        seen[key] += 1
+        yield key, seen[key]
 
 
 def _differing(
-    a: _Named, b: _Named, choices: tuple[RecordedChoices, RecordedChoices]
+    a: Iterator[Hashable], b: Iterator[Hashable], choices: tuple[RecordedChoices, RecordedChoices]
 ) -> Iterator[tuple[int | None, int | None]]:
     """Numbers of the decisions that differ in time, result or node, in the order of a; then those only b made."""
-    theirs = {(b.get(c.pod, c.pod), c.attempt): number for number, c in enumerate(choices[1].rows)}
-    for number, mine in enumerate(choices[0].rows):
-        other = theirs.pop((a.get(mine.pod, mine.pod), mine.attempt), None)
+    theirs = {key: number for number, key in enumerate(b)}
+    for number, key in enumerate(a):
+        other = theirs.pop(key, None)
         if other is None:
             yield number, None
-        elif (mine.t_us, mine.result, mine.node) != _what(choices[1].rows[other]):
+        elif _what(choices[0], number) != _what(choices[1], other):
             yield number, other
     yield from ((None, number) for number in sorted(theirs.values()))
 
 
-def _what(choice: Choice) -> tuple[int, str, str | None]:
-    return choice.t_us, choice.result, choice.node
+def _what(choices: RecordedChoices, number: int) -> tuple[int, str, str | None]:
+    choice = choices.rows[number]
+    return choice.t_us - choices.offset_us, choice.result, choice.node
 
 
 def _asked(
@@ -191,35 +202,37 @@ def _asked(
     data: Path | str | None,
 ) -> Iterator[DecisionDiff]:
     """Both policies asked about every pair, each in its own run."""
-    sessions: list[RunSession] = []
+    explainers = RunExplainer(a, choices[0], experiment, data), RunExplainer(b, choices[1], experiment, data)
     for numbers in pairs:
         mine, other = (None if n is None else c.at(n) for n, c in zip(numbers, choices, strict=True))
-        if mine is None or other is None:
+        if numbers[0] is None or numbers[1] is None:
             yield DecisionDiff(numbers, mine, other)
             continue
-        if not sessions:
-            runs = zip((a, b), choices, strict=True)
-            sessions = [RunSession(spec_of(run, experiment=experiment, data=data), told) for run, told in runs]
-        for session, number in zip(sessions, numbers, strict=True):
-            session.run_to(decision=number)
-        rows = tuple(compared(sessions[0].explain(), sessions[1].explain()))
-        involved = [name for name in dict.fromkeys((mine.node, other.node)) if name is not None]
-        yield DecisionDiff(numbers, mine, other, rows, {name: _free(sessions, name) for name in involved})
+        first, second = explainers[0].explain(numbers[0]), explainers[1].explain(numbers[1])
+        state = {}
+        if first.nodes is not None and second.nodes is not None:
+            involved = [choice.node for choice in (mine, other) if choice is not None and choice.node is not None]
+            state = {name: (_free(first.nodes, name), _free(second.nodes, name)) for name in involved}
+        rows = tuple(compared(first.explanation, second.explanation))
+        yield DecisionDiff(numbers, mine, other, rows, state, _notes(first.explanation.notes, second.explanation.notes))
 
 
-def _free(sessions: list[RunSession], node: str) -> tuple[dict[str, int], dict[str, int]]:
-    """What is free on a node in both runs: cpu_milli, memory_b, ..., gpu_milli."""
-    first, second = (
-        session.nodes.filter(regex=f"{_FREE}$").rename(columns=lambda name: str(name).removesuffix(_FREE))
-        for session in sessions
-    )
-    return first.loc[[node]].to_dict("records")[0], second.loc[[node]].to_dict("records")[0]  # type: ignore[return-value]
+def _notes(a: tuple[str, ...], b: tuple[str, ...]) -> tuple[str, ...]:
+    """Merge the notes of both sides, and label those that concern only one."""
+    return (*(note if note in b else f"a: {note}" for note in a), *(f"b: {note}" for note in b if note not in a))
+
+
+def _free(nodes: pd.DataFrame, node: str) -> dict[str, int]:
+    """Return a node's free cpu_milli, memory_b, ..., gpu_milli; nothing if only the other run has that node."""
+    if node not in nodes.index:
+        return {}
+    return {name.removesuffix(_FREE): int(nodes[name][node]) for name in nodes.columns if name.endswith(_FREE)}
 
 
 # -- what followed ------------------------------------------------------------------------------------------
 
 
-def _outcomes(a: RecordedRun, b: RecordedRun) -> tuple[pd.DataFrame, dict[str, int]]:
+def _outcomes(a: RecordedRun, b: RecordedRun, offset_us: int) -> tuple[pd.DataFrame, dict[str, int]]:
     import pandas as pd
 
     frames = [pd.DataFrame(pods_table(run, [*_KEY, *_OUTCOME])) for run in (a, b)]
@@ -229,7 +242,8 @@ def _outcomes(a: RecordedRun, b: RecordedRun) -> tuple[pd.DataFrame, dict[str, i
     placed = [both[f"t_scheduled_us_{side}"].notna() for side in "ab"]
     paired, on_both = both["_merge"] == "both", placed[0] & placed[1]
     elsewhere = on_both & (both["node_a"] != both["node_b"])
-    later = on_both & ~elsewhere & (both["t_scheduled_us_a"] != both["t_scheduled_us_b"]).fillna(False).astype(bool)
+    delay = both["t_scheduled_us_a"] - both["t_scheduled_us_b"]
+    later = on_both & ~elsewhere & (delay != offset_us).fillna(False).astype(bool)
     ended = paired & ~(placed[0] ^ placed[1]) & ~elsewhere & ~later & (both["outcome_a"] != both["outcome_b"])
     counts = {
         "pods": len(both),

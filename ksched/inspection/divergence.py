@@ -35,19 +35,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor
+from contextlib import closing
 from dataclasses import asdict, dataclass
 from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.store import ResultStore, pretty_json
 from ksched.experiments.worker_process import SPAWN, begin_worker
+from ksched.inspection.explain import RunExplainer
 from ksched.inspection.recorded_choices import Choice, RecordedChoices
-from ksched.inspection.reopen import RecordedRun, cells_of, spec_of
-from ksched.inspection.session import RunSession
+from ksched.inspection.reopen import RecordedRun, cells_of
 from ksched.inspection.side_by_side import Row, compared
 from ksched.result_directory.layout import ResultDirectory, read_json
 
@@ -90,14 +90,14 @@ class Pair:
 def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
     """Where two recorded runs part; None if they make the same choices to the end.
 
-    Both are simulated again up to that decision: InputError if one of them cannot be any more.
+    If either cannot be re-simulated up to that decision, ``rows`` is empty and ``note`` says why.
     """
     choices = RecordedChoices.read(run.folder), RecordedChoices.read(baseline.folder)
     number = first_difference(*choices)
     if number is None:
         return None
-    with _Sessions() as sessions:
-        return sessions.divergence(run, baseline, choices, number)
+    with closing(RunExplainer(baseline, choices[1])) as explainer:
+        return _divergence(run, explainer, choices, number)
 
 
 def divergences(
@@ -164,29 +164,24 @@ def _entries_of_group(group: list[Pair]) -> list[dict[str, Any]]:
     choices = {pair: (RecordedChoices.read(pair.run.folder), baseline) for pair in group}
     entries: dict[Pair, dict[str, Any]] = {}
     # The baseline is simulated once: departures from it are visited in the order they happen.
-    with _Sessions() as sessions:
+    with closing(RunExplainer(group[0].baseline, baseline)) as explainer:
         for pair in sorted(group, key=lambda p: first_difference(*choices[p]) or 0):
-            entries[pair] = _entry(pair, choices[pair], sessions)
+            entries[pair] = _entry(pair, choices[pair], explainer)
     return [entries[pair] for pair in group]
 
 
-def _entry(pair: Pair, choices: tuple[RecordedChoices, RecordedChoices], sessions: _Sessions) -> dict[str, Any]:
+def _entry(pair: Pair, choices: tuple[RecordedChoices, RecordedChoices], baseline: RunExplainer) -> dict[str, Any]:
     found: dict[str, Any] = dict.fromkeys(Divergence.__dataclass_fields__)
     found |= {"rows": [], "note": ""}
     number = first_difference(*choices)
     if number is not None:
-        try:
-            found = asdict(sessions.divergence(pair.run, pair.baseline, choices, number))
-        except InputError as error:
-            # Where they part is known from the tables; only what they said there cannot be had any more.
-            mine, other = (c.at(number) for c in choices)
-            found |= _choice(number, mine, other) | {"note": str(error)}
+        found = asdict(_divergence(pair.run, baseline, choices, number))
     return {
         "policy": {axis: pair.run.axes[axis] for axis in pair.policy_axes},
         "baseline": {axis: pair.baseline.axes[axis] for axis in pair.policy_axes},
         "workload": pair.workload,
-        "seed": int(pair.run.directory.facts(pair.run.run_id)["seed"]),
-        "trace": str(pair.run.directory.facts(pair.run.run_id)["trace"]["name"]),
+        "seed": int(pair.run.facts["seed"]),
+        "trace": str(pair.run.facts["trace"]["name"]),
         "run": pair.run.run_id,
         "baseline_run": pair.baseline.run_id,
         "decisions": [len(c.rows) for c in choices],
@@ -215,43 +210,26 @@ def first_difference(a: RecordedChoices, b: RecordedChoices) -> int | None:
     return next((i for i, equal in enumerate(same) if not equal), min(len(a.rows), len(b.rows)))
 
 
-class _Sessions:
-    """Sessions of runs that are looked at. The baseline's is kept, and goes forward from question to question."""
-
-    def __init__(self) -> None:
-        self._baseline: RunSession | None = None
-
-    def __enter__(self) -> _Sessions:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._baseline is not None:
-            self._baseline.close()
-
-    def divergence(
-        self, run: RecordedRun, baseline: RecordedRun, choices: tuple[RecordedChoices, RecordedChoices], number: int
-    ) -> Divergence:
-        mine, other = choices
-        choice = _choice(number, mine.at(number), other.at(number))
-        note = _note(mine.at(number), other.at(number))
-        if note:
-            return Divergence(**choice, nodes=0, feasible=(0, 0), note=note, rows=())
-        if self._baseline is None:
-            self._baseline = RunSession(spec_of(baseline), other)
-        theirs = self._baseline.run_to(decision=number)
-        session = RunSession(spec_of(run), mine).run_to(decision=number)
-        a, b = session.explain(), theirs.explain()
-        if not session.nodes.equals(theirs.nodes):
+def _divergence(
+    run: RecordedRun, baseline: RunExplainer, choices: tuple[RecordedChoices, RecordedChoices], number: int
+) -> Divergence:
+    mine, other = choices
+    choice = _choice(number, mine.at(number), other.at(number))
+    note = _note(mine.at(number), other.at(number))
+    if note:
+        return Divergence(**choice, nodes=0, feasible=(0, 0), note=note, rows=())
+    b, nodes_b = baseline.explain(number)
+    with closing(RunExplainer(run, mine)) as explainer:
+        a, nodes_a = explainer.explain(number)
+    rows: tuple[Row, ...] = ()
+    if nodes_a is None or nodes_b is None:
+        note = (a if nodes_a is None else b).notes[0]
+    else:
+        rows = tuple(compared(a, b))
+        if not nodes_a.equals(nodes_b):
             note = "the nodes differ already: an earlier decision had other consequences, such as a preemption"
-        found = Divergence(
-            **choice,
-            nodes=len(a.nodes),
-            feasible=(int(a.feasible.sum()), int(b.feasible.sum())),
-            note=note,
-            rows=tuple(compared(a, b)),
-        )
-        session.close()
-        return found
+    feasible = (a.decision.feasible, b.decision.feasible)
+    return Divergence(**choice, nodes=len(a.nodes), feasible=feasible, note=note, rows=rows)
 
 
 def _note(mine: Choice | None, other: Choice | None) -> str:

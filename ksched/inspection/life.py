@@ -1,13 +1,16 @@
 """The life of one pod in a recorded run: what each component did with it, and when.
 
 The run is simulated again up to the pod's end with observers at the api-server, the scheduling queue, the scheduler and
-the kubelets. They only listen; every decision is checked against the recorded one.
+the kubelets. They only listen; every decision is checked against the recorded one. If the run is not reproduced, the
+timeline comes from the stored tables.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from itertools import count, pairwise
+from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -18,14 +21,17 @@ from ksched.errors import InputError, nearest
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
 from ksched.inspection.recorded_choices import RecordedChoices
-from ksched.inspection.reopen import RecordedRun, find_run, pods_table, spec_of
+from ksched.inspection.reopen import RecordedRun, equals, find_run, pods_table
+from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
+from ksched.inspection.stored import LifeEvent, TableRow, outcome_event, stored_life
 from ksched.objects import KubeObject, Pod
+from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
 
 if TYPE_CHECKING:
     import pandas as pd
 
-_TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us", "t_deleted_us")
+_TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us", "t_end_us", "t_deleted_us")
 _AFTERMATH_US = 1_000_000
 """After the last recorded change so much time is left for what follows from it, such as a Job's finalizer."""
 
@@ -34,14 +40,15 @@ class Life:
     """What happened to ``pod`` in the run called ``run``; printing it shows the timeline.
 
     ``table`` is a DataFrame with a row per happening: ``t_us`` (virtual time in us), ``component`` (api-server, queue,
-    scheduler or kubelet) and ``event``.
+    scheduler, kubelet or outcome) and ``event``. ``notes`` say if it comes from the stored tables.
     """
 
-    def __init__(self, pod: str, run: str, rows: Iterable[tuple[int, str, str]]) -> None:
+    def __init__(self, pod: str, run: str, rows: Iterable[LifeEvent], notes: tuple[str, ...] = ()) -> None:
         import pandas as pd
 
         self.pod = pod
         self.run = run
+        self.notes = notes
         self.table: pd.DataFrame = pd.DataFrame(list(rows), columns=["t_us", "component", "event"])
 
     def __repr__(self) -> str:
@@ -62,7 +69,7 @@ class Life:
             cut = limit // 2
             left_out = f"{'...':>{width}}  {len(lines) - limit} more lines (--limit {len(lines)})"
             lines[limit - cut : len(lines) - cut] = [left_out]
-        return "\n".join([f"{self.pod} in {self.run}", *lines])
+        return "\n".join([f"{self.pod} in {self.run}", *self.notes, *lines])
 
 
 def life(
@@ -81,38 +88,64 @@ def life(
 
     It shows writes at the api-server, moves in the scheduling queue with the event that caused them, every attempt of
     the scheduler, and the kubelet's work. The run is chosen as by :func:`open_run`; ``pod`` without a namespace is in
-    "default". Raises InputError if there is no such pod, or the run cannot be simulated again.
+    "default". If re-simulation does not reproduce the run, the stored tables give a shorter timeline, and ``notes``
+    say so. Raises InputError if there is no such pod.
     """
     found = find_run(results, run, only=only, axes=axes)
     key = pod if "/" in pod else f"default/{pod}"
-    end_us = _end(found, key)
-    choices, numbers = RecordedChoices.read(found.folder), count()
-    with rare_collections():
-        simulation = Simulation(spec_of(found, experiment=experiment, data=data), lambda done, total: None)
-        for scheduler in simulation.cluster.schedulers:
-            scheduler.on_decision.append(lambda decision: choices.check(next(numbers), decision))
-        observer = _Observer(simulation, key)
-        kernel = simulation.cluster.kernel
-        while simulation.step() and (end_us is None or kernel.now // 1000 <= end_us):
-            pass
-        simulation.cluster.close()
-    return Life(key, f"{found.label} (run {found.run_id})", observer.rows)
+    check_experiment_exists(experiment)
+    pods = _pods_named(found, key)
+    try:
+        spec = spec_of(found, experiment=experiment, data=data)
+        events, notes = _simulated_life(found, spec, pods), change_notes(found, spec)
+    except InputError as error:
+        events, notes = stored_life(found, pods), (fallback_note(error),)
+    return Life(key, f"{found.label} (run {found.run_id})", events, notes)
 
 
-def _end(run: RecordedRun, key: str) -> int | None:
-    """When the last pod of this name has nothing more to come; None: not before the run's end."""
-    table = pods_table(run, ["pod", *_TIMES])
-    mine = [row for row, name in enumerate(table["pod"]) if name == key]
-    if not mine:
-        guess = nearest(key, set(table["pod"]))
+def _pods_named(run: RecordedRun, key: str) -> Sequence[TableRow]:
+    pods = run.rows("pods", equals("pod", key))
+    if not pods:
+        guess = nearest(key, set(pods_table(run, ["pod"])["pod"]))
         raise InputError(
             f"there is no pod {key!r} in the run {run.label}",
             where=str(run.folder),
             hint=f"did you mean {guess!r}?" if guess else "the column `pod` of the table `pods` lists them",
         )
-    if any(table["t_scheduled_us"][row] is None and table["t_deleted_us"][row] is None for row in mine):
-        return None
-    return _AFTERMATH_US + max(table[name][row] or 0 for name in _TIMES for row in mine)
+    return pods
+
+
+def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -> list[LifeEvent]:
+    """Re-simulate up to the end of ``pods``. Raises InputError if decisions or the pods' times differ by then."""
+    times = {pod[column] for pod in pods for column in _TIMES if pod.get(column) is not None}
+    run_end_us = run.facts["t_end_us"]
+    waiting = any(pod["t_scheduled_us"] is None and pod["t_deleted_us"] is None for pod in pods)
+    end_us = max(run_end_us, *times) if waiting else max(times) + _AFTERMATH_US
+    choices, numbers = RecordedChoices.read(run.folder), count()
+    stop_us = end_us - choices.offset_us
+
+    def check(decision: Decision) -> None:
+        if decision.time_ns // 1000 <= stop_us:
+            choices.check(next(numbers), decision)
+
+    with rare_collections():
+        simulation = Simulation(spec, lambda done, total: None)
+        with closing(simulation.cluster) as cluster:
+            for scheduler in cluster.schedulers:
+                scheduler.on_decision.append(check)
+            observer = _Observer(simulation, pods[0]["pod"])
+            while simulation.step() and cluster.kernel.now // 1000 <= stop_us:
+                pass
+    events = [(time + choices.offset_us, who, what) for time, who, what in observer.rows if time <= stop_us]
+    if spec.run_id != run.run_id:
+        number = next(numbers)
+        if (skipped := choices.at(number)) is not None and skipped.t_us < end_us:
+            raise choices.mismatch(number, f"nothing, recorded {skipped}")
+        if missing := times - {event[0] for event in events}:
+            raise InputError(f"the pod's recorded change at {min(missing) / 1e6:g} s is not reproduced")
+    # The api-server shows that a pod was evicted, but not on whose behalf.
+    events += [outcome_event(pod, run_end_us) for pod in pods if pod["outcome"] == "evicted"]
+    return sorted(events, key=itemgetter(0))
 
 
 class _Observer:

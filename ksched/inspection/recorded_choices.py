@@ -5,10 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import pyarrow.parquet as pq
-
 from ksched.errors import InputError, nearest
 from ksched.framework import Decision
+from ksched.inspection.reopen import read_table
+from ksched.result_directory.layout import read_json
+
+_MEASURES = ("feasible", "score")
+"""Checked too, because a changed plugin may choose the same node for other reasons."""
 
 
 class Choice(NamedTuple):
@@ -27,23 +30,18 @@ class Choice(NamedTuple):
 class RecordedChoices:
     """The choices of one run, in order."""
 
-    def __init__(self, columns: dict[str, list[Any]], where: str) -> None:
+    def __init__(self, columns: dict[str, list[Any]], where: str, offset_us: int = 0) -> None:
+        self.offset_us = offset_us
+        """Recorded time minus the time of a re-simulation."""
         self._where = where
+        self._measures = {name: columns[name] for name in _MEASURES if name in columns}
         self.rows = [Choice(*row) for row in zip(*(columns[name] for name in Choice._fields), strict=True)]
 
     @classmethod
     def read(cls, folder: Path) -> RecordedChoices:
         """From the table ``decisions`` of a run's folder; InputError when it cannot be read."""
-        path = folder / "decisions.parquet"
-        try:
-            with pq.ParquetFile(path) as file:
-                return cls(file.read(columns=list(Choice._fields)).to_pydict(), str(path))
-        except (OSError, ValueError) as error:
-            raise InputError(
-                f"the table of decisions cannot be read: {str(error).splitlines()[0]}",
-                where=str(path),
-                hint=f"remove {folder} and run the experiment again: only this run will be repeated",
-            ) from error
+        table = read_table(folder, "decisions", [*Choice._fields, *_MEASURES])
+        return cls(table.to_pydict(), str(folder / "decisions.parquet"), _clock_offset(folder))
 
     def at(self, number: int) -> Choice | None:
         """Choice ``number``, None behind the last."""
@@ -77,18 +75,37 @@ class RecordedChoices:
     def check(self, number: int, decision: Decision) -> None:
         """InputError if decision ``number`` is not what was recorded."""
         made = Choice(
-            decision.time_ns // 1000, decision.pod.key, decision.attempt, decision.outcome.value, decision.node
+            decision.time_ns // 1000 + self.offset_us,
+            decision.pod.key,
+            decision.attempt,
+            decision.outcome.value,
+            decision.node,
         )
         recorded = self.at(number)
         if made != recorded:
-            raise InputError(
-                f"decision {number} does not come out as recorded: {made}, recorded {recorded or 'nothing'}",
-                where=self._where,
-                hint="a plugin depends on something beside its inputs and cycle.random: the wall clock, a global "
-                "random generator, the order of a set",
-            )
+            raise self.mismatch(number, f"{made}, recorded {recorded or 'nothing'}")
+        for name, values in self._measures.items():
+            if getattr(decision, name) != values[number]:
+                raise self.mismatch(number, f"{name} {getattr(decision, name)}, recorded {values[number]}")
+
+    def mismatch(self, number: int, difference: str) -> InputError:
+        """Build the error for a re-simulated decision that differs from the recorded one."""
+        return InputError(
+            f"decision {number} does not come out as recorded: {difference}",
+            hint="ksched or a plugin changed, or a plugin depends on the wall clock, a global random generator or "
+            "the order of a set",
+        )
 
     def check_end(self, made: int) -> None:
         """InputError if more decisions were recorded than were ``made``."""
         if made < len(self.rows):
             raise InputError(f"the run ends after {made} decisions, recorded were {len(self.rows)}", where=self._where)
+
+
+def _clock_offset(folder: Path) -> int:
+    """Return the first submission time of a run of 0.1.0, which kept the trace's clock. Later runs start at 0."""
+    config = read_json(folder / "run.json").get("config")
+    if config is None or "kubernetes" in config["cluster"] or config["replay"]["mode"] != "timestamp":
+        return 0
+    created = read_table(folder, "pods", ["t_create_us"])["t_create_us"]
+    return int(created[0].as_py()) if len(created) else 0

@@ -1,28 +1,24 @@
-"""From a recorded run back to what it was made of, so that it can be simulated again.
-
-A result directory keeps the text of its experiment file; ``origin.json`` adds where that file and the outside traces
-were, because policies and traces in it are paths relative to them. It is a hint, no part of any result: after the files
-were moved the experiment file has to be named again. That nothing changed since is checked by the run's id, which is a
-hash of everything that determines the run.
-"""
+"""Find a run in a result directory and read its stored tables."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+import pyarrow as pa
+import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from ksched.errors import InputError
-from ksched.experiments.file import SEED, Experiment, find_axis, find_value, load_experiment
-from ksched.experiments.identity import installed_ksched
-from ksched.experiments.plan import describe_run, make_plan
-from ksched.experiments.store import ORIGIN
+from ksched.experiments.file import SEED
+from ksched.experiments.plan import describe_run
 from ksched.result_directory.axes import axis_values, check_axis, check_value
-from ksched.result_directory.layout import ResultDirectory, read_json
-from ksched.runs.run_spec import RunSpec
+from ksched.result_directory.layout import ResultDirectory
+
+RowFilter = Callable[[pa.RecordBatch], pa.BooleanArray]
 
 
 @dataclass(frozen=True, eq=False)
@@ -42,6 +38,15 @@ class RecordedRun:
     def label(self) -> str:
         """The run in messages: ``policy=best-fit seed=42``"""
         return describe_run(self.axes) or self.run_id
+
+    @cached_property
+    def facts(self) -> dict[str, Any]:
+        """The content of its run.json."""
+        return self.directory.facts(self.run_id)
+
+    def rows(self, table: str, keep: RowFilter | None = None, columns: list[str] | None = None) -> list[dict[str, Any]]:
+        """Read rows of one of its tables, as they were stored."""
+        return list(read_table(self.folder, table, columns, keep).to_pylist())
 
 
 def find_run(
@@ -125,68 +130,26 @@ def _check_unique(directory: ResultDirectory, finished: list[RecordedRun]) -> No
 
 
 def pods_table(run: RecordedRun, columns: list[str]) -> dict[str, list[Any]]:
-    """Columns of the table ``pods`` of a run; InputError when it cannot be read."""
-    path = run.folder / "pods.parquet"
+    """Read columns of a run's ``pods`` table."""
+    return dict(read_table(run.folder, "pods", columns).to_pydict())
+
+
+def read_table(folder: Path, name: str, columns: list[str] | None = None, keep: RowFilter | None = None) -> pa.Table:
+    """Read a run's table in batches, so that only the rows to ``keep`` stay in memory. InputError if it is damaged."""
+    path = folder / f"{name}.parquet"
     try:
         with pq.ParquetFile(path) as file:
-            table: dict[str, list[Any]] = file.read(columns=columns).to_pydict()
-            return table
+            if keep is None or not file.metadata.num_rows:
+                return file.read(columns=columns)
+            return pa.Table.from_batches([batch.filter(keep(batch)) for batch in file.iter_batches(columns=columns)])
     except (OSError, ValueError) as error:
-        raise InputError(f"the table of pods cannot be read: {str(error).splitlines()[0]}", where=str(path)) from error
-
-
-def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Path | str | None = None) -> RunSpec:
-    """What a recorded run was made of.
-
-    ``experiment`` is its experiment file where that was moved, ``data`` the folder of outside traces. Raises
-    InputError where anything that determines the run is not what it was: trace, policy, a plugin's source, ksched.
-    """
-    root = run.directory.root
-    origin = read_json(root / ORIGIN)
-    home = Path(experiment) if experiment is not None else Path(origin.get("experiment") or root / "experiment.yaml")
-    home = home / "experiment.yaml" if home.is_dir() else home
-    kept = load_experiment(root / "experiment.yaml")
-    kept = replace(kept, path=home)
-    traces = Path(data) if data is not None else Path(origin["data"]) if origin.get("data") else None
-    try:
-        spec = make_plan(one_cell(kept, run.axes), data=traces).selected[0]
-    except InputError as error:
         raise InputError(
-            f"the run {run.label} cannot be simulated again: {error}",
-            where=str(root),
-            hint=None if home.is_file() else f"its experiment file was {home}; if it was moved, name it (--experiment)",
+            f"the table of {name} cannot be read: {str(error).splitlines()[0]}",
+            where=str(path),
+            hint=f"remove {folder} and run the experiment again: only this run will be repeated",
         ) from error
-    if spec.run_id != run.run_id:
-        raise InputError(
-            f"the run {run.label} cannot be simulated again: {_what_changed(run.directory.facts(run.run_id), spec)}",
-            where=str(run.folder),
-            hint="run the experiment again; only runs that are affected are repeated",
-        )
-    return replace(spec, axes=dict(run.axes))
 
 
-def one_cell(experiment: Experiment, axes: Mapping[str, str]) -> Experiment:
-    """The experiment with one value of every axis: those of ``axes``, else the first."""
-    where = str(experiment.path)
-    for name in axes:
-        find_axis(experiment.axes, name, where=where)
-    chosen = {
-        name: replace(axis, values=(find_value(axis, axes[name], where=where) if name in axes else axis.values[0],))
-        for name, axis in experiment.axes.items()
-    }
-    return replace(experiment, axes=chosen)
-
-
-def _what_changed(facts: Mapping[str, Any], spec: RunSpec) -> str:
-    if facts.get("trace", {}).get("content_hash") != spec.trace["content_hash"]:
-        return f"the trace {spec.trace['name']} is not the one it replayed"
-    if facts.get("config") != spec.config:
-        return "its policy, replay or cluster configuration changed since"
-    recorded = facts.get("plugins") or {}
-    edited = [name for name, source in recorded.items() if spec.plugin_hashes.get(name) != source]
-    if edited:
-        return f"the source of {', '.join(edited)} changed since"
-    made_by = facts.get("ksched") or {}
-    if made_by and made_by.get("source") != installed_ksched()["source"]:
-        return f"it was made by another ksched ({made_by.get('version')}, other source than the one installed)"
-    return "ksched or the source of one of its plugins changed since"
+def equals(column: str, value: int | str) -> RowFilter:
+    """Select the rows that have ``value`` in ``column``."""
+    return lambda batch: pc.equal(batch[column], value)

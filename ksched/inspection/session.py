@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ksched.errors import InputError
+from ksched.experiments.file import is_trace_name, load_experiment
+from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
 from ksched.framework.configure.profile import Profile
 from ksched.framework.explain.explain import explain
@@ -20,7 +22,8 @@ from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import twin
 from ksched.framework.explain.variants import with_args, with_plugin, with_weights
 from ksched.inspection.recorded_choices import RecordedChoices
-from ksched.inspection.reopen import find_run, one_cell, spec_of
+from ksched.inspection.reopen import find_run
+from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
 from ksched.sim.delays import parse_duration
@@ -37,9 +40,11 @@ class RunSession:
     Make one with :func:`open_run`, :func:`start_run` or :func:`start_trace`. ``spec`` is what the run is made of.
     """
 
-    def __init__(self, spec: RunSpec, recorded: RecordedChoices | None = None) -> None:
+    def __init__(self, spec: RunSpec, recorded: RecordedChoices | None = None, notes: tuple[str, ...] = ()) -> None:
         self.spec = spec
+        self._notes = notes
         self._recorded = recorded
+        self._offset_ns = 0 if recorded is None else recorded.offset_us * 1000
         self._begin()
 
     def _begin(self) -> None:
@@ -54,7 +59,7 @@ class RunSession:
         if self._scheduler.peers:
             raise InputError(
                 f"{len(self._scheduler.peers) + 1} schedulers decide in this run, a session steps through one",
-                hint="`ksched life` shows what a pod of such a run went through",
+                hint="`ksched life` shows a pod's timeline in such a run",
             )
         self._scheduler.stepwise = True
         self._scheduler.on_decision.append(self._decided)
@@ -75,7 +80,7 @@ class RunSession:
     @property
     def time_s(self) -> float:
         """Virtual time in seconds."""
-        return self._simulation.cluster.kernel.now / SECOND
+        return (self._simulation.cluster.kernel.now + self._offset_ns) / SECOND
 
     @property
     def pod(self) -> str | None:
@@ -142,6 +147,7 @@ class RunSession:
             wanted = parse_duration(time) if isinstance(time, str) else round(float(time or 0) * SECOND)
         except ValueError as error:
             raise InputError(str(error)) from None
+        wanted -= self._offset_ns
         if wanted < self._simulation.cluster.kernel.now:
             self._begin()
         now = self._simulation.cluster.kernel
@@ -254,7 +260,9 @@ class RunSession:
 
         # Two twins, because a plugin with state may answer the second question differently.
         decider, pod, cycle = asked()
-        return explain(*asked(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
+        explanation = explain(*asked(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
+        explanation.decision.time_ns += self._offset_ns
+        return replace(explanation, notes=(*explanation.notes, *self._notes))
 
     @property
     def queued_pod(self) -> PodView:
@@ -278,54 +286,18 @@ def open_run(
 
     ``results`` is a result directory or one run's folder in it; the run is chosen by id (or its beginning), by ``only``
     (``axis=value``) or by axes given by name; of several seeds the first. ``experiment`` and ``data`` say where the
-    experiment file and the outside traces are now, if they were moved. Raises InputError where the run cannot be
-    simulated again because its trace, a plugin or ksched changed.
+    experiment file and the outside traces are now, if they were moved. The run is re-simulated with its recorded
+    settings. Raises InputError if its trace or a plugin is missing, and at a decision that differs from the record.
     """
     found = find_run(results, run, only=only, axes=axes)
-    return RunSession(spec_of(found, experiment=experiment, data=data), RecordedChoices.read(found.folder))
-
-
-def explain_run(
-    results: Path | str,
-    pod: str,
-    run: str | None = None,
-    *,
-    attempt: int | None = None,
-    fit_on: Iterable[str] = (),
-    only: Iterable[str] = (),
-    experiment: Path | str | None = None,
-    data: Path | str | None = None,
-    **axes: Any,
-) -> Explanation:
-    """Why a pod of a recorded run went where it went, in its last ``attempt`` or the one that is named.
-
-    The run is chosen as by :func:`open_run`, ``fit_on`` is as in :func:`ksched.explain`. The notes of the explanation
-    say which decision it is about.
-    """
-    found = find_run(results, run, only=only, axes=axes)
-    choices = RecordedChoices.read(found.folder)
-    key = pod if "/" in pod else f"default/{pod}"
-    number = choices.last(key) if attempt is None else choices.find(key, attempt)
-    session = RunSession(spec_of(found, experiment=experiment, data=data), choices).run_to(decision=number)
-    note = (
-        f"{found.label}: decision {number} at {session.time_s:g} s, attempt {session.attempt} of "
-        f"{choices.rows[choices.last(key)].attempt} (run {found.run_id})"
-    )
-    said = replace(session.explain(fit_on=fit_on), notes=(note,))
-    recorded = choices.rows[number].node
-    if said.decision.node is None or said.decision.node == recorded:
-        return said
-    told = f"goes to {recorded}" if recorded else f"is pending: {session.step().message()}"
-    return replace(said, in_run=told.rstrip("."))
+    spec = spec_of(found, experiment=experiment, data=data)
+    return RunSession(spec, RecordedChoices.read(found.folder), change_notes(found, spec))
 
 
 def start_run(
     experiment: Path | str, *, only: Iterable[str] = (), data: Path | str | None = None, **axes: Any
 ) -> RunSession:
     """Begin a run of an experiment file without recording it; axes that are not given have their first value."""
-    from ksched.experiments.file import load_experiment
-    from ksched.experiments.plan import make_plan
-
     loaded = load_experiment(experiment)
     chosen = {axis: str(value) for axis, value in axes.items()}
     chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
@@ -361,29 +333,10 @@ def spec_of_trace(
     caller: str = "start_trace",
 ) -> RunSpec:
     """What the run is made of that :func:`start_trace` begins; messages name the ``caller``."""
-    from ksched.documents import Document
-    from ksched.experiments.file import Axis, AxisValue, Experiment, is_trace_name
-    from ksched.experiments.plan import make_plan
-
     source = str(trace)
     fragments: dict[str, Any] = {
         "policy": {"profile": policy} if isinstance(policy, str) else dict(policy or {}),
         "trace": {"name" if is_trace_name(source) else "path": source, "replay": dict(replay or {})},
         "cluster": dict(cluster or {}),
     }
-    axes = {
-        kind: Axis(kind, kind, (AxisValue(kind, fragment, ()),))  # type: ignore[arg-type]
-        for kind, fragment in fragments.items()
-    }
-    axes["seed"] = Axis("seed", None, (AxisValue(str(seed), seed, ()),))
-    experiment = Experiment(
-        name="trace",
-        question="",
-        baseline={},
-        axes=axes,
-        probes=(),
-        exports=(),
-        path=Path(caller),
-        document=Document({}, caller),
-    )
-    return make_plan(experiment, data=None if data is None else Path(data)).selected[0]
+    return spec_of_fragments(fragments, seed, Path(caller), data)

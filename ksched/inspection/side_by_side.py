@@ -8,6 +8,7 @@ from itertools import chain, zip_longest
 from math import isfinite
 
 from ksched.framework.explain.explanation import Explanation
+from ksched.inspection.stored_explanation import StoredExplanation
 
 MOST_ROWS = 8
 
@@ -27,9 +28,12 @@ class PluginScore:
 
 @dataclass(frozen=True)
 class Judgement:
-    """What one policy said about one node; ``total`` None and ``reason`` for a node that cannot run the pod."""
+    """What one policy said about one node; ``total`` None and ``reason`` for a node that cannot run the pod.
 
-    feasible: bool
+    ``feasible`` is None where the stored tables do not tell.
+    """
+
+    feasible: bool | None
     looked_at: bool
     reason: str
     total: int | None
@@ -73,6 +77,10 @@ class Judgements:
             return Judgement(False, False, "not in this cluster", None, {})
         said, row = self._said, self._row[node]
         position = self._position.get(node)
+        if position is None and isinstance(said, StoredExplanation):
+            if len(self._position) == said.decision.feasible and said.decision.evaluated == len(said.nodes):
+                return Judgement(False, True, "rejected", None, {})
+            return Judgement(None, said.decision.evaluated == len(said.nodes), "not recorded", None, {})
         if position is None:
             return Judgement(False, bool(said.looked_at[row]), self._reasons.get(node, ""), None, {})
         scores = {

@@ -108,7 +108,7 @@ def test_what_cannot_be_answered_is_one_message(case: str, cli: Cli, recorded: P
     assert done.complains(message), done
 
 
-def test_a_trace_that_changed_since_is_one_message(cli: Cli, recorded: Path, tmp_path: Path) -> None:
+def test_a_changed_trace_is_answered_from_the_stored_tables(cli: Cli, recorded: Path, tmp_path: Path) -> None:
     shutil.copytree(recorded, tmp_path / "copy")
     (tmp_path / "copy" / "out" / "origin.json").unlink()
     write_trace(
@@ -119,4 +119,4 @@ def test_a_trace_that_changed_since_is_one_message(cli: Cli, recorded: Path, tmp
     assert rejected.complains("no decision was made about")
     pod = next(iter(json.loads((tmp_path / "copy" / "out" / "divergence.json").read_text())["entries"]))["pod"]
     done = cli("explain", str(tmp_path / "copy" / "out"), "--only", "policy=random", "--pod", pod, *words[4:])
-    assert done.complains("the trace small is not the one it replayed"), done
+    assert done.code == 0 and done.out.startswith(pod) and "stored tables" in done.out, done

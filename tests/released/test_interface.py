@@ -16,8 +16,6 @@ VERSIONS = sorted(path.parent for path in Path(__file__).parent.glob("*/interfac
 IMPORTS = sorted({line for version in VERSIONS for line in (version / "imports.txt").read_text().splitlines()})
 SIGNATURES = sorted(Path(__file__).parent.glob("*/signatures.json"))
 MODULES = sorted({name for path in Path(__file__).parent.glob("*/modules.txt") for name in path.read_text().split()})
-NOT_FOR_USERS = {f"python: ksched.Framework: {name}" for name in ("asked", "wanted_scores")}
-"""Not on a released page, or of no use without an object that no public name gives."""
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +34,7 @@ def test_every_released_name_is_still_there(version: Path, today: dict[str, dict
         if name not in today[area].get(thing, ())
     ]
     gone = [f"{area}: {thing}" for area, things in released.items() for thing in things if thing not in today[area]]
-    assert sorted({*gone, *missing} - NOT_FOR_USERS) == []
+    assert sorted({*gone, *missing}) == []
 
 
 @pytest.mark.parametrize("line", IMPORTS)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 
 import pyarrow.parquet as pq
@@ -71,7 +72,7 @@ def test_policies_that_choose_alike_never_part(results: Path) -> None:
 def test_the_file_is_kept_until_other_runs_are_there(results: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = results / "divergence.json"
     before = path.read_bytes()
-    monkeypatch.setattr(divergence, "RunSession", None)  # nothing is simulated again
+    monkeypatch.setattr(divergence, "RunExplainer", None)  # nothing is simulated again
     assert divergences(results) == json.loads(before)["entries"]
     monkeypatch.undo()
     path.write_text(json.dumps({"key": "of other runs", "entries": []}))
@@ -108,12 +109,13 @@ def test_the_first_difference_of_two_tables(case: str) -> None:
     assert first_difference(choices(*a), choices(*b)) == first_difference(choices(*b), choices(*a)) == expected
 
 
-def test_what_cannot_be_simulated_again_is_still_located(results: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ksched.experiments.identity.run_digest", lambda: "99")
+def test_what_cannot_be_simulated_again_is_still_located(results: Path, tmp_path: Path) -> None:
+    results = shutil.copytree(results, tmp_path / "alone")
+    (results / "origin.json").unlink()
     found = {e["policy"]["policy"]: e for e in divergences(results, {"policy": "free"})}["same"]
     assert found["decision"] == entry(results, "free")["decision"]
-    assert (found["node"], found["rows"]) == (entry(results, "free")["baseline_node"], [])
-    assert "cannot be simulated again" in found["note"]
+    assert (found["node"], found["rows"]) == (entry(results, "free")["baseline_node"], ())
+    assert "stored tables" in found["note"]
 
 
 def test_several_processes_find_the_same(tmp_path: Path) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import shutil
 from pathlib import Path
 
 import numpy as np
@@ -12,8 +10,9 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.experiments.sweep import run_experiment
+from ksched.inspection.explain import explain_run
 from ksched.inspection.reopen import find_run
-from ksched.inspection.session import RunSession, explain_run, open_run, start_run, start_trace
+from ksched.inspection.session import RunSession, open_run, start_run, start_trace
 from ksched.runs.table_file import write_table
 from tests.unit.experiments.recorded import MOODY, PARTING, POLICIES, record
 from tests.unit.experiments.small import experiment_file, make_trace
@@ -200,48 +199,6 @@ def test_a_directory_without_runs_is_named(tmp_path: Path) -> None:
 
 
 # -- what changed since -------------------------------------------------------------------------------------
-
-
-@pytest.fixture
-def copy(folder: Path, tmp_path: Path) -> Path:
-    """The experiment and its results, to be spoiled."""
-    shutil.copytree(folder, tmp_path / "copy")
-    origin = tmp_path / "copy" / "out" / "origin.json"
-    origin.write_text(json.dumps({"experiment": str(tmp_path / "copy" / "experiment.yaml"), "data": None}))
-    return tmp_path / "copy"
-
-
-def test_an_edited_plugin_is_refused(copy: Path) -> None:
-    (copy / "moody.py").write_text(MOODY + "# edited\n")
-    with pytest.raises(InputError, match=r"cannot be simulated again: .*changed since"):
-        open_run(copy / "out", policy="moody")
-    assert open_run(copy / "out", policy="free").pod, "a policy that does not use it is as it was"
-
-
-def test_another_trace_is_refused(copy: Path) -> None:
-    from tests.unit.experiments.small import make_trace
-
-    shutil.rmtree(copy / "trace")
-    make_trace(copy, [{}])
-    with pytest.raises(InputError, match="the trace small is not the one it replayed"):
-        open_run(copy / "out", policy="free")
-
-
-def test_another_ksched_is_refused(copy: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ksched.experiments.identity.run_digest", lambda: "99")
-    with pytest.raises(InputError, match="ksched"):
-        open_run(copy / "out", policy="free")
-
-
-def test_results_that_were_moved_need_to_be_told_where_their_experiment_is(copy: Path) -> None:
-    moved = copy / "elsewhere"
-    moved.mkdir()
-    shutil.move(copy / "out", moved / "out")
-    for name in ("experiment.yaml", "moody.py", "trace"):
-        shutil.move(copy / name, moved / name)
-    with pytest.raises(InputError, match="if it was moved, name it"):
-        open_run(moved / "out", policy="moody")
-    assert open_run(moved / "out", policy="moody", experiment=moved).pod
 
 
 def test_a_policy_that_is_not_repeatable_is_found_out(tmp_path: Path) -> None:

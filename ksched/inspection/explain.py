@@ -1,0 +1,144 @@
+"""Explain decisions of a stored run: by re-simulation where that reproduces them, otherwise from its tables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ksched.errors import InputError
+from ksched.framework import Decision
+from ksched.framework.explain.explanation import Explanation
+from ksched.inspection.recorded_choices import RecordedChoices
+from ksched.inspection.reopen import RecordedRun, find_run
+from ksched.inspection.session import RunSession
+from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
+from ksched.inspection.stored import TableRow, candidates, decision_row, stored_explanation
+from ksched.runs.decision_log import TOP
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+
+class ExplainedDecision(NamedTuple):
+    """An explanation and the state of the nodes before the decision; ``nodes`` is None without re-simulation."""
+
+    explanation: Explanation
+    nodes: pd.DataFrame | None
+
+
+class RunExplainer:
+    """Explains decisions of one stored run. Questions in ascending order share one simulation."""
+
+    def __init__(
+        self,
+        run: RecordedRun,
+        choices: RecordedChoices,
+        experiment: Path | str | None = None,
+        data: Path | str | None = None,
+    ) -> None:
+        check_experiment_exists(experiment)
+        self._run = run
+        self._choices = choices
+        self._experiment = experiment
+        self._data = data
+        self._session: RunSession | None = None
+        self._failure: tuple[int, InputError] | None = None
+        """The first decision that re-simulation does not reach, and why."""
+        self._answers: dict[tuple[int, tuple[str, ...]], ExplainedDecision] = {}
+
+    def explain(self, number: int, fit_on: tuple[str, ...] = ()) -> ExplainedDecision:
+        """Explain the decision whose ``seq`` is ``number``; ``fit_on`` is as in :func:`ksched.explain`."""
+        if (number, fit_on) not in self._answers:
+            row = decision_row(self._run, number)
+            try:
+                answer = self._simulate(row, fit_on)
+            except InputError as error:
+                answer = ExplainedDecision(stored_explanation(self._run, row, fit_on, fallback_note(error)), None)
+            self._answers = {(number, fit_on): answer}
+        return self._answers[number, fit_on]
+
+    def close(self) -> None:
+        """Release the simulated cluster."""
+        if self._session is not None:
+            self._session.close()
+            self._session = None
+
+    def _simulate(self, row: TableRow, fit_on: tuple[str, ...]) -> ExplainedDecision:
+        number = row["seq"]
+        session = self._session_before(number)
+        if session.position != number or session.pod != row["pod"]:
+            raise InputError(f"the simulation does not stop before decision {number}, as within a pod group's cycle")
+        explanation, nodes = session.explain(fit_on=fit_on), session.nodes
+        try:
+            session.step()
+        except InputError as error:
+            self._fail(error)
+            if session.position == number:  # a later difference does not affect this answer
+                raise
+        made = session.decision
+        assert made is not None
+        if session.position == number + 1 and not _same_reasons(made, row):
+            raise self._choices.mismatch(number, "its scores or rejections differ")
+        if explanation.decision.node not in (None, row["node"]):
+            outcome = f"goes to {row['node']}" if row["node"] else f"is pending: {made.message()}"
+            explanation = replace(explanation, in_run=outcome.rstrip("."))
+        return ExplainedDecision(explanation, nodes)
+
+    def _session_before(self, number: int) -> RunSession:
+        if self._failure is not None and number >= self._failure[0]:
+            raise self._failure[1]
+        try:
+            if self._session is None:
+                spec = spec_of(self._run, experiment=self._experiment, data=self._data)
+                self._session = RunSession(spec, self._choices, change_notes(self._run, spec))
+            return self._session.run_to(decision=number)
+        except InputError as error:
+            self._fail(error)
+            raise
+
+    def _fail(self, error: InputError) -> None:
+        self._failure = (0 if self._session is None else self._session.position, error)
+        self.close()
+
+
+def _same_reasons(made: Decision, row: TableRow) -> bool:
+    recorded = {(each["plugin"], each["reason"], each["nodes"]) for each in row["rejections"]}
+    return made.top[:TOP] == candidates(row) and {each[:3] for each in made.rejections} == recorded
+
+
+def explain_run(
+    results: Path | str,
+    pod: str,
+    run: str | None = None,
+    *,
+    attempt: int | None = None,
+    fit_on: Iterable[str] = (),
+    only: Iterable[str] = (),
+    experiment: Path | str | None = None,
+    data: Path | str | None = None,
+    **axes: Any,
+) -> Explanation:
+    """Explain where a pod of a stored run was placed, in its last ``attempt`` or the given one.
+
+    The run is selected as in :func:`open_run`, and ``fit_on`` is as in :func:`ksched.explain`. If re-simulation does
+    not reproduce the decision, the answer comes from the stored tables, which hold the points of the best nodes and
+    counts of rejections. The explanation's ``notes`` say so. Raises InputError for an unknown run, pod or node.
+    """
+    found = find_run(results, run, only=only, axes=axes)
+    choices = RecordedChoices.read(found.folder)
+    key = pod if "/" in pod else f"default/{pod}"
+    number = choices.last(key) if attempt is None else choices.find(key, attempt)
+    explanation = RunExplainer(found, choices, experiment, data).explain(number, tuple(fit_on)).explanation
+    choice = choices.rows[number]
+    attempts = choice.attempt
+    for later in (row for row in choices.rows[number + 1 :] if row.pod == key):
+        if later.attempt <= attempts:  # a new pod of the same name
+            break
+        attempts = later.attempt
+    note = (
+        f"{found.label}: decision {number} at {choice.t_us / 1e6:g} s, attempt {choice.attempt} of {attempts} "
+        f"(run {found.run_id})"
+    )
+    return replace(explanation, notes=(note, *explanation.notes))

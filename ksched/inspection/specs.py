@@ -1,0 +1,198 @@
+"""Build the ``RunSpec`` of a single run: from fragments, from a cell of an experiment, or from a stored run.
+
+A stored run's settings come from its ``run.json``, so changed defaults and edited files do not affect them. That file
+has no paths: the copy of the experiment file in the result directory locates the trace and the user's plugins.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from copy import deepcopy
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from ksched.documents import Document
+from ksched.errors import InputError
+from ksched.experiments.expand import expand
+from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, load_experiment
+from ksched.experiments.plan import make_plan
+from ksched.experiments.store import ORIGIN
+from ksched.inspection.reopen import RecordedRun
+from ksched.result_directory.layout import kubernetes_of, read_json
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.replay_options import ReplayOptions
+from ksched.runs.run_spec import RunSpec, SchedulerSource
+
+
+def one_cell(experiment: Experiment, axes: Mapping[str, str]) -> Experiment:
+    """Narrow every axis to its value in ``axes``, or to its first. Drop parameters that only other cells use."""
+    where = str(experiment.path)
+    for name in axes:
+        find_axis(experiment.axes, name, where=where)
+    chosen = {
+        name: replace(axis, values=(find_value(axis, axes[name], where=where) if name in axes else axis.values[0],))
+        for name, axis in experiment.axes.items()
+    }
+    unused = _used_parameters(experiment.axes) - _used_parameters(chosen)
+    return replace(experiment, axes={name: axis for name, axis in chosen.items() if name not in unused})
+
+
+def _used_parameters(axes: Mapping[str, Axis]) -> set[str]:
+    text = repr([value.value for axis in axes.values() if axis.target is not None for value in axis.values])
+    return {name for name, axis in axes.items() if axis.target is None and name != SEED and f"${{{name}}}" in text}
+
+
+def spec_of_fragments(
+    fragments: Mapping[str, Any], seed: int, file: Path, data: Path | str | None, probes: Iterable[str] = ()
+) -> RunSpec:
+    """Plan one run from its ``policy``, ``trace`` and ``cluster`` fragments, whose paths are relative to ``file``."""
+    axes = {
+        kind: Axis(kind, kind, (AxisValue(kind, fragment, ()),))  # type: ignore[arg-type]
+        for kind, fragment in fragments.items()
+    }
+    axes[SEED] = Axis(SEED, None, (AxisValue(str(seed), seed, ()),))
+    experiment = Experiment(
+        name="trace",
+        question="",
+        baseline={},
+        axes=axes,
+        probes=tuple(probes),
+        exports=(),
+        path=file,
+        document=Document({}, str(file)),
+    )
+    return make_plan(experiment, data=None if data is None else Path(data)).selected[0]
+
+
+def check_experiment_exists(experiment: Path | str | None) -> None:
+    """Raise InputError for a mistyped path, which falling back to the stored tables would hide."""
+    if experiment is not None and not Path(experiment).exists():
+        raise InputError(
+            "there is no such file or folder", where=str(experiment), hint="give the experiment file or its folder"
+        )
+
+
+def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Path | str | None = None) -> RunSpec:
+    """Rebuild a stored run from its recorded settings.
+
+    The result has the stored run's id only if neither code nor inputs changed. Callers must check its decisions.
+
+    Args:
+        run: The stored run.
+        experiment: The experiment file or its folder, if it was moved.
+        data: The folder of public traces, if it was moved.
+
+    Raises:
+        InputError: The trace changed, or it or a plugin cannot be found.
+    """
+    root = run.directory.root
+    origin = read_json(root / ORIGIN)
+    if data is None and origin.get("data") and Path(origin["data"]).is_dir():
+        data = origin["data"]
+    errors = []
+    for file in _experiment_files(root, Path(origin.get("experiment") or root / FILE), experiment):
+        try:
+            return _with_recorded_settings(run, _locate_inputs(run, file, data))
+        except InputError as error:
+            errors.append(error)
+    raise InputError(
+        errors[0].message,
+        where=errors[0].where,
+        hint="if the experiment or its trace was moved, give --experiment or --data",
+    ) from errors[0]
+
+
+def _experiment_files(root: Path, original: Path, given: Path | str | None) -> list[Path]:
+    """List where the experiment file may be: where it was, or above the results if both were moved together."""
+    if given is not None:
+        return [Path(given) / FILE if Path(given).is_dir() else Path(given)]
+    candidates = dict.fromkeys([original, *(folder / original.name for folder in root.resolve().parents[:2])])
+    return sorted((file for file in candidates if file == original or file.is_file()), key=lambda f: not f.is_file())
+
+
+def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
+    """Plan the run's cell as it is today, to find its trace and plugins."""
+    facts = run.facts
+    kept = run.directory.root / FILE
+    experiment = load_experiment(kept if kept.is_file() else file)
+    # A run of an earlier version of the experiment may have axis values that are gone.
+    axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
+    (cell,) = expand(one_cell(experiment, axes))
+    cluster = cell.cluster.data | {"kubernetes": kubernetes_of(facts)}
+
+    def plan(policy: Mapping[str, Any]) -> RunSpec:
+        fragments = {"policy": policy, "trace": cell.trace.data, "cluster": cluster}
+        return spec_of_fragments(fragments, facts["seed"], file, data, facts["config"]["probes"])
+
+    with suppress(InputError):
+        return plan(cell.policy.data)
+    # Installed plugins need neither the profile file nor the fragment that named them.
+    return plan({})
+
+
+def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
+    planned = replace(planned, axes=dict(run.axes))
+    if planned.run_id == run.run_id:
+        return planned
+    facts, where = run.facts, str(run.folder / "run.json")
+    if planned.trace["content_hash"] != facts["trace"]["content_hash"]:
+        raise InputError("the trace changed after the run", where=planned.trace_source)
+    recorded = facts["config"]
+    try:
+        cluster = ClusterOptions.model_validate(recorded["cluster"] | {"kubernetes": kubernetes_of(facts)})
+    except ValueError as error:
+        raise InputError("this version of ksched does not support the recorded cluster options", where=where) from error
+    replay = ReplayOptions().resolved(recorded["replay"]["mode"], where=where) | recorded["replay"]
+    descheduler = cluster.autoscaling.descheduler
+    strategies = () if descheduler is None else descheduler.strategies
+    scheduler = planned.scheduler
+    assert scheduler is not None
+    if planned.config["policy"] != recorded["policy"]:
+        scheduler = _recorded_scheduler(recorded["policy"], scheduler, where)
+    return replace(
+        planned,
+        config=recorded | {"cluster": cluster.model_dump(mode="json"), "replay": replay},
+        trace=facts["trace"],
+        scheduler=scheduler,
+        strategies={name: planned.strategies.get(name, name) for name in strategies},
+        plugin_hashes={},
+    )
+
+
+def _recorded_scheduler(policy: dict[str, Any], current: SchedulerSource, where: str) -> SchedulerSource:
+    """Undo ``canonical_policy``: put back the plugin files and file arguments that ``current`` names."""
+    loaded = current.load()
+    references = {plugin.name: plugin.reference for profile in loaded.profiles for plugin in profile.plugins()}
+    files = {
+        (entry["name"], argument): value
+        for profile in loaded.effective()["profiles"]
+        for entry in profile["pluginConfig"]
+        for argument, value in entry["args"].items()
+    }
+    policy = deepcopy(policy)
+    for profile in policy["profiles"]:
+        for point in profile["plugins"].values():
+            for plugin in point["enabled"]:
+                plugin["name"] = references.get(plugin["name"], plugin["name"])
+        for entry in profile["pluginConfig"]:
+            for argument, value in entry["args"].items():
+                if isinstance(value, str) and value.startswith("sha256:"):
+                    entry["args"][argument] = files.get((entry["name"], argument), value)
+    source = replace(current, data=policy, where=where)
+    source.load()
+    return source
+
+
+def change_notes(run: RecordedRun, spec: RunSpec) -> tuple[str, ...]:
+    """Return a note for the reader if ``spec`` is not exactly what produced ``run``."""
+    if spec.run_id == run.run_id:
+        return ()
+    return ("Code or inputs changed after this run. It was re-simulated with its recorded settings.",)
+
+
+def fallback_note(error: InputError) -> str:
+    """Say that an answer comes from the stored tables, and why."""
+    reason = "; ".join(line.strip() for line in str(error).splitlines())
+    return f"Answered from the stored tables, without re-simulation: {reason}"

@@ -1,0 +1,73 @@
+"""``explain``, ``diff`` and ``life`` answer for the results of every release, with and without their inputs."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+import ksched
+from ksched.cli.app import app
+from ksched.inspection.reopen import find_run
+from ksched.inspection.stored_explanation import StoredExplanation
+
+HERE = Path(__file__).parent
+VERSIONS = sorted(path.parent.name for path in HERE.glob("*/results"))
+
+
+def first_run(results: Path) -> Path:
+    return min((results / "runs").iterdir())
+
+
+def command(*words: object) -> str:
+    result = CliRunner().invoke(app, [str(word) for word in words], catch_exceptions=False)
+    assert result.exit_code == 0
+    return result.stdout
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_resimulation_and_tables_agree(version: str, tmp_path: Path) -> None:
+    run = first_run(HERE / version / "results")
+    alone = first_run(shutil.copytree(HERE / version / "results", tmp_path / "results"))
+    row = find_run(run).rows("decisions")[1]
+    simulated, stored = (ksched.explain_run(folder, row["pod"], attempt=1) for folder in (run, alone))
+    assert [isinstance(each, StoredExplanation) for each in (simulated, stored)] == [False, True]
+    for each in (simulated, stored):
+        assert (each.decision.node, each.decision.time_ns) == (row["node"], row["t_us"] * 1000)
+    scores = stored.score_table().drop(columns="raw")
+    assert len(scores.merge(simulated.score_table())) == len(scores) > 0
+
+
+@pytest.mark.parametrize("with_inputs", [True, False])
+@pytest.mark.parametrize("version", VERSIONS)
+def test_commands_report_what_was_recorded(version: str, with_inputs: bool, tmp_path: Path) -> None:
+    results = HERE / version / "results"
+    results = results if with_inputs else shutil.copytree(results, tmp_path / "results")
+    run = first_run(results)
+    pod = find_run(run).rows("pods")[-1]
+    explain, life = (("explain", run, "--pod", pod["pod"]), ("life", run, "--pod", pod["pod"]))
+    diff = ("diff", results, "--a", "policy=default", "--b", "policy=best-fit")
+    assert all(with_inputs or "stored tables" in text for text in (command(*each) for each in (explain, life, diff)))
+    explained, lived, compared = (
+        json.loads(command(*each, "-o", "json"), parse_constant=pytest.fail) for each in (explain, life, diff)
+    )
+    assert explained["node"] == pod["node"]
+    assert {pod["t_create_us"], pod["t_finished_us"]} <= {event["t_us"] for event in lived["events"]}
+    (decision,) = compared["decisions"]
+    totals = {row["node"]: row["a"]["total"] for row in decision["rows"]}
+    recorded = find_run(results, compared["a"]["run"]).rows("decisions")[decision["a"]["decision"]]
+    assert totals[recorded["node"]] == recorded["score"]
+
+
+def test_resubmitted_pods_are_told_apart(tmp_path: Path) -> None:
+    results = shutil.copytree(HERE / "4043fc3" / "results", tmp_path / "results")
+    run = find_run(results, axes={"policy": "default", "expand": "pods"}).folder
+    events = [(time // 10**6, event) for time, _, event in ksched.life(run, "low-a").table.to_numpy()]
+    milestones = [event for event in events if event[1] in ("created", "preempted", "deleted")]
+    assert milestones == [(20, "created"), (700, "preempted"), (700, "deleted"), (700, "created")]
+    assert ksched.diff(run, run).differing == 0
+    assert ksched.explain_run(run, "urgent", attempt=1).decision.victims == ("default/low-a",)
+    assert ksched.explain_run(run, "too-large").decision.message() == "0/3 nodes are available: 3 Insufficient cpu."

@@ -1,0 +1,103 @@
+"""Programs that use the import paths and calls of earlier releases still run."""
+
+from __future__ import annotations
+
+import runpy
+import sys
+from importlib import import_module
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+import ksched
+from ksched import _compat
+from ksched.framework import MinMaxNormalizer, default_configuration
+from ksched.framework.explain.explain import explain
+from ksched.tables import PodView
+from ksched.testing import make_node, make_pod, make_table
+
+
+def test_moved_modules_give_the_objects_of_their_successors() -> None:
+    root = Path(ksched.__file__).parent
+    for old, new in _compat.MOVED_MODULES.items():
+        path = root.joinpath(*old.split("."))
+        assert not path.with_suffix(".py").exists() and not (path / "__init__.py").exists(), f"{old} is shadowed"
+        proxy, successor = import_module(f"ksched.{old}"), import_module(f"ksched.{new}")
+        names = [name for name in proxy.__all__ if hasattr(successor, name)]
+        assert names and all(getattr(proxy, name) is getattr(successor, name) for name in names), old
+        assert not hasattr(proxy, "no_such_name")
+
+
+def test_moved_names_resolve() -> None:
+    for old, targets in _compat.MOVED_NAMES.items():
+        for new, entries in targets.items():
+            before, after = import_module(f"ksched.{old}"), import_module(f"ksched.{new}")
+            for names in (entry.split("=") for entry in entries.split()):
+                assert getattr(before, names[0]) is getattr(after, names[-1])
+
+
+def test_a_module_of_a_moved_package_runs_as_a_program(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(_compat.MOVED_MODULES, "former", "testing")
+    monkeypatch.setitem(_compat.MOVED_MODULES, "former.swarm", "testing.etcd_swarm")
+    monkeypatch.setattr(_compat, "_PARENTS", {"former"})
+    monkeypatch.setattr("sys.argv", ["swarm", "--help"])
+    with pytest.raises(SystemExit, match="0"):
+        runpy.run_module("ksched.former.swarm", run_name="__main__")
+    del sys.modules["ksched.former"], ksched.former
+
+
+def test_registry() -> None:
+    from ksched.framework.registry import find, registered
+
+    assert "BestFit" in registered()
+    assert find("BestFit").cls.name == "BestFit"
+
+
+def test_trace_functions() -> None:
+    from ksched.traces.replay import replay
+    from ksched.traces.specs import initial_nodes
+
+    trace = ksched.load_trace(Path(__file__).parent / "4043fc3" / "trace")
+    assert (replay(trace, expand="pods").pods, initial_nodes(trace)) == (14, 3)
+
+
+def test_within_bounds() -> None:
+    assert [MinMaxNormalizer().within_bounds((0, high)) for high in (5, 2**62, np.nan)] == [True, False, False]
+
+
+def test_framework_methods() -> None:
+    table = make_table([make_node("a", cpu=2), make_node("b", cpu=2), make_node("small", cpu=1)])
+    framework = ksched.Framework(default_configuration().profiles[0], table)
+    framework.nominator.add(PodView(make_pod("nominee", cpu=2, priority=9)), "b")
+    pod, rows = PodView(make_pod(cpu=2)), np.arange(3)
+    cycle, entry, outcome = (
+        framework.new_cycle(pod),
+        framework.signatures.entry(pod),
+        explain(framework, pod).pre_filter,
+    )
+    assert [plugin.name for plugin in framework.asked("bind", pod)] == ["DefaultBinder"]
+    wanted = {plugin.name: weight for plugin, weight in framework.wanted_scores(entry, lambda _: (cycle, pod), rows)}
+    assert wanted["TaintToleration"] == 3 and "NodeAffinity" not in wanted
+    for what_if in (
+        framework.what_if(entry, cycle, pod, outcome),
+        framework.what_if(entry=entry, cycle=cycle, pod=pod, outcome=outcome),
+    ):
+        assert np.flatnonzero(what_if.verdict_ids(rows)).tolist() == [1, 2]
+        assert np.flatnonzero(framework.nominated_verdicts(what_if, entry)).tolist() == [1]
+        assert np.flatnonzero(framework.nominated_verdicts(what_if=what_if, entry=entry)).tolist() == [1]
+
+
+def test_preemption_helper() -> None:
+    table = make_table([make_node("a", cpu=2)], [(make_pod("victim", cpu=2), "a")])
+    framework = ksched.Framework(default_configuration().profiles[0], table)
+    pod = PodView(make_pod(cpu=2, priority=9))
+    cycle = framework.new_cycle(pod)
+    decision = framework.schedule(pod, cycle)
+    rejected = framework.rejected(cycle, pod)
+    lineups = rejected.lineups(1)
+    lineups.set(0, list(rejected.pods_on(0)))
+    verdicts, evicted = rejected.dry_run(np.array([0]), lineups)
+    assert (verdicts.tolist(), evicted.sum()) == ([0], 1)
+    assert rejected.remember("key") is rejected.remember("key") and not rejected.extenders
+    assert framework.post_filter(cycle=cycle, pod=pod, decision=decision).nominated_node == "a"
