@@ -18,13 +18,11 @@ PUBLISHED = {
 
 
 def completion_times(results: str) -> dict[tuple[str, str], float]:
-    """Mean time from a job's submission to the end of its last pod, in s of the job list."""
-    found = {}
-    for run in ksched.open_results(results).finished:
-        jobs = run.table("pods").groupby("workload")
-        times = jobs["t_finished_us"].max() - jobs["t_create_us"].min()
-        found[run.axes["jobs"], run.axes["policy"]] = float(times.mean()) / 1e6 * FASTER
-    return found
+    """Return the mean job completion time of each run, in seconds of the job list."""
+    runs = ksched.results(results, status="done", metrics=["job_completion_mean", "submitted_jobs", "completed_jobs"])
+    for run in runs[runs["completed_jobs"] < runs["submitted_jobs"]].itertuples():
+        print(f"warning: {run.policy} completed only {run.completed_jobs:.0f} of {run.submitted_jobs:.0f} jobs")
+    return {(run.jobs, run.policy): run.job_completion_mean * FASTER for run in runs.itertuples()}
 
 
 def main(results: str) -> None:

@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Protocol
-
-import pandas as pd
-import pyarrow as pa
+from typing import Protocol
 
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.report.primary import find_name
-from ksched.report.results import Run, RunTables
-from ksched.result_directory.frames import to_pandas
+from ksched.report.results import InMemoryRun, Run, RunTables
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.tables import NodeView
 
@@ -125,23 +121,9 @@ def _metric_named(name: str) -> tuple[Metric, str]:
     return known[metric], part
 
 
-@dataclass(frozen=True)
-class _InMemory(Run):
-    """A finished run whose tables were never written."""
-
-    tables: Mapping[str, Any] = field(default_factory=dict, repr=False)
-
-    def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
-        found: pa.Table = self.tables[table]
-        return found if columns is None else found.select(columns)
-
-    def table(self, table: str, columns: Sequence[str] | None = None) -> pd.DataFrame:
-        return to_pandas(self.arrow(table, columns))
-
-
 def _finished_run(spec: RunSpec, output: RunOutput) -> Run:
     """What metrics read of a run, from memory."""
-    return _InMemory(
+    return InMemoryRun(
         path=Path(spec.run_id),
         run_id=spec.run_id,
         axes=spec.axes,

@@ -10,19 +10,20 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from ksched.accounting import states
 from ksched.errors import PluginError
-from ksched.report.diagnosis import Fingerprint, fingerprint, moved_share
+from ksched.report.diagnosis import Fingerprint, fingerprint, last_nodes, moved_share
 from ksched.report.grid import Grid
-from ksched.report.jobs import replaced
+from ksched.report.metrics.outcomes import was_placed
 from ksched.report.metrics.registry import Metric
-from ksched.report.results import RunTables
+from ksched.report.occupancy import REQUEST
+from ksched.report.results import RunTables, find_replicas, is_among
 from ksched.report.unplaced import Refusals, placed_nothing
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run."""
 Rows = npt.NDArray[np.intp]
-_POD_KEY = ["workload", "index", "incarnation"]
-_DEMAND = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
+Bools = npt.NDArray[np.bool_]
 
 
 @dataclass
@@ -34,7 +35,7 @@ class Collected:
     common: dict[Cell, dict[str, dict[str, tuple[float, float]]]] = field(default_factory=dict)
     """The same for metrics on common pods: (value, the baseline's value)."""
     common_pods: dict[tuple[str, str, str, bool], list[tuple[int, int]]] = field(default_factory=dict)
-    """(workload, policy, column, whole jobs) -> per pair (common pods, pods of either)."""
+    """(workload, policy, column, whole jobs) -> per pair (common replicas or jobs, those of either run)."""
     run_ids: dict[Cell, str] = field(default_factory=dict)
     overlap: list[dict[str, Any]] = field(default_factory=list)
     censoring: list[dict[str, Any]] = field(default_factory=list)
@@ -87,21 +88,21 @@ def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]
 
 
 def _censoring(policy: str, workload: str, pair: str, tables: RunTables) -> dict[str, Any]:
-    pods = tables.pods
-    never = pods["t_scheduled_us"].isna()
+    replicas = tables.replicas
+    never = ~was_placed(tables)
     row = {
         "policy": policy,
         "workload": workload,
         "seed": pair,
-        "created": len(pods),
+        "created": len(replicas),
         "never_scheduled": int(never.sum()),
-        "unfinished": int((pods["censored"] & pods["t_finished_us"].isna()).sum()),
+        "unfinished": int(replicas["t_end_us"].isna().sum()) if tables.run.pending_time_meaningful else 0,
         "horizon_s": tables.run.t_end_us / 1e6,
     }
-    for resource, column in _DEMAND.items():
+    for resource, column in REQUEST.items():
         # What the missing pods wanted: a policy may leave few pods out, and these the largest.
-        demand = pods[column].sum() if column in pods.columns else 0
-        row[f"never_scheduled_{resource}"] = float(pods.loc[never, column].sum() / demand) if demand else np.nan
+        demand = replicas[column].sum()
+        row[f"never_scheduled_{resource}"] = float(replicas[column][never].sum() / demand) if demand else np.nan
     return row
 
 
@@ -109,8 +110,8 @@ def _collect_common(
     collected: Collected, key: Cell, tables: RunTables, reference: RunTables, known: Mapping[str, Metric]
 ) -> None:
     workload, _, policy = key
-    mine, theirs = _aligned(tables.pods, reference.pods)
-    collected.overlap.append(_overlap(key, tables.pods.iloc[mine], reference.pods.iloc[theirs]))
+    mine, theirs = _aligned(tables.replicas, reference.replicas)
+    collected.overlap.append(_overlap(key, tables, reference, mine, theirs))
     limited: dict[tuple[str, bool], tuple[RunTables, RunTables]] = {}
     for metric in known.values():
         if metric.common is None or metric.name in collected.failures:
@@ -118,7 +119,9 @@ def _collect_common(
         which = (metric.common, metric.whole_jobs)
         if which not in limited:
             limited[which] = _on_common(tables, reference, mine, theirs, *which)
-            counts = (len(limited[which][0].pods), max(len(tables.pods), len(reference.pods)))
+            sides = (limited[which][0], tables, reference)
+            common, *each = (len(side.job_records if metric.whole_jobs else side.replicas) for side in sides)
+            counts = (common, max(each))
             collected.common_pods.setdefault((workload, policy, *which), []).append(counts)
         try:
             value, base = (metric(side) for side in limited[which])
@@ -129,51 +132,64 @@ def _collect_common(
         collected.common.setdefault(key, {})[metric.name] = both
 
 
-def _overlap(key: Cell, pods: pd.DataFrame, reference: pd.DataFrame) -> dict[str, Any]:
-    """How the outcomes of the same pods differ; the rows of the two frames match."""
+def _overlap(key: Cell, tables: RunTables, reference: RunTables, mine: Rows, theirs: Rows) -> dict[str, Any]:
+    """Count how the outcomes of the same replicas differ between two runs."""
     workload, pair, policy = key
-    common, moved = moved_share(pods, reference)
+    here, there = (
+        side.replicas.assign(
+            node=last_nodes(side), scheduled=was_placed(side), finished=side.replicas["state"] == states.COMPLETED
+        )
+        for side in (tables, reference)
+    )
+    common, moved = moved_share(here.iloc[mine], there.iloc[theirs])
     row: dict[str, Any] = {"policy": policy, "workload": workload, "seed": pair, "common": common, "moved": moved}
-    for word, column in (("scheduled", "t_scheduled_us"), ("finished", "t_finished_us")):
-        mine, theirs = pods[column].notna().to_numpy(), reference[column].notna().to_numpy()
-        row[f"{word}_here_only"] = int((mine & ~theirs).sum())
-        row[f"{word}_there_only"] = int((~mine & theirs).sum())
+    for word in ("scheduled", "finished"):
+        both = (here[word].to_numpy()[mine] & there[word].to_numpy()[theirs]).sum()
+        row[f"{word}_here_only"] = int(here[word].sum() - both)
+        row[f"{word}_there_only"] = int(there[word].sum() - both)
+    times = [side[["t_start_us", "t_end_us", "wait_s"]].fillna(-1).to_numpy(dtype="float64") for side in (here, there)]
+    unchanged = int((times[0][mine] == times[1][theirs]).all(axis=1).sum())
+    row["retimed"] = len(here) + len(there) - len(mine) - unchanged
     return row
 
 
-def _aligned(pods: pd.DataFrame, reference: pd.DataFrame) -> tuple[Rows, Rows]:
-    """Row numbers of the pods that exist in both runs, in matching order; a pod is (workload, index, incarnation)."""
-    same = len(pods) == len(reference) and all(
-        np.array_equal(pods[c].to_numpy(), reference[c].to_numpy()) for c in _POD_KEY
-    )
-    if same:
-        rows = np.arange(len(pods), dtype=np.intp)
-        return rows, rows
-    left = pods[_POD_KEY].assign(mine=np.arange(len(pods)))
-    right = reference[_POD_KEY].assign(theirs=np.arange(len(reference)))
-    both = left.merge(right, on=_POD_KEY, how="inner")
-    return both["mine"].to_numpy(dtype=np.intp), both["theirs"].to_numpy(dtype=np.intp)
+def _aligned(replicas: pd.DataFrame, reference: pd.DataFrame) -> tuple[Rows, Rows]:
+    """Return the row numbers of the replicas that exist in both runs, in matching order."""
+    theirs = find_replicas(replicas, reference)
+    return np.flatnonzero(theirs >= 0), theirs[theirs >= 0]
 
 
 def _on_common(
     tables: RunTables, reference: RunTables, mine: Rows, theirs: Rows, column: str, whole_jobs: bool
 ) -> tuple[RunTables, RunTables]:
-    """Both runs limited to the pods (or jobs) for which both have a time in ``column``."""
+    """Limit both runs to the replicas (or jobs) that have a time in ``column`` under both."""
     if whole_jobs:
-        shared = _jobs_with(tables.pods, column) & _jobs_with(reference.pods, column)
-        limited = (side.limited_to(side.pods["workload"].isin(shared).to_numpy()) for side in (tables, reference))
-        return next(limited), next(limited)
-    happened = tables.pods[column].notna().to_numpy()[mine] & reference.pods[column].notna().to_numpy()[theirs]
-    return _with_rows(tables, mine[happened]), _with_rows(reference, theirs[happened])
+        jobs = _jobs_with(tables, column)
+        shared = jobs[is_among(jobs, _jobs_with(reference, column))]
+        here, there = (side.limited_to(is_among(side.pods["job"], shared)) for side in (tables, reference))
+        return here, there
+    happened = _replicas_with(tables, column)[mine] & _replicas_with(reference, column)[theirs]
+    here, there = (
+        side.limited_to(_pods_with(side, column) & np.isin(side.replica_rows, rows[happened]))
+        for side, rows in ((tables, mine), (reference, theirs))
+    )
+    return here, there
 
 
-def _jobs_with(pods: pd.DataFrame, column: str) -> set[str]:
-    """The jobs whose every pod has a time in ``column``; of one that was stopped, the pod that took its place."""
-    lacking = pods[column].isna() & ~replaced(pods)
-    return set(pods["workload"]) - set(pods.loc[lacking, "workload"])
+def _pods_with(tables: RunTables, column: str) -> Bools:
+    return tables.held_node if column == "t_scheduled_us" else tables.pods[column].notna().to_numpy()
 
 
-def _with_rows(tables: RunTables, rows: Rows) -> RunTables:
-    mask = np.zeros(len(tables.pods), dtype=bool)
-    mask[rows] = True
-    return tables.limited_to(mask)
+def _replicas_with(tables: RunTables, column: str) -> Bools:
+    """Find the replicas of which some attempt has a time in ``column``."""
+    found = np.zeros(len(tables.replicas), dtype=np.bool_)
+    found[tables.replica_rows[_pods_with(tables, column)]] = True
+    return found
+
+
+def _jobs_with(tables: RunTables, column: str) -> pd.Series[Any]:
+    """Return the names of the jobs that have a time in ``column``, or whose every replica has."""
+    names = tables.job_records["job"]
+    if column not in tables.pods:
+        return names[tables.job_records[column].notna()]
+    return names[~is_among(names, tables.replicas["job"][~_replicas_with(tables, column)])]

@@ -43,13 +43,18 @@ COLUMNS = [
 PAIR_COLUMNS = ["policy", "workload", "seed", "metric", "part", "value", "baseline", "diff"]
 OVERLAP_COLUMNS = [
     "policy", "workload", "seed", "common", "moved",
-    "scheduled_here_only", "scheduled_there_only", "finished_here_only", "finished_there_only",
+    "scheduled_here_only", "scheduled_there_only", "finished_here_only", "finished_there_only", "retimed",
 ]  # fmt: skip
 KEYS = ["policy", "workload", "metric", "part"]
 
 UNDER_BOTH = "under both"
 """In the note of a row whose difference is over fewer pods than the policies' own values."""
-_COMMON_NOTE = {"t_scheduled_us": "scheduled", "t_finished_us": "finished", "t_running_us": "started"}
+_COMMON_NOTE = {
+    "t_scheduled_us": "scheduled",
+    "t_finished_us": "finished",
+    "t_running_us": "started",
+    "t_start_us": "started",
+}
 
 
 @dataclass(frozen=True)
@@ -373,8 +378,8 @@ def _notes(
         kept, of = (sum(counts) / len(common) for counts in zip(*common, strict=True))
         if kept < of:
             verb = _COMMON_NOTE.get(str(metric.common), f"with {metric.common}")
-            jobs = " of jobs that are whole" if metric.whole_jobs else ""
-            yield f"over the {kept:,.0f} of {of:,.0f} pods{jobs} {verb} {UNDER_BOTH}"
+            counted = "jobs" if metric.whole_jobs else "pods"
+            yield f"over the {kept:,.0f} of {of:,.0f} {counted} {verb} {UNDER_BOTH}"
 
 
 def _verdict(row: Mapping[str, Any]) -> str:

@@ -6,9 +6,11 @@ import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 
+import numpy as np
+import numpy.typing as npt
 import pandas as pd
 
-from ksched.report.results import RunTables
+from ksched.report.results import REPLICA_KEY, RunTables, last_attempts
 
 
 @dataclass(frozen=True)
@@ -33,19 +35,23 @@ _WORDS = {
 
 def fingerprint(tables: RunTables) -> Fingerprint:
     """Digests of pods, arrival order and times, nodes and placements of one run."""
-    pods = tables.pods
-    what = [c for c in ("workload", "index", "cpu_milli", "memory_b", "gpu_milli", "priority") if c in pods.columns]
-    arrival = pods.sort_values("t_create_us", kind="stable")
-    by_name = pods.sort_values(["workload", "index", "incarnation"], kind="stable")
+    # Replicas, not pods: how often a pod is restarted is an outcome, not a property of the workload.
+    by_name = tables.replicas.assign(node=last_nodes(tables)).sort_values(REPLICA_KEY, kind="stable")
+    arrival = tables.replicas.sort_values("t_submit_us", kind="stable")
     known = ("node", "cpu_milli", "memory_b", "gpu_count", "gpu_model", "zone")
     shape = [c for c in known if c in tables.nodes.columns]
     return Fingerprint(
-        pods=_digest(by_name[what]),
-        order=_digest(arrival[["workload", "index"]]),
-        times=_digest(by_name[["workload", "index", "t_create_us"]]),
+        pods=_digest(by_name[[*REPLICA_KEY, "cpu_milli", "memory_b", "gpu_milli"]]),
+        order=_digest(arrival[REPLICA_KEY]),
+        times=_digest(by_name[[*REPLICA_KEY, "t_submit_us"]]),
         nodes=_digest(tables.nodes.sort_values("node", kind="stable")[shape]),
-        placement=_digest(by_name[["workload", "index", "node"]]),
+        placement=_digest(by_name[[*REPLICA_KEY, "node"]]),
     )
+
+
+def last_nodes(tables: RunTables) -> npt.NDArray[np.object_]:
+    """Return the node of each replica's last attempt; None where it has none."""
+    return last_attempts(tables, tables.pods["node"].to_numpy(dtype="object", na_value=None), None)
 
 
 def _digest(frame: pd.DataFrame) -> str:

@@ -9,7 +9,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.comparison import Comparison
-from ksched.report.metrics.outcomes import job_seconds, pending_seconds, turnaround_seconds
+from ksched.report.metrics.outcomes import job_seconds, pending_seconds
 from ksched.report.results import RunTables
 from ksched.report.series import points, runs_of
 
@@ -21,21 +21,14 @@ Floats = npt.NDArray[np.float64]
 
 
 def waiting(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Columns policy, seconds, share, lo, hi: percent of all created pods that were bound within so many seconds,
+    """Columns policy, seconds, share, lo, hi: percent of all replicas whose total wait was at most so many seconds,
     mean, lowest and highest over seeds. Pods that were never bound keep a curve below 100 %."""
-    return _distribution(comparison, workload, lambda run: (_floats(pending_seconds(run)), len(run.pods)))
+    return _distribution(comparison, workload, lambda run: (_floats(pending_seconds(run)), len(run.replicas)))
 
 
 def completion(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """The same of the time from submission to end: of jobs, or of pods where every job has one."""
-
-    def times(run: RunTables) -> tuple[Floats, int]:
-        jobs = job_seconds(run)
-        if len(jobs):
-            return _floats(jobs), run.pods["workload"].nunique()
-        return _floats(turnaround_seconds(run)), len(run.pods)
-
-    return _distribution(comparison, workload, times)
+    """Return the same for the job completion time, in percent of all submitted jobs."""
+    return _distribution(comparison, workload, lambda run: (_floats(job_seconds(run)), len(run.job_records)))
 
 
 def _floats(seconds: pd.Series[float]) -> Floats:

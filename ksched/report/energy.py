@@ -12,6 +12,7 @@ import pandas as pd
 from ksched.documents import Document, validated
 from ksched.power import EnergyOptions, NodePower
 from ksched.power.options import HOURS
+from ksched.report.occupancy import node_intervals
 from ksched.report.results import RunTables, once_a_run
 
 Floats = npt.NDArray[np.floating[Any]]
@@ -54,33 +55,10 @@ def _paid_hours(end_us: int, rate: float | Sequence[float]) -> tuple[Floats, Flo
 
 @once_a_run
 def _intervals(run: RunTables) -> pd.DataFrame:
-    """One row per node and time in which what its pods hold stays the same: the node's columns, ``begin``, ``end``
-    (us), ``cpu`` and ``gpu`` (thousandths) and ``pods`` held."""
-    nodes, horizon = run.nodes, run.run.t_end_us
-    row_of = pd.Series(np.arange(len(nodes)), index=nodes["node"])
-    added = nodes["t_add_us"].fillna(0).to_numpy(dtype=np.int64)
-    removed = nodes["t_remove_us"].fillna(horizon).to_numpy(dtype=np.int64).clip(max=horizon)
-    pods = run.pods[run.pods["t_scheduled_us"].notna() & run.pods["node"].isin(nodes["node"])]
-    row = row_of[pods["node"]].to_numpy(dtype=np.int64)
-    stopped = pods["t_finished_us"].fillna(pods["t_deleted_us"]).fillna(horizon).to_numpy(dtype=np.int64)
-    begin = np.clip(pods["t_scheduled_us"].to_numpy(dtype=np.int64), added[row], removed[row])
-    end = np.clip(stopped, begin, removed[row])
-    held = np.stack([pods["cpu_milli"], pods["gpu_milli"], np.ones(len(pods))]).astype(np.int64)
-    nothing = np.zeros((3, len(nodes)), dtype=np.int64)
-    at = np.concatenate([added, begin, end, removed])
-    on = np.concatenate([np.arange(len(nodes)), row, row, np.arange(len(nodes))])
-    change = np.concatenate([nothing, held, -held, nothing], axis=1)
-    order = np.lexsort((at, on))
-    at, on, change = at[order], on[order], change[:, order]
-    # What comes to a node goes until its end, so the sums of one node begin at zero again.
-    cpu, gpu, count = np.cumsum(change, axis=1)[:, :-1]
-    lasting = (on[1:] == on[:-1]) & (at[1:] > at[:-1])
-    made: pd.DataFrame = nodes.iloc[on[:-1][lasting]][["node", "cpu_milli", "gpu_count", "gpu_model"]].reset_index(
-        drop=True
-    )
-    made["begin"], made["end"] = at[:-1][lasting], at[1:][lasting]
-    made["cpu"], made["gpu"], made["pods"] = cpu[lasting], gpu[lasting], count[lasting]
-    return made
+    """Return the intervals of constant allocation, each with its node's hardware."""
+    intervals = node_intervals(run)
+    hardware = run.nodes[["node", "cpu_milli", "gpu_count", "gpu_model"]].take(intervals["row"].to_numpy())
+    return hardware.reset_index(drop=True).join(intervals.assign(end=intervals["end"].clip(upper=run.run.t_end_us)))
 
 
 def _watts(held: pd.DataFrame, options: EnergyOptions) -> Floats:

@@ -72,3 +72,15 @@ JOBS = Table(
         Column("wasted_gpu_s", "number", "`wasted_s` of its replicas times their GPU request.", "GPU-seconds"),
     ),
 )
+
+SUBMITTERS = Table(
+    "submitters",
+    "One row a workload, in runs by the trace's own times, where the trace names submitters or deadlines.",
+    (
+        Column("workload", "text", "As in `pods`."),
+        Column("user", "text", "Who submitted it; null: unknown."),
+        Column("tenant", "text", "Organisation of the user; null: unknown."),
+        Column("queue", "text", "Queue it was submitted to; null: unknown."),
+        time_column("t_deadline_us", "When it should be done; null: it has no deadline."),
+    ),
+)

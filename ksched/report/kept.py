@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ksched import accounting
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
 from ksched.result_directory.layout import POLICIES_FILE, read_json
 
@@ -53,6 +54,7 @@ def _digest(directory: Path) -> str:
     found = hashlib.sha256()
     runs = sorted((directory / "runs").glob("*/run.json"))
     code = sorted(path for path in Path(__file__).parent.rglob("*") if path.suffix in (".py", ".j2", ".css", ".js"))
+    code += sorted(Path(accounting.__file__).parent.glob("*.py"))
     for path in (*(directory / name for name in _OF_RESULTS), *runs, *code):
         content = path.read_bytes() if path.is_file() else b""
         found.update(f"{path.parent.name}/{path.name} {len(content)}\n".encode() + content)

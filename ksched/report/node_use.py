@@ -11,6 +11,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.comparison import Comparison
+from ksched.report.occupancy import REQUEST, node_capacity
 from ksched.report.results import Run, RunTables
 from ksched.report.series import runs_of
 
@@ -19,9 +20,6 @@ MOST_BINS = 60
 FEWEST_CELLS = 200
 CELL_BUDGET = 24_000
 """Cells of all heat maps of one report; more maps get coarser, so that the page stays small."""
-CAPACITY = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_count"}
-REQUEST = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
-GPU_MILLI = 1000
 
 Floats = npt.NDArray[np.float64]
 
@@ -99,13 +97,12 @@ def _one_seed(runs: dict[str, list[Run]]) -> dict[str, Run]:
 
 def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
     """Columns node, kind, capacity of the nodes that have the resource, the same kinds side by side."""
-    unit = GPU_MILLI if resource == "gpu" else 1
     kind = [c for c in ("gpu_model", "gpu_count", "cpu_milli", "memory_b") if c in nodes.columns]
-    kept = nodes.loc[nodes[CAPACITY[resource]] > 0].copy()
+    kept = nodes.loc[node_capacity(nodes, resource) > 0].drop_duplicates("node").copy()
     kept["natural"] = [_natural(str(name)) for name in kept["node"]]
     kept = kept.sort_values([*kind, "natural"], kind="stable")
     kept["kind"] = [str(model) for model in kept["gpu_model"]] if "gpu_model" in kept else ""
-    kept["capacity"] = kept[CAPACITY[resource]].astype("float64") * unit
+    kept["capacity"] = node_capacity(kept, resource).astype("float64")
     return kept[["node", "kind", "capacity"]].reset_index(drop=True)
 
 
@@ -129,14 +126,13 @@ def _arrived(tables: RunTables, resource: str) -> Floats:
 def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int], rows: int, edges: Floats) -> Floats:
     """Mean amount held per group and bin, float64[rows, bins]."""
     pods = tables.pods
-    placed = pods["node"].isin(list(group_of)).to_numpy() & pods["t_scheduled_us"].notna().to_numpy()
+    placed = pods["node"].isin(list(group_of)).to_numpy() & tables.held_node
     pods = pods[placed]
     group = np.array([group_of[node] for node in pods["node"]], dtype=np.intp)
     amount = pods[REQUEST[resource]].to_numpy(dtype=np.float64)
     if timed:
-        ended = pods["t_finished_us"].where(pods["t_finished_us"].notna(), pods["t_deleted_us"])
         start = pods["t_scheduled_us"].to_numpy(dtype=np.float64) / 1e6
-        stop = ended.to_numpy(dtype=np.float64, na_value=np.inf) / 1e6
+        stop = pods["t_end_us"].to_numpy(dtype=np.float64, na_value=np.inf) / 1e6
     else:
         start = _arrived(tables, resource)[placed]
         stop = np.full(len(pods), np.inf)

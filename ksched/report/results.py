@@ -24,10 +24,12 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
+from ksched.accounting import derive_accounts, held_node
 from ksched.errors import InputError, nearest
-from ksched.report.jobs import job_table
+from ksched.report.job_classes import classify_jobs
 from ksched.result_directory.axes import axis_columns, result_columns
 from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
@@ -37,6 +39,9 @@ STOP_FILE = "until.json"
 SEED_AXIS = "seed"
 POLICY_AXIS = "policy"
 _RESOURCE_COLUMN = "allocated_"
+REPLICA_KEY = ["workload", "replica"]
+"""Columns that identify a replica in every run of a trace."""
+_ACCOUNTS = ("jobs", "replicas")
 Made = TypeVar("Made")
 _REQUIRED = {
     "pods": [
@@ -83,16 +88,31 @@ class Run:
         return f"{axes} (run {self.run_id})" if axes else f"run {self.run_id}"
 
     def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
-        """One table of this run as Arrow. InputError when it is missing, damaged or lacks a column."""
+        """One table of this run as Arrow. InputError when it is missing, damaged or lacks a column.
+
+        For runs stored without them, ``jobs`` and ``replicas`` are derived from ``pods``.
+        """
+        if table not in _ACCOUNTS or table in self.counts:
+            return self._read(table, columns)
+        derived = self._derive_accounts()[table]
+        _check_columns(columns or (), derived.schema.names, f"{self.path}: {table}")
+        return derived if columns is None else derived.select(list(columns))
+
+    def _derive_accounts(self) -> dict[str, pa.Table]:
+        return derive_accounts(
+            self._read("pods"),
+            t_end_us=self.t_end_us,
+            timed=self.pending_time_meaningful,
+            config=self.config,
+            nodes=self._read("nodes"),
+            **{name: self._read(name) for name in ("losses", "run_times") if name in self.counts},
+        )
+
+    def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         path = self.path / f"{_known_table(table)}.parquet"
         try:
             with pq.ParquetFile(path) as file:
-                missing = [c for c in (columns or _REQUIRED.get(table, [])) if c not in file.schema_arrow.names]
-                if missing:
-                    raise InputError(
-                        f"the table has no column {missing[0]!r}; it has {', '.join(file.schema_arrow.names)}",
-                        where=str(path),
-                    )
+                _check_columns(columns or _REQUIRED.get(table, []), file.schema_arrow.names, str(path))
                 return file.read(columns=list(columns) if columns is not None else None)
         except FileNotFoundError as error:
             raise InputError(
@@ -113,6 +133,17 @@ class Run:
 
 
 @dataclass(frozen=True)
+class InMemoryRun(Run):
+    """A finished run whose tables were never written."""
+
+    tables: Mapping[str, Any] = field(default_factory=dict, repr=False)
+
+    def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
+        found: pa.Table = self.tables[table]
+        return found if columns is None else found.select(columns)
+
+
+@dataclass(frozen=True)
 class FailedRun:
     """A run that ended in an error: which, and the error in one message."""
 
@@ -129,9 +160,36 @@ class RunTables:
         self._optional: dict[str, pd.DataFrame | None] = {}
 
     @cached_property
+    def _derived(self) -> dict[str, pa.Table]:
+        return {} if "jobs" in self.run.counts else self.run._derive_accounts()
+
+    def _account(self, table: str) -> pd.DataFrame:
+        return to_pandas(self._derived.pop(table)) if table in self._derived else self.run.table(table)
+
+    @cached_property
     def pods(self) -> pd.DataFrame:
-        """One row a pod (see the result schema); null times mean that it never happened."""
-        return self.run.table("pods")
+        """One row per attempt of a replica. Tables stored by earlier versions are corrected to today's schema."""
+        return self._account("pods")
+
+    @cached_property
+    def replicas(self) -> pd.DataFrame:
+        """One row per pod that a job asked for, over all its attempts."""
+        return self._account("replicas")
+
+    @cached_property
+    def job_records(self) -> pd.DataFrame:
+        """The result table ``jobs``, in every replay mode."""
+        return self._account("jobs")
+
+    @cached_property
+    def held_node(self) -> npt.NDArray[np.bool_]:
+        """For each row of ``pods``, whether it was bound to a node that accepted it."""
+        return held_node(pa.table({name: pa.array(self.pods[name]) for name in ("t_scheduled_us", "reason")}))
+
+    @cached_property
+    def replica_rows(self) -> npt.NDArray[np.intp]:
+        """For each row of ``pods``, the position of its replica in ``replicas``."""
+        return find_replicas(self.pods, self.replicas)
 
     @cached_property
     def nodes(self) -> pd.DataFrame:
@@ -166,8 +224,13 @@ class RunTables:
 
     @cached_property
     def jobs(self) -> pd.DataFrame:
-        """One row a job: how long it waited and ran, whose it is, its class (see ksched.report.jobs)."""
-        return job_table(self)
+        """The table ``jobs`` indexed by name, with more columns; empty in replays without times.
+
+        In seconds: ``submitted``, ``waited``, ``ran`` and ``ended`` (NaN unless completed). Also ``slowdown``,
+        ``cores``, ``gpus``, ``user``, ``tenant``, ``queue``, ``deadline``, and a boolean for each class: ``GPU``,
+        ``CPU``, ``small``, ``large``, ``short`` and ``long``.
+        """
+        return classify_jobs(self)
 
     @cached_property
     def resources(self) -> tuple[str, ...]:
@@ -184,14 +247,38 @@ class RunTables:
         return tuple(found)
 
     def limited_to(self, kept: npt.NDArray[np.bool_]) -> RunTables:
-        """The same run with only some of its pods (a mask over the rows of ``pods``); other tables are shared."""
+        """Select pods by a mask over ``pods``, with their replicas and jobs; other tables are shared."""
         limited = RunTables(self.run)
         limited._optional = self._optional
         for name in ("nodes", "samples", "resources"):
             if name in self.__dict__:
                 limited.__dict__[name] = self.__dict__[name]
         limited.__dict__["pods"] = self.pods[kept]
+        replicas, rows = np.unique(self.replica_rows[kept], return_inverse=True)
+        limited.__dict__.update(replicas=self.replicas.iloc[replicas], replica_rows=rows)
+        limited.__dict__["job_records"] = self.job_records[is_among(self.job_records["job"], limited.replicas["job"])]
         return limited
+
+
+def is_among(names: pd.Series[Any], others: pd.Series[Any]) -> npt.NDArray[np.bool_]:
+    """Test each name for being in ``others``; much faster than ``Series.isin`` on many Arrow strings."""
+    values, value_set = (pa.array(one).cast(pa.large_string()) for one in (names, others))
+    return np.array(pc.is_in(values, value_set), dtype=np.bool_)
+
+
+def find_replicas(rows: pd.DataFrame, replicas: pd.DataFrame) -> npt.NDArray[np.intp]:
+    """Return the position in ``replicas`` of each row's workload and replica number; -1 where it is absent."""
+    if rows[REPLICA_KEY].equals(replicas[REPLICA_KEY]):
+        return np.arange(len(rows))
+    numbered = replicas[REPLICA_KEY].assign(position=np.arange(len(replicas)))
+    return rows[REPLICA_KEY].merge(numbered, how="left")["position"].fillna(-1).to_numpy(dtype=np.intp)
+
+
+def last_attempts(run: RunTables, values: npt.NDArray[Any], default: object) -> npt.NDArray[Any]:
+    """Pick, from one value per pod, that of each replica's last pod; ``default`` where it had none."""
+    last = np.full(len(run.replicas), -1)
+    np.maximum.at(last, run.replica_rows, np.arange(len(values)))
+    return np.append(values, np.array([default], dtype=values.dtype))[last]
 
 
 def once_a_run(compute: Callable[[RunTables], Made]) -> Callable[[RunTables], Made]:
@@ -324,8 +411,9 @@ class Results:
         for run in self.finished:
             if all(run.axes.get(axis) == str(value) for axis, value in where.items()):
                 frame = run.table(name, columns)
+                free = axis_columns(self.axis_columns.values(), list(frame.columns))
                 for position, (axis, column) in enumerate(self.axis_columns.items()):
-                    frame.insert(position, column, run.axes.get(axis))
+                    frame.insert(position, free[column], run.axes.get(axis))
                 frames.append(frame)
         return (
             pd.concat(frames, ignore_index=True) if frames else pd.DataFrame(columns=list(self.axis_columns.values()))
@@ -338,6 +426,12 @@ def natural_key(text: str) -> tuple[int, float, str]:
         return (0, float(text), text)
     except ValueError:
         return (1, 0.0, text)
+
+
+def _check_columns(wanted: Sequence[str], present: Sequence[str], where: str) -> None:
+    for column in wanted:
+        if column not in present:
+            raise InputError(f"the table has no column {column!r}; it has {', '.join(present)}", where=where)
 
 
 def _known_table(name: str) -> str:

@@ -9,6 +9,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.comparison import Comparison
+from ksched.report.occupancy import state_series
 from ksched.report.results import Run, RunTables
 
 MEASURES = ("allocated", "imbalance", "stranded")
@@ -50,11 +51,12 @@ def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
     everything = [t for several in tables.values() for t in several]
     resources = list(dict.fromkeys(r for t in everything for r in t.resources))
     count = points(comparison, len(resources))
-    for resource in resources:
-        axis = _axis([t for t in everything if resource in t.resources], resource, count)
+    axes = {r: _axis([t for t in everything if r in t.resources], r, count) for r in resources}
+    by_run = {policy: [_run_curves(run, axes) for run in runs] for policy, runs in by_policy.items()}
+    for resource, axis in axes.items():
         for policy, several in tables.items():
-            curves = [_curves(t, resource, axis) for t in several if resource in t.resources]
-            if not curves or not len(axis):
+            curves = [run[resource] for run in by_run[policy] if resource in run]
+            if not curves:
                 continue
             stacked = 100 * np.stack(curves)  # seeds x measures x points
             mean, low, high = stacked.mean(axis=0), stacked.min(axis=0), stacked.max(axis=0)
@@ -80,11 +82,17 @@ def _axis(tables: Sequence[RunTables], resource: str, count: int) -> Floats:
     return np.linspace(0, reached, count + 1)[1:] if reached > 0 else np.zeros(0)
 
 
+def _run_curves(run: Run, axes: Mapping[str, Floats]) -> dict[str, Floats]:
+    """Compute the curves of all resources, so that only one run's pods are in memory at a time."""
+    tables = RunTables(run)
+    return {r: _curves(tables, r, axes[r]) for r in tables.resources if len(axes[r])}
+
+
 def _curves(tables: RunTables, resource: str, axis: Floats) -> Floats:
     """One row for each measure, read at ``axis``."""
-    samples = tables.samples
     curves = []
     for measure in MEASURES:
+        samples = state_series(tables, measure)
         name = f"{measure}_{resource}"
         values = samples[name].to_numpy(dtype="float64", na_value=0.0) if name in samples else np.zeros(len(samples))
         values = np.nan_to_num(values)

@@ -8,7 +8,8 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.report.jobs import gone, seconds
+from ksched.report.job_classes import end_seconds, seconds
+from ksched.report.occupancy import REQUEST, mean_capacity
 
 if TYPE_CHECKING:
     from ksched.report.results import RunTables
@@ -17,8 +18,6 @@ Floats = npt.NDArray[np.float64]
 LARGEST = 8
 """So many users, tenants or queues are told apart; the others are one."""
 OTHERS = "all others"
-_AMOUNTS = {"cpu_milli": "cpu_milli", "memory_b": "memory_b", "gpu_milli": "gpu_count"}
-"""What pods ask for, by the column of nodes that says how much there is."""
 
 
 def owners(run: RunTables, by: str) -> pd.Series[Any]:
@@ -65,21 +64,13 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
 
 def held(run: RunTables) -> tuple[Floats, Floats]:
     """From when until when each pod had a node, in seconds; NaN where it had none."""
-    begins = seconds(run.pods["t_scheduled_us"])
-    return begins, np.where(np.isnan(begins), np.nan, gone(run.pods, run.run.t_end_us / 1e6))
+    begins = np.where(run.held_node, seconds(run.pods["t_scheduled_us"]), np.nan)
+    return begins, np.where(np.isnan(begins), np.nan, end_seconds(run))
 
 
 def capacity(run: RunTables) -> dict[str, float]:
     """What the nodes offer on average over the run, by the column of ``pods`` that asks for it; not what none has."""
-    nodes, end = run.nodes, run.run.t_end_us / 1e6
-    left = np.fmin(seconds(nodes["t_remove_us"]), end)
-    there = np.clip(left - seconds(nodes["t_add_us"]), 0.0, None) / end if end else np.ones(len(nodes))
-    found = {}
-    for asked, offered in _AMOUNTS.items():
-        units = nodes[offered].to_numpy(dtype="float64") * (1000 if offered == "gpu_count" else 1)
-        if (units * there).sum() > 0:
-            found[asked] = float((units * there).sum())
-    return found
+    return {REQUEST[resource]: amount for resource, amount in mean_capacity(run).items()}
 
 
 def integral(begins: Floats, ends: Floats, amounts: Floats, times: Floats) -> Floats:

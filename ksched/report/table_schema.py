@@ -12,13 +12,13 @@ from ksched.report.cost_tables import NODE_COSTS
 from ksched.report.effects_tables import RUN_TIMES, USAGE
 from ksched.report.fault_tables import FAULTS, LOSSES
 from ksched.report.group_table import GROUPS
-from ksched.report.jobs import SUBMITTERS
+from ksched.report.job_tables import ATTEMPT_COLUMNS, JOBS, REPLICAS, SUBMITTERS
 from ksched.report.traffic_table import TRAFFIC
 from ksched.result_directory.layout import RUN_COLUMNS
 
 PODS = Table(
     "pods",
-    "One row a pod, in order of creation.",
+    "One row per pod, in order of creation. A pod is one attempt of a replica.",
     (
         Column("pod", "text", "Namespace and name."),
         Column("workload", "text", "Job, service or other owner that the trace names; if there is none, the pod."),
@@ -27,16 +27,16 @@ PODS = Table(
         time_column("t_create_us", "When the api-server had it."),
         time_column("t_scheduled_us", "When it was bound to a node; null: never."),
         time_column("t_running_us", "When its kubelet reported it running; null: never."),
-        time_column("t_finished_us", "When its last container ended; null: it did not end by itself."),
+        time_column("t_finished_us", "When it completed; null: it did not, or was stopped or failed."),
         time_column("t_deleted_us", "When it was gone from the api-server; null: it was still there at the end."),
         Column("node", "text", "The node it was bound to; null: none."),
         Column(
             "outcome",
             "text",
-            "scheduled; unschedulable (tried, no node); pending (not tried yet); gated; preempted; failed (bound, then "
-            "its containers failed, the node refused it, or it was lost with the node).",
+            "scheduled; unschedulable (tried, no node); pending (not tried yet); gated; preempted; evicted; failed "
+            "(bound, then its containers failed, the node refused it, or it was lost with the node).",
         ),
-        Column("reason", "text", "Why it is unschedulable or failed, in one phrase that can be counted; else null."),
+        Column("reason", "text", "Why it is unschedulable, was evicted (such as Descheduled) or failed; else null."),
         Column("attempts", "integer", "How often the scheduler tried to place it."),
         Column("cpu_milli", "integer", "CPU request.", "millicores"),
         Column("memory_b", "integer", "Memory request.", "bytes"),
@@ -48,6 +48,7 @@ PODS = Table(
             "yes or no",
             "It still lived when the run ended, in a run where pods end, or the trace has only a part of its run time.",
         ),
+        *ATTEMPT_COLUMNS,
     ),
 )
 
@@ -167,6 +168,8 @@ RECORDED: dict[str, Table] = {
         DECISIONS,
         SAMPLES,
         EVENTS,
+        JOBS,
+        REPLICAS,
         FRAGMENTATION,
         STARTUP,
         CONTROL_PLANE,
@@ -315,7 +318,7 @@ REPORT: dict[str, Table] = {
         ),
         Table(
             "overlap",
-            "One row per pair of runs: how differently they placed the pods they share.",
+            "One row per pair of runs: how differently they placed the replicas they share, by last attempt.",
             (
                 _POLICY,
                 _WORKLOAD,
@@ -326,6 +329,9 @@ REPORT: dict[str, Table] = {
                 Column("scheduled_there_only", "integer", "Scheduled by the baseline alone.", "pods"),
                 Column("finished_here_only", "integer", "Finished under the policy alone.", "pods"),
                 Column("finished_there_only", "integer", "Finished under the baseline alone.", "pods"),
+                Column(
+                    "retimed", "integer", "Replicas with another start, end or total wait, or in one run only.", "pods"
+                ),
             ),
         ),
         Table(
@@ -348,7 +354,7 @@ REPORT: dict[str, Table] = {
                 _POLICY,
                 _WORKLOAD,
                 _SEED,
-                Column("created", "integer", "Pods.", "pods"),
+                Column("created", "integer", "Replicas: a pod and its replacements count once.", "pods"),
                 Column("never_scheduled", "integer", "Pods that never got a node.", "pods"),
                 Column("unfinished", "integer", "Pods that still lived at the end.", "pods"),
                 Column("horizon_s", "number", "When the run ended.", "s of virtual time"),

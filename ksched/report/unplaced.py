@@ -11,7 +11,18 @@ import pyarrow.compute as pc
 
 from ksched.report.results import RunTables
 
-STILL_COMPARED = ("scheduled_pods", "unscheduled_pods", "unscheduled_by_reason", "failed_pods")
+STILL_COMPARED = (
+    "scheduled_pods",
+    "unscheduled_pods",
+    "unscheduled_by_reason",
+    "failed_pods",
+    "submitted_jobs",
+    "completed_jobs",
+    "lost_jobs",
+    "never_started_jobs",
+    "still_running_jobs",
+    "deleted_jobs",
+)
 """An empty cluster is balanced and has no fragments, but that is no merit: only these are compared with it."""
 
 

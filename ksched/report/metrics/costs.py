@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 
+from ksched.accounting import states
 from ksched.report.metrics.registry import metric
 from ksched.report.results import RunTables
 
@@ -28,8 +29,8 @@ def cost(run: RunTables) -> float:
 
 @metric("cost_per_finished_pod", title="Cost per finished pod", unit="money", better="lower")
 def cost_per_finished_pod(run: RunTables) -> float:
-    """The cost over the number of pods whose containers ended by themselves."""
-    finished = int(run.pods["t_finished_us"].notna().sum())
+    """The cost over the number of replicas that ran to their end."""
+    finished = int((run.replicas["state"] == states.COMPLETED).sum())
     return _total(run, priced=True) / finished if finished else math.nan
 
 

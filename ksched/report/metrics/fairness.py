@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping
 import numpy as np
 import pandas as pd
 
-from ksched.report.jobs import CLASSES, LEAST_RUN_S, OWNERS, Floats, gone, seconds
+from ksched.accounting import states
+from ksched.report.job_classes import CLASSES, LEAST_RUN_S, OWNERS, Floats, end_seconds, first_workloads, seconds
 from ksched.report.metrics.reduced import REDUCED
 from ksched.report.metrics.registry import Metric, metric
 from ksched.report.results import RunTables, once_a_run
@@ -23,7 +24,7 @@ _VALUES = {
     ),
     "slowdown": (
         "Slowdown", "x", "slowdown",
-        f"bounded slowdown of finished jobs: completion time over run time, the latter at least {LEAST_RUN_S} s; "
+        f"bounded slowdown of finished jobs: completion time over nominal run time (at least {LEAST_RUN_S} s); "
         "compared on jobs that finished under both policies",
     ),
 }  # fmt: skip
@@ -46,8 +47,11 @@ def _metric(what: str, statistic: str, by: str = "") -> Metric:
             return _reduced(jobs[column], statistic)
         if by == "class":
             found = {name: _reduced(jobs.loc[jobs[name], column], statistic) for name in CLASSES}
+        elif not len(named := owners(run, by)):
+            return {}
         else:
-            groups = jobs[column].groupby(owners(run, by).reindex(jobs.index), observed=True)
+            owner = named.reindex(first_workloads(run).reindex(jobs.index)).set_axis(jobs.index)
+            groups = jobs[column].groupby(owner, observed=True)
             found = {str(name): _reduced(values, statistic) for name, values in groups}
         return {name: value for name, value in found.items() if not math.isnan(value)}
 
@@ -81,12 +85,12 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
         return {}
     total, pods = capacity(run), run.pods
     begins, ends = held(run)
-    stayed = gone(pods, run.run.t_end_us / 1e6) - seconds(pods["t_create_us"])
+    stayed = end_seconds(run) - seconds(pods["t_create_us"])
     weights = np.max([pods[asked].to_numpy(dtype="float64") / total[asked] for asked in total], axis=0)
     had, asked_for = np.nan_to_num(ends - begins) * weights, stayed * weights
     found: dict[str, float] = {}
     for by in OWNERS:
-        whose = pods["workload"].astype("object").map(run.jobs[by])
+        whose = pods["job"].astype("object").map(run.jobs[by])
         sums = pods.assign(had=had, asked=asked_for)[["had", "asked"]].groupby(whose.to_numpy()).sum()
         sums = sums[sums["asked"] > 0]
         if len(sums) > 1:
@@ -104,13 +108,13 @@ def jain(values: object) -> float:
 def finish_time_fairness(run: RunTables) -> Floats:
     """By finished job its completion time over what it would take on an equal share of the cluster (Themis, 2020).
 
-    That is its run time, times how many times over the cluster was asked for while the job was there, at least 1.
+    That is its nominal run time, multiplied by demand over capacity while the job was there, at least 1.
     """
-    jobs = run.jobs[run.jobs["ended"].notna() & (run.jobs["ran"] > 0)]
+    jobs = run.jobs[run.jobs["ended"].notna() & (run.jobs["nominal_s"] > 0)]
     if not len(jobs):
         return np.zeros(0)
     total, pods = capacity(run), run.pods
-    created, left = seconds(pods["t_create_us"]), gone(pods, run.run.t_end_us / 1e6)
+    created, left = seconds(pods["t_create_us"]), end_seconds(run)
     times = np.unique(np.concatenate([created, left]))
     demand = np.max(
         [np.diff(integral(created, left, pods[a].to_numpy(dtype="float64"), times)) / total[a] for a in total], axis=0
@@ -118,7 +122,7 @@ def finish_time_fairness(run: RunTables) -> Floats:
     contended = np.concatenate([[0.0], np.cumsum(np.maximum(demand, np.diff(times)))])
     stayed = (jobs["ended"] - jobs["submitted"]).to_numpy()
     over = np.interp(jobs["ended"], times, contended) - np.interp(jobs["submitted"], times, contended)
-    return np.asarray(stayed / (jobs["ran"].to_numpy() * over / stayed))
+    return np.asarray(stayed / (jobs["nominal_s"].to_numpy() * over / stayed))
 
 
 _FAIRNESS: dict[str, tuple[str, str, str, Callable[[Floats], float]]] = {
@@ -146,10 +150,10 @@ def _of_fairness(statistic: str) -> Metric:
 @metric("deadline_misses", title="Missed deadlines", unit="%", better="lower")
 def deadline_misses(run: RunTables) -> float:
     """Share of the jobs with a deadline that ended after it or were not done by it. A deadline after the end of the run
-    does not count unless the job was done by then."""
+    does not count unless the job had ended or was lost by then."""
     due = run.jobs[run.jobs["deadline"].notna()]
     late = due["ended"].fillna(math.inf) > due["deadline"]
-    known = due["ended"].notna() | (due["deadline"] <= run.run.t_end_us / 1e6)
+    known = due["ended"].notna() | due["state"].isin(states.LOST) | (due["deadline"] <= run.run.t_end_us / 1e6)
     return 100 * float(late[known].mean()) if known.any() else math.nan
 
 

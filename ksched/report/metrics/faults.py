@@ -1,33 +1,15 @@
-"""Metrics over the tables ``faults`` and ``losses``, which runs with faults have."""
+"""Metrics over the table ``faults``, which runs with faults have."""
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Mapping
 
 from ksched.report.metrics.registry import metric
 from ksched.report.results import RunTables
 
 _API_SERVER = "apiserver_restart"
 _ETCD = ("etcd_crash", "etcd_pause", "etcd_partition")
-
-
-@metric("lost_pods", title="Lost pods", unit="pods", better="lower")
-def lost_pods(run: RunTables) -> float:
-    """Pods that ran and were stopped before their end: by a fault, an eviction or preemption. Defined for runs with
-    faults, as are the next two."""
-    losses = run.optional("losses")
-    return math.nan if losses is None else float(len(losses))
-
-
-@metric("wasted_work", title="Wasted work", unit="h", better="lower")
-def wasted_work(run: RunTables) -> Mapping[str, float]:
-    """CPU-hours and GPU-hours that pods ran for nothing, since others had to do their work again."""
-    losses = run.optional("losses")
-    if losses is None:
-        return {}
-    return {part: float(losses[f"{part}_s"].sum()) / 3600 for part in ("cpu", "gpu") if part in run.resources}
 
 
 @metric("control_plane_down", title="Time without a control plane", unit="s", better="lower")

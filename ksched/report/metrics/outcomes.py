@@ -7,65 +7,70 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 import pandas as pd
 
-from ksched.report.jobs import replaced
+from ksched.accounting import states
 from ksched.report.metrics.costs import COSTS
 from ksched.report.metrics.effects import OF_EFFECTS
 from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.fairness import FAIRNESS
-from ksched.report.metrics.faults import control_plane_down, lost_pods, wasted_work
+from ksched.report.metrics.faults import control_plane_down
 from ksched.report.metrics.fragmentation import fragmentation_final, fragmentation_ratio_final, idle_gpu_final
 from ksched.report.metrics.groups import OF_GROUPS
+from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
 from ksched.report.metrics.load import api_requests, etcd_write_mean
 from ksched.report.metrics.reduced import REDUCED
 from ksched.report.metrics.registry import Better, Metric, metric
 from ksched.report.metrics.startup import STARTUP_METRICS
 from ksched.report.metrics.traffic import OF_TRAFFIC
-from ksched.report.results import RunTables, once_a_run
+from ksched.report.occupancy import state_series
+from ksched.report.results import RunTables, last_attempts, once_a_run
 
 SECOND_US = 1_000_000
-NODE_LOST = "NodeLost"
-"""Reason of a pod that ended because its node left."""
-REFUSED = "OutOf"
-"""How the reason of a pod begins whose node had no room for it."""
 
 # --- pods ---------------------------------------------------------------------------------------------------------
 
 
+def was_placed(run: RunTables) -> npt.NDArray[np.bool_]:
+    """Find the replicas that got a node. In a replay without times only the last attempt counts."""
+    if run.run.pending_time_meaningful:
+        return run.replicas["t_start_us"].notna().to_numpy()
+    return last_attempts(run, run.held_node, False)
+
+
 @metric("scheduled_pods", title="Scheduled pods", unit="pods", better="higher")
 def scheduled_pods(run: RunTables) -> float:
-    """Pods that were bound to a node before the horizon; one refused by its node or lost with it does not count, nor
-    one that was stopped and replaced."""
-    reasons = run.pods["reason"]
-    gone = (reasons == NODE_LOST) | reasons.astype("string").str.startswith(REFUSED).fillna(False).astype(bool)
-    return float((run.pods["t_scheduled_us"].notna() & ~gone & ~replaced(run.pods)).sum())
+    """Replicas that were bound to a node that accepted them, except those lost for good with their node. A pod and
+    its replacements are one replica."""
+    lost_with_node = (run.replicas["state"] == states.FAILED) & (run.replicas["reason"] == states.NODE_LOST)
+    return float((was_placed(run) & ~lost_with_node).sum())
 
 
 @metric("unscheduled_pods", title="Unscheduled pods", unit="pods", better="lower")
 def unscheduled_pods(run: RunTables) -> float:
-    """Pods that were created and never bound to a node: given up, still pending or gated at the horizon."""
-    return float(run.pods["t_scheduled_us"].isna().sum())
+    """Replicas that never had a node: given up, rejected, or still pending, gated or not created when the run ended."""
+    return float((~was_placed(run)).sum())
 
 
 @metric("unscheduled_by_reason", title="Unscheduled", unit="pods", better="lower", parts_default=0.0)
 def unscheduled_by_reason(run: RunTables) -> Mapping[str, float]:
-    """Unscheduled pods by the scheduler's last summarised reason; by outcome where no reason was recorded."""
-    missed = run.pods[run.pods["t_scheduled_us"].isna()]
-    reasons = missed["reason"].astype("object").where(missed["reason"].notna(), missed["outcome"].astype("object"))
-    counts = reasons.astype(str).value_counts()
+    """Unscheduled replicas by their last reason; by their last pod's outcome where no reason was recorded."""
+    outcomes = last_attempts(run, run.pods["outcome"].to_numpy(dtype="object"), "not created")
+    reasons = run.replicas["reason"].astype("object")
+    counts = reasons.where(reasons.notna(), outcomes)[~was_placed(run)].value_counts()
     return {str(reason): float(counts[reason]) for reason in sorted(counts.index)}
 
 
 @metric("finished_pods", title="Finished pods", unit="pods", better="higher")
 def finished_pods(run: RunTables) -> float:
-    """Pods whose containers ended by themselves before the horizon; not defined where the replay ends no pod."""
-    return float(run.pods["t_finished_us"].notna().sum()) if run.run.pending_time_meaningful else math.nan
+    """Replicas that ran to their end; not defined where the replay ends no pod."""
+    return float((run.replicas["state"] == states.COMPLETED).sum()) if run.run.pending_time_meaningful else math.nan
 
 
 @metric("failed_pods", title="Failed pods", unit="pods", better="lower")
 def failed_pods(run: RunTables) -> float:
-    """Pods that were bound and whose containers failed, or that their node refused."""
+    """Attempts that failed, were rejected by their node or were lost with it. Evictions do not count."""
     return float((run.pods["outcome"] == "failed").sum())
 
 
@@ -75,55 +80,68 @@ def preempted_pods(run: RunTables) -> float:
     return float((run.pods["outcome"] == "preempted").sum())
 
 
+@metric("lost_pods", title="Interrupted pods", unit="pods", better="lower")
+def lost_pods(run: RunTables) -> float:
+    """Attempts that had a node and were stopped by a failure, an eviction or preemption, whether or not they were
+    restarted; not defined where the replay ends no pod."""
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    return float((run.held_node & run.pods["outcome"].isin(states.INTERRUPTED)).sum())
+
+
 # --- times --------------------------------------------------------------------------------------------------------
-
-_NONE: pd.Series[float] = pd.Series(np.zeros(0))
-
-
-def pending_seconds(run: RunTables) -> pd.Series[float]:
-    """Seconds from creation to binding of every scheduled pod; empty where the replay gives time no meaning."""
-    return _elapsed(run, "t_scheduled_us")
-
-
-def turnaround_seconds(run: RunTables) -> pd.Series[float]:
-    """Seconds from creation to the end of the last container, of every pod that finished."""
-    return _elapsed(run, "t_finished_us")
 
 
 @once_a_run
+def pending_seconds(run: RunTables) -> pd.Series[float]:
+    """Return each started replica's time without a node since its first pod was created."""
+    replicas = run.replicas
+    waited_us = (replicas["wait_s"] * SECOND_US).round() - (replicas["t_create_us"] - replicas["t_submit_us"])
+    return _known(run, waited_us[replicas["t_start_us"].notna()] / SECOND_US)
+
+
+@once_a_run
+def turnaround_seconds(run: RunTables) -> pd.Series[float]:
+    """Return each completed replica's time from its first pod's creation to its end."""
+    replicas = run.replicas
+    elapsed_us = replicas["t_end_us"] - replicas["t_create_us"]
+    return _known(run, elapsed_us[replicas["state"] == states.COMPLETED] / SECOND_US)
+
+
 def job_seconds(run: RunTables) -> pd.Series[float]:
-    """Seconds from the first pod's creation to the last pod's end, of every job (workload) whose pods all finished;
-    empty where every job has one pod, since it would only say again what the pods say."""
-    pods = run.pods
-    if not run.run.pending_time_meaningful or pods["workload"].is_unique:
-        return _NONE
-    jobs = pods.groupby("workload", sort=False)
-    whole = (pods["t_finished_us"].notna() | replaced(pods)).groupby(pods["workload"], sort=False).all()
-    return _seconds((jobs["t_finished_us"].max() - jobs["t_create_us"].min())[whole])
+    """Return each completed job's completion time."""
+    return _known(run, run.job_records["jct_s"])
 
 
-def _elapsed(run: RunTables, end: str) -> pd.Series[float]:
-    return _seconds(run.pods[end] - run.pods["t_create_us"]) if run.run.pending_time_meaningful else _NONE
+def job_wait_seconds(run: RunTables) -> pd.Series[float]:
+    """Return each started job's total wait."""
+    return _known(run, run.job_records["wait_s"][run.job_records["t_start_us"].notna()])
 
 
-def _seconds(times_us: pd.Series[Any]) -> pd.Series[float]:
-    """Known times in seconds."""
-    return pd.Series(times_us.dropna().to_numpy(dtype="float64") / SECOND_US)
+def _known(run: RunTables, seconds: pd.Series[Any]) -> pd.Series[float]:
+    """Drop unknown times; all of them in a replay without times."""
+    return pd.Series(seconds.dropna().to_numpy(dtype="float64") if run.run.pending_time_meaningful else np.zeros(0))
 
 
 _TIMES = {
     "pending": (
         "Pending time", pending_seconds, "t_scheduled_us",
-        "seconds from creation to binding, over scheduled pods; compared on pods that both policies scheduled",
+        "seconds that a replica was without a node since its first pod's creation, gaps between attempts included, "
+        "over started replicas; compared on those that started under both policies",
     ),
     "completion": (
         "Completion time", turnaround_seconds, "t_finished_us",
-        "seconds from creation to end, over finished pods; compared on pods that finished under both policies",
+        "seconds from the creation of a replica's first pod to its completion; compared on replicas that completed "
+        "under both policies",
+    ),
+    "job_wait": (
+        "Job wait", job_wait_seconds, "t_start_us",
+        "total wait of a job since submission (of its replica that waited longest), over started jobs; compared on "
+        "jobs that started under both policies",
     ),
     "job_completion": (
         "Job completion time", job_seconds, "t_finished_us",
-        "seconds from a job's first creation to its last pod's end, over jobs whose pods all finished; compared on "
-        "jobs that finished under both policies",
+        "seconds from a job's submission to its completion (JCT); compared on jobs that completed under both policies",
     ),
 }  # fmt: skip
 
@@ -138,36 +156,39 @@ def _of_times(name: str, statistic: str) -> Metric:
 
     return Metric(
         f"{name}_{statistic}", f"{title}, {statistic}", "s", "lower", function,
-        common=column, whole_jobs=name == "job_completion", meaning=f"{word} of the {meaning}.",
+        common=column, whole_jobs=name.startswith("job_"), meaning=f"{word} of the {meaning}.",
     )  # fmt: skip
 
 
 @metric("pending_censored", title="Pending time censored", unit="pods", better="lower")
 def pending_censored(run: RunTables) -> float:
-    """Pods whose pending time is right-censored: never bound, so known only to exceed what was observed of it."""
-    return float(run.pods["t_scheduled_us"].isna().sum()) if run.run.pending_time_meaningful else math.nan
+    """Replicas whose pending time is right-censored: never bound, so known only to exceed what was observed of it."""
+    return float((~was_placed(run)).sum()) if run.run.pending_time_meaningful else math.nan
 
 
 @metric("makespan", title="Makespan", unit="s", better="lower")
 def makespan(run: RunTables) -> float:
-    """First creation to last end. Defined only when every pod was scheduled and ended (finished or was deleted):
-    otherwise the policy that leaves most work undone would look fastest."""
-    pods = run.pods
-    ended = pods["t_finished_us"].where(pods["t_finished_us"].notna(), pods["t_deleted_us"])
-    if not run.run.pending_time_meaningful or not len(pods):
+    """First submission to last end. Defined only when every replica completed, or is a service that ran until the
+    trace deleted it: otherwise the policy that leaves most work undone would look fastest."""
+    replicas = run.replicas
+    served = (replicas["state"] == states.DELETED) & replicas["nominal_s"].isna()
+    done = (replicas["state"] == states.COMPLETED) | (served & last_attempts(run, run.held_node, False))
+    if not run.run.pending_time_meaningful or not len(replicas) or not done.all():
         return math.nan
-    if pods["t_scheduled_us"].isna().any() or ended.isna().any():
-        return math.nan
-    return float(ended.max() - pods["t_create_us"].min()) / SECOND_US
+    return float(replicas["t_end_us"].max() - replicas["t_submit_us"].min()) / SECOND_US
 
 
 # --- the cluster --------------------------------------------------------------------------------------------------
 
 
+def _states_with(run: RunTables, column: str) -> pd.DataFrame:
+    return state_series(run, column.partition("_")[0])
+
+
 def weighted_mean(run: RunTables, column: str) -> float:
-    """Mean of a column of the samples: over time, each value holding until the next sample; in a replay that gives
+    """Average a state of the cluster: over time, each value holding until the next one; in a replay that gives
     time no meaning over arrived pods instead, so that every arrival counts alike. NaN samples are left out."""
-    samples = run.samples
+    samples = _states_with(run, column)
     if not len(samples):
         return math.nan
     if run.run.pending_time_meaningful:
@@ -179,7 +200,9 @@ def weighted_mean(run: RunTables, column: str) -> float:
     kept = np.isfinite(values)
     if not weights[kept].sum() > 0:
         return float(values[kept].mean()) if kept.any() else math.nan
-    return float(np.average(values[kept], weights=weights[kept]))
+    mean = float(np.average(values[kept], weights=weights[kept]))
+    # Equal integrals that were summed over different intervals must compare as equal.
+    return round(mean, 12) if run.run.pending_time_meaningful else mean
 
 
 _STATES: dict[str, tuple[str, str, Better, str]] = {
@@ -193,7 +216,11 @@ _STATES: dict[str, tuple[str, str, Better, str]] = {
 _OF_STATES: dict[str, tuple[str, str, Callable[[RunTables, str], float]]] = {
     "mean": ("mean", "Mean over time (over arrived pods in an inflated replay) of the", weighted_mean),
     "final": ("final", "At the end of the run: the", lambda run, column: float(run.samples[column].iloc[-1])),
-    "max": ("peak", "Highest value in the run of the", lambda run, column: float(run.samples[column].max())),
+    "max": (
+        "peak",
+        "Highest value in the run of the",
+        lambda run, column: float(_states_with(run, column)[column].max()),
+    ),
 }
 
 
@@ -206,16 +233,20 @@ def _of_states(name: str, statistic: str) -> Metric:
             return {}
         return {resource: 100 * reduce(run, f"{column}_{resource}") for resource in run.resources}
 
-    return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=f"{when} {meaning}.")
+    meaning = f"{when} {meaning}."
+    if statistic != "final":
+        meaning += " Estimated from samples." if name == "stranded" else " Exact in timed replays, otherwise sampled."
+    return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning)
 
 
 @metric("nodes_used", title="Nodes used", unit="nodes")
 def nodes_used(run: RunTables) -> float:
     """Nodes that held at least one of the pods at some time."""
-    return float(run.pods["node"].dropna().nunique())
+    return float(run.pods["node"][run.held_node].nunique())
 
 
 BUILT_IN: tuple[Metric, ...] = (
+    *JOB_COUNTS,
     scheduled_pods,
     unscheduled_pods,
     unscheduled_by_reason,
@@ -225,6 +256,7 @@ BUILT_IN: tuple[Metric, ...] = (
     *(_of_times(name, statistic) for name in _TIMES for statistic in REDUCED),
     pending_censored,
     makespan,
+    goodput,
     *(_of_states(name, statistic) for name in _STATES for statistic in _OF_STATES),
     idle_gpu_final,
     fragmentation_final,

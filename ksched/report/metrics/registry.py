@@ -13,7 +13,7 @@ metric is found like a plugin: by the entry point group ``ksched.metrics``, or a
 ``path/to/file.py:function`` under ``metrics:`` in the experiment file or after ``--metric``. A notebook passes it to
 ``compare(results, metrics=[...])``. No simulation has to be run again.
 
-Units: ``pods``, ``nodes``, ``groups``, ``s`` and ``%`` (0 to 100; differences of it are percentage points).
+Units: ``pods``, ``jobs``, ``nodes``, ``groups``, ``s`` and ``%`` (0 to 100; differences of it are percentage points).
 """
 
 from __future__ import annotations
@@ -49,9 +49,10 @@ class Metric:
 
     ``better`` says which direction is an improvement ("none": a property, not a merit). ``parts_default`` is the
     value of a part that a run does not mention: 0 for counts by reason, NaN for a resource the cluster lacks.
-    ``common`` names a nullable time column of the pods table: two policies are then compared on the pods for which
-    both have that time, since means over different sets of pods say nothing about either policy; with ``whole_jobs``
-    on the jobs (workloads) whose every pod has it. ``meaning`` is the function's docstring as one paragraph.
+    ``common`` names a nullable time column of ``pods``: two policies are then compared on the replicas that have that
+    time under both, since means over different sets say nothing about either policy. With ``whole_jobs`` they are
+    compared on the jobs whose every replica has it, and ``common`` may also be a column that only ``jobs`` has.
+    ``meaning`` is the function's docstring as one paragraph.
     """
 
     name: str

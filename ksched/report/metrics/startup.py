@@ -43,7 +43,7 @@ def _of_starts(statistic: str) -> Metric:
     return Metric(
         f"startup_{statistic}", f"Start-up time, {statistic}", "s", "lower", function, common="t_running_us",
         meaning=f"{word} of the seconds from creation until a pod was reported running, where the cluster has "
-        "latencies; compared on pods that ran under both policies.",
+        "latencies. Every attempt counts separately; compared on replicas that ran under both policies.",
     )  # fmt: skip
 
 

@@ -17,6 +17,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import yaml
 
+from ksched.report.results import InMemoryRun, RunTables
+
 SCHEMA_VERSION = 1
 REASONS = ("Insufficient cpu", "Insufficient memory", "no device has 500 free milli-GPU")
 
@@ -212,3 +214,26 @@ def _samples(
         columns[f"imbalance_{resource}"] = np.abs(effect.imbalance * (1 + i / 2) * np.sqrt(progress) + noise[0])
         columns[f"stranded_{resource}"] = np.abs(effect.stranded * progress * (1 + i) + noise[1])
     return pa.table(columns)
+
+
+_POD = {
+    "pod": "", "workload": "", "index": 0, "incarnation": 0, "t_create_us": 0, "t_scheduled_us": 0,
+    "t_finished_us": None, "t_deleted_us": None, "node": "a", "outcome": "scheduled", "reason": None,
+    "cpu_milli": 1000, "memory_b": 0, "gpu_milli": 0,
+}  # fmt: skip
+_NODE = {"node": "a", "t_add_us": 0, "t_remove_us": None, "cpu_milli": 4000, "memory_b": 100, "gpu_count": 0}
+
+
+def small_run(pods: Sequence[dict], nodes: Sequence[dict] = ({},), *, end_us: int, timed=True, **more) -> RunTables:
+    """Build a run in memory from partial rows of ``pods`` and ``nodes``; ``more`` are further tables."""
+    texts = ("pod", "workload", "node", "outcome", "reason")
+    schema = pa.schema({name: pa.string() if name in texts else pa.int64() for name in _POD})
+    table = pa.Table.from_pylist([_POD | {"workload": f"w{i}"} | pod for i, pod in enumerate(pods)], schema)
+    tables = {
+        "pods": table.append_column("t_running_us", table["t_scheduled_us"]),
+        "nodes": pa.Table.from_pylist([_NODE | node for node in nodes]),
+        "samples": pa.table({"t_us": [0], "allocated_cpu": [0.0], "allocated_gpu": [0.0]}),
+        **{name: pa.table(frame) for name, frame in more.items() if frame is not None},
+    }
+    counts = {name: len(one) for name, one in tables.items()}
+    return RunTables(InMemoryRun(Path("nowhere"), "r1", {}, 1, {}, end_us, timed, counts, tables=tables))

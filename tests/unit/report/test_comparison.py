@@ -86,8 +86,8 @@ def test_waits_are_compared_on_the_pods_both_policies_scheduled(found: Compariso
 
 
 def test_common_pods_are_found_when_the_runs_list_them_in_another_order() -> None:
-    left = pd.DataFrame({"workload": ["a", "b", "c"], "index": 0, "incarnation": [0, 0, 1]})
-    right = pd.DataFrame({"workload": ["c", "a", "c"], "index": 0, "incarnation": [0, 0, 1]})
+    left = pd.DataFrame({"workload": ["a", "b", "c"], "replica": [0, 0, 1]})
+    right = pd.DataFrame({"workload": ["c", "a", "c"], "replica": [0, 0, 1]})
     mine, theirs = _aligned(left, right)
     assert sorted(zip(mine.tolist(), theirs.tolist(), strict=True)) == [(0, 1), (2, 2)]
 

@@ -10,6 +10,8 @@ import pandas as pd
 from ksched.report import Run, RunTables, all_metrics
 from ksched.report.metrics.costs import COSTS
 
+from .fabricated import small_run
+
 HOUR = 3_600_000_000
 
 
@@ -17,7 +19,7 @@ def values(costs, finished):
     tables = RunTables(Run(Path("nowhere"), "r1", {}, 1, {}, 4 * HOUR, True))
     columns = ["node", "group", "price_per_hour", "t_from_us", "t_to_us"]
     tables._optional = {"node_costs": None if costs is None else pd.DataFrame(costs, columns=columns)}
-    tables.__dict__["pods"] = pd.DataFrame({"t_finished_us": pd.array(finished, dtype="Int64")})
+    tables.__dict__["replicas"] = small_run([{"t_finished_us": t} for t in finished], end_us=10).replicas
     return {metric.name: all_metrics()[metric.name](tables).get("") for metric in COSTS}
 
 

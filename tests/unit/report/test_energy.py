@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
 from typing import Any
 
-import pandas as pd
 import pytest
 
 from ksched.power import EnergyOptions
 from ksched.report.energy import final_watts, kilowatt_hours
 from ksched.report.page.sections.energy import assumed
+
+from .fabricated import small_run
 
 HOUR = 3_600_000_000
 
@@ -20,16 +20,7 @@ def run(pods: list[dict[str, Any]], hours: int = 2, **node: Any) -> Any:
         "node": "n", "t_add_us": 0, "t_remove_us": None, "cpu_milli": 10_000, "gpu_count": 2, "gpu_model": "T4",
         "final_cpu_milli": 5000, "final_gpu_milli": 500, "final_pods": 1,
     }  # fmt: skip
-    defaults = {"node": "n", "t_scheduled_us": 0, "t_finished_us": None, "t_deleted_us": None, "gpu_milli": 0}
-    columns = [*defaults, "cpu_milli"]
-    made = pd.DataFrame([defaults | pod for pod in pods], columns=columns).astype(
-        {column: "Int64" for column in columns if column.startswith("t_")}
-    )
-    return SimpleNamespace(
-        run=SimpleNamespace(t_end_us=hours * HOUR),
-        pods=made,
-        nodes=pd.DataFrame([nodes | node]).astype({"t_add_us": "Int64", "t_remove_us": "Int64"}),
-    )
+    return small_run([{"node": "n"} | pod for pod in pods], [nodes | node], end_us=hours * HOUR)
 
 
 def options(**written: Any) -> EnergyOptions:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import math
-from pathlib import Path
 
 import numpy as np
 import pandas as pd
 import pytest
 
-from ksched.report import Run, RunTables, all_metrics, collection
-from ksched.report.jobs import CLASSES
+from ksched.report import all_metrics, collection
+from ksched.report.job_classes import CLASSES
 from ksched.report.metrics.fairness import jain
 from ksched.report.shares import OTHERS, owners, shares_over_time
+
+from .fabricated import small_run
 
 S = 1_000_000
 END = 100
@@ -32,14 +33,8 @@ def run_of(*pods, submitters=None, losses=None, nodes=NODES, end=END):
             "gpu_milli": 0,
         }
         rows.append(row | {"outcome": "scheduled", "pod": f"default/{workload}"} | (more[0] if more else {}))
-    frame = pd.DataFrame(rows)
-    times = [name for name in frame.columns if name.startswith("t_")]
-    frame[times] = frame[times].astype("Int64") * S
-    run = RunTables(Run(Path("nowhere"), "r", {"policy": "p"}, 1, {}, end * S, True))
-    run.__dict__["pods"] = frame
-    run.__dict__["nodes"] = pd.DataFrame([{"node": "a", "t_add_us": 0, "t_remove_us": None, **nodes}])
-    run._optional.update(submitters=None if submitters is None else _submitters(submitters), losses=losses)
-    return run
+    rows = [{name: v * S if name.startswith("t_") and v else v for name, v in row.items()} for row in rows]
+    return small_run(rows, [nodes], end_us=end * S, submitters=submitters and _submitters(submitters), losses=losses)
 
 
 def _submitters(users):
@@ -73,13 +68,13 @@ STOPPED = (
 STOPS = [
     ("without checkpoints the last pod did all the work", None, 40),
     ("with them each did what it did not lose", [("default/j-a", 20)], 50),
-    ("nothing was lost", [], 70),
+    ("nothing was lost", [("default/j-a", 0)], 70),
 ]
 
 
 @pytest.mark.parametrize(("lost", "ran"), [row[1:] for row in STOPS], ids=[row[0] for row in STOPS])
 def test_a_pod_that_was_stopped_and_made_again_is_one(lost, ran):
-    losses = None if lost is None else pd.DataFrame(lost, columns=["pod", "run_s"])
+    losses = None if lost is None else pd.DataFrame(lost, columns=["pod", "run_s"]).assign(t_us=40 * S)
     job = run_of(*STOPPED, losses=losses).jobs.loc["j"]
     assert (job["waited"], job["ran"], job["ended"]) == (20, ran, 90)
 

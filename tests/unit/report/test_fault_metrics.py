@@ -13,25 +13,18 @@ from ksched.report import Run, RunTables, all_metrics
 S = 1_000_000
 
 
-def run_of(faults, losses=(), members=3):
+def run_of(faults, members=3):
     facts = Run(Path("nowhere"), "r1", {}, 1, {}, 1000 * S, True, config={"cluster": {"etcd": {"members": members}}})
     tables = RunTables(facts)
     columns = ["t_begin_us", "t_end_us", "kind", "target"]
     of_faults = pd.DataFrame(faults, columns=columns).astype({"t_begin_us": "Int64", "t_end_us": "Int64"})
-    of_losses = pd.DataFrame(losses, columns=["run_s", "cpu_s", "gpu_s"])
-    tables._optional = {"faults": of_faults, "losses": of_losses}
+    tables._optional = {"faults": of_faults}
     tables.__dict__["resources"] = ("cpu", "memory")
     return tables
 
 
 def value(name, run):
     return all_metrics()[name](run).get("")
-
-
-def test_wasted_work_is_in_hours_of_what_the_cluster_has():
-    run = run_of([], [(3600, 7200, 0), (1800, 1800, 0)])
-    assert value("lost_pods", run) == 2
-    assert all_metrics()["wasted_work"](run) == {"cpu": 2.5}
 
 
 @pytest.mark.parametrize(
@@ -53,5 +46,4 @@ def test_there_is_no_control_plane_without_api_server_or_a_majority_of_etcd(faul
 def test_runs_without_faults_have_none_of_it():
     run = run_of([])
     run._optional = {"faults": None, "losses": None}
-    assert math.isnan(value("lost_pods", run)) and math.isnan(value("control_plane_down", run))
-    assert all_metrics()["wasted_work"](run) == {}
+    assert math.isnan(value("control_plane_down", run))

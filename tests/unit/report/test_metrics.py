@@ -11,18 +11,18 @@ import pandas as pd
 import pytest
 
 from ksched.errors import InputError, PluginError
-from ksched.report import Run, RunTables, all_metrics, find_metric, metric
+from ksched.report import RunTables, all_metrics, find_metric, metric
 from ksched.report.metrics import outcomes
 from ksched.report.metrics.outcomes import BUILT_IN
+
+from .fabricated import small_run
 
 S = 1_000_000
 
 
-def run_of(*, timed: bool = True, unfinished: bool = False, failed: bool = True) -> RunTables:
+def run_of(*, timed: bool = True, unfinished: bool = False, failed: bool = True, **columns: list) -> RunTables:
     """Five pods on three nodes; pod 4 never fits when ``failed``, pod 3 outlives the horizon when ``unfinished``."""
-    facts = Run(Path("nowhere"), "r1", {"policy": "p"}, 1, {}, 100 * S, timed)
     missing = pd.NA
-    tables = RunTables(facts)
     last = missing if failed else 46
     pods = pd.DataFrame(
         {
@@ -37,12 +37,13 @@ def run_of(*, timed: bool = True, unfinished: bool = False, failed: bool = True)
             "outcome": ["scheduled"] * 4 + ["unschedulable" if failed else "scheduled"],
             "reason": [None] * 4 + ["Insufficient cpu" if failed else None],
             "censored": [False, False, False, unfinished, failed],
+            **columns,
         }
     )
     times = ["t_create_us", "t_scheduled_us", "t_finished_us", "t_deleted_us"]
     pods[times] = pods[times].astype("Int64") * S
-    tables.__dict__["pods"] = pods
-    tables.__dict__["nodes"] = pd.DataFrame({"node": list("abc"), "cpu_milli": 1, "memory_b": 1, "gpu_count": 0})
+    rows = pods.astype("object").where(pods.notna(), None).to_dict("records")
+    tables = small_run(rows, [{"node": name} for name in "abc"], end_us=100 * S, timed=timed)
     tables.__dict__["samples"] = pd.DataFrame(
         {
             "t_us": np.array([0, 20, 60]) * S,
@@ -78,21 +79,26 @@ EXPECTED = [
     ("turnarounds are 11, 22, 33, 64 s: median", "completion_p50", "", 27.5),
     ("turnarounds are 11, 22, 33, 64 s: p95", "completion_p95", "", 59.35),
     ("turnarounds are 11, 22, 33, 64 s: p99", "completion_p99", "", 63.07),
-    ("jobs of one pod each say nothing more", "job_completion_mean", "", math.nan),
-    ("jobs of one pod each: median", "job_completion_p50", "", math.nan),
-    ("jobs of one pod each: p95", "job_completion_p95", "", math.nan),
-    ("jobs of one pod each: p99", "job_completion_p99", "", math.nan),
+    ("jobs of one pod each: completion_mean", "job_completion_mean", "", 32.5),
+    ("jobs of one pod each: completion_p50", "job_completion_p50", "", 27.5),
+    ("jobs of one pod each: completion_p95", "job_completion_p95", "", 59.35),
+    ("jobs of one pod each: completion_p99", "job_completion_p99", "", 63.07),
+    ("jobs of one pod each: wait_mean", "job_wait_mean", "", 2.5),
+    ("jobs of one pod each: wait_p50", "job_wait_p50", "", 2.5),
+    ("jobs of one pod each: wait_p95", "job_wait_p95", "", 3.85),
+    ("jobs of one pod each: wait_p99", "job_wait_p99", "", 3.97),
+    ("none was interrupted", "lost_pods", "", 0),
     ("four ended", "finished_pods", "", 4),
     ("none failed", "failed_pods", "", 0),
     ("none was preempted", "preempted_pods", "", 0),
     ("no makespan while a pod was never scheduled", "makespan", "", math.nan),
-    # 10 % for 20 s, 50 % for 40 s, 30 % for the last 40 s of 100
-    ("allocation weighs by time to the horizon", "allocation_mean", "cpu", 34.0),
+    # Of 12 cores one is held for 64 s, two on different nodes for 9 s, and two on one node for 19 s.
+    ("allocation weighs by time to the horizon", "allocation_mean", "cpu", 10.0),
     ("allocation at the end", "allocation_final", "memory", 40.0),
-    ("the peak", "allocation_max", "cpu", 50.0),
-    ("imbalance over time", "imbalance_mean", "cpu", 12.0),
+    ("the peak", "allocation_max", "cpu", 100 / 6),
+    ("imbalance over time", "imbalance_mean", "cpu", (64 + 9 + 2 * 19) * 2**0.5 / 12),
     ("imbalance at the end", "imbalance_final", "cpu", 20.0),
-    ("the highest imbalance", "imbalance_max", "cpu", 20.0),
+    ("the highest imbalance", "imbalance_max", "cpu", 100 * 2**0.5 / 6),
     ("the most that was stranded", "stranded_max", "cpu", 30.0),
     ("stranded over time", "stranded_mean", "memory", 20.0),
     ("stranded at the end", "stranded_final", "memory", 50.0),
@@ -130,8 +136,7 @@ def test_a_resource_the_cluster_lacks_is_not_reported() -> None:
 
 
 def test_a_pod_without_a_reason_counts_by_its_outcome() -> None:
-    run = run_of()
-    run.pods.loc[4, "reason"] = None
+    run = run_of(reason=[None] * 5)
     assert all_metrics()["unscheduled_by_reason"](run) == {"unschedulable": 1.0}
 
 
@@ -174,26 +179,24 @@ def test_an_infinite_value_is_a_failure() -> None:
 
 
 def test_a_job_ends_with_its_last_pod_and_counts_when_all_of_them_ended() -> None:
-    run = run_of()
-    run.pods["workload"] = ["a", "a", "b", "c", "c"]  # pod 4, of c, never ran
+    run = run_of(workload=list("aabcc"), index=[0, 1, 0, 0, 1])  # pod 4, of c, never ran
     # a: created at 0, ended at 32; b: 20 to 53
     assert value("job_completion_mean", run) == 32.5
     assert value("job_completion_p95", run) == pytest.approx(32.95)
 
 
 def test_failed_and_preempted_pods_are_counted_by_outcome() -> None:
-    run = run_of()
-    run.pods.loc[[0, 1], "outcome"] = ["failed", "preempted"]
+    run = run_of(outcome=["failed", "preempted", "evicted", "scheduled", "pending"], reason=["NodeLost", *[None] * 4])
     assert (value("failed_pods", run), value("preempted_pods", run)) == (1, 1)
-    run.pods.loc[0, "reason"] = "NodeLost"  # it was tried again, as a pod of its own
+    assert (value("lost_pods", run), value("finished_pods", run)) == (3, 1)
     assert value("scheduled_pods", run) == 3
 
 
 def test_a_pod_that_was_stopped_and_the_one_that_took_its_place_are_one_scheduled_pod() -> None:
-    run = run_of()
-    run.pods.loc[0, "outcome"] = "preempted"
+    outcome = ["preempted", *["scheduled"] * 3, "pending"]
+    run = run_of(outcome=outcome)
     assert value("scheduled_pods", run) == 4  # nothing took its place
-    run.pods.loc[1, ["workload", "incarnation"]] = ["w0", 1]
+    run = run_of(outcome=outcome, workload=list("aabcd"))
     assert value("scheduled_pods", run) == 3
 
 

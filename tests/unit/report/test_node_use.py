@@ -10,28 +10,21 @@ import pytest
 
 from ksched.report import Comparison, compare, node_use, open_results
 from ksched.report.node_use import _held, _nodes, _size
-from ksched.report.results import Run, RunTables
+from ksched.report.results import RunTables
 
-from .fabricated import Effect, Plan, fabricate
+from .fabricated import Effect, Plan, fabricate, small_run
 
 S = 1_000_000
 
 
 def run_of(*, timed: bool) -> RunTables:
     """Three pods on two nodes of four cores: 2 cores on a from 10 s to 30 s, 4 on b from 20 s on, 1 never placed."""
-    tables = RunTables(Run(Path("nowhere"), "r", {}, 1, {}, 40 * S, timed))
-    pods = pd.DataFrame(
-        {
-            "node": ["a", "b", None],
-            "cpu_milli": [2000, 4000, 1000],
-            "t_scheduled_us": pd.array([10 * S, 20 * S, None], dtype="Int64"),
-            "t_finished_us": pd.array([30 * S, None, None], dtype="Int64"),
-            "t_deleted_us": pd.array([None, None, None], dtype="Int64"),
-        }
-    )
-    tables.__dict__["pods"] = pods
-    tables.__dict__["nodes"] = pd.DataFrame({"node": ["b", "a"], "cpu_milli": 4000, "memory_b": 1})
-    return tables
+    pods = [
+        {"cpu_milli": 2000, "t_scheduled_us": 10 * S, "t_finished_us": 30 * S},
+        {"cpu_milli": 4000, "t_scheduled_us": 20 * S, "node": "b"},
+        {"t_scheduled_us": None, "node": None},
+    ]
+    return small_run(pods, [{"node": "b"}, {"node": "a"}], end_us=40 * S, timed=timed)
 
 
 def test_each_bin_is_the_mean_over_its_time() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ksched.report.comparison import Comparison
-from ksched.report.jobs import CLASSES
+from ksched.report.job_classes import CLASSES
 from ksched.report.page.certainty import Certainty, certainty
 from ksched.report.page.numbers import listed
 from ksched.report.page.section import Section
@@ -22,7 +22,12 @@ def section(comparison: Comparison, workload: str) -> Section:
         tables=[
             *part_table(comparison, workload, WAITING, "Waiting on average", heads),
             *part_table(
-                comparison, workload, SLOWDOWN, "Slowdown: time from submission to end, over run time", heads, limits
+                comparison,
+                workload,
+                SLOWDOWN,
+                "Slowdown: time from submission to end, over nominal run time",
+                heads,
+                limits,
             ),
         ],
     )

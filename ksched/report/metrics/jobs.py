@@ -1,0 +1,60 @@
+"""Metrics over the table ``jobs``: final states, and useful and wasted work."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from ksched.accounting import states
+from ksched.report.metrics.registry import Better, Metric, metric
+from ksched.report.occupancy import mean_capacity
+from ksched.report.results import RunTables
+
+_WORK_RESOURCES = ("cpu", "gpu")
+
+
+def _count(name: str, title: str, counted: Sequence[str], better: Better, meaning: str) -> Metric:
+    def function(run: RunTables) -> float:
+        return float(run.job_records["state"].isin(counted).sum())
+
+    return Metric(f"{name}_jobs", title, "jobs", better, function, meaning=meaning)
+
+
+JOB_COUNTS = (
+    _count("submitted", "Submitted jobs", states.ALL, "none", "All jobs of the run: the sum of the next five metrics."),
+    _count("completed", "Completed jobs", [states.COMPLETED], "higher", "Jobs whose replicas all ran to their end."),
+    _count("lost", "Lost jobs", states.LOST, "lower", "Jobs that were killed or failed, and were not restarted."),
+    _count(
+        "never_started", "Jobs that never started", [states.NEVER_STARTED], "lower",
+        "Jobs of which no replica ever had a node.",
+    ),
+    _count(
+        "still_running", "Jobs still running", [states.STILL_RUNNING], "none",
+        "Jobs that had started and not ended when the run ended; in inflate and snapshot replays, the placed jobs.",
+    ),
+    _count(
+        "deleted", "Deleted jobs", [states.DELETED], "none",
+        "Jobs that started and were then deleted by the trace, as services are.",
+    ),
+)  # fmt: skip
+
+
+@metric("goodput", title="Goodput", unit="%", better="higher")
+def goodput(run: RunTables) -> Mapping[str, float]:
+    """Useful CPU-seconds and GPU-seconds, at nominal speed, as a share of the cluster's capacity over the run."""
+    if not run.run.pending_time_meaningful or not run.run.t_end_us:
+        return {}
+    offered = {resource: milli / 1000 * run.run.t_end_us / 1e6 for resource, milli in mean_capacity(run).items()}
+    return {part: 100 * _work(run, "useful", part) / offered[part] for part in _WORK_RESOURCES if part in offered}
+
+
+@metric("wasted_work", title="Wasted work", unit="h", better="lower")
+def wasted_work(run: RunTables) -> Mapping[str, float]:
+    """CPU-hours and GPU-hours spent on lost replicas, on work that had to be repeated, and on restart overhead."""
+    if not run.run.pending_time_meaningful:
+        return {}
+    return {part: _work(run, "wasted", part) / 3600 for part in _WORK_RESOURCES if part in run.resources}
+
+
+def _work(run: RunTables, kind: str, resource: str) -> float:
+    """Sum resource-seconds, rounded so that equal work split into different attempts compares as equal."""
+    return float(f"{run.job_records[f'{kind}_{resource}_s'].sum():.12g}")
