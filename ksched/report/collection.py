@@ -19,6 +19,7 @@ from ksched.report.metrics.registry import Metric
 from ksched.report.occupancy import REQUEST
 from ksched.report.results import RunTables, find_replicas, is_among
 from ksched.report.unplaced import Refusals, placed_nothing
+from ksched.report.work import Work, WorkMeter
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run."""
@@ -42,6 +43,8 @@ class Collected:
     fingerprints: dict[str, tuple[Fingerprint, ...]] = field(default_factory=dict)
     refusals: dict[tuple[str, str], Refusals] = field(default_factory=dict)
     """(policy, workload) -> why no run of them placed any pod."""
+    work: dict[tuple[str, str], dict[str, Work]] = field(default_factory=dict)
+    """(policy, workload) -> seed -> the work that the run did."""
     failures: dict[str, PluginError] = field(default_factory=dict)
     """Metrics that failed on some run, with the first failure; they are left out everywhere."""
 
@@ -54,6 +57,7 @@ def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
         prints = []
         for pair, runs in grid.of(workload):
             reference = RunTables(runs[grid.baseline]) if grid.baseline in runs else None
+            meter = WorkMeter()
             for policy in grid.policies:
                 if policy not in runs:
                     continue
@@ -62,6 +66,7 @@ def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
                 collected.run_ids[key] = tables.run.run_id
                 collected.values[key] = _values(collected, tables, known)
                 collected.censoring.append(_censoring(policy, workload, pair, tables))
+                meter.add(policy, tables)
                 if placed_nothing(tables):
                     collected.refusals.setdefault((policy, workload), Refusals()).add(tables)
                 else:
@@ -70,6 +75,8 @@ def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
                     prints.append(fingerprint(tables))
                 elif reference is not None:
                     _collect_common(collected, key, tables, reference, known)
+            for policy, work in meter.measure().items():
+                collected.work.setdefault((policy, workload), {})[pair] = work
         collected.fingerprints[workload] = tuple(prints)
     collected.refusals = {key: found for key, found in collected.refusals.items() if key not in placing}
     return collected
@@ -103,7 +110,8 @@ def _censoring(policy: str, workload: str, pair: str, tables: RunTables) -> dict
         # What the missing pods wanted: a policy may leave few pods out, and these the largest.
         demand = replicas[column].sum()
         row[f"never_scheduled_{resource}"] = float(replicas[column][never].sum() / demand) if demand else np.nan
-    return row
+    running = int((replicas["state"] == states.STILL_RUNNING).sum())
+    return row | {"still_running": running if tables.run.pending_time_meaningful else 0}
 
 
 def _collect_common(

@@ -27,6 +27,7 @@ from ksched.report.page.numbers import scale
 from ksched.report.primary import Key, asked_about, by_pressure, default_primary, find_name, named_primary
 from ksched.report.results import SEED_AXIS, Results
 from ksched.report.unplaced import STILL_COMPARED, Refusals
+from ksched.report.work import Shortfall, WorkBySeed, shortfall
 
 SIGNIFICANT = 0.05
 """Family-wise error rate: a difference counts when its Holm-corrected p is below this."""
@@ -34,11 +35,14 @@ SKEWED = 1.0
 """From this skewness of the differences on (of at least SKEWED_FROM of them) t is too short, and a note says so."""
 SKEWED_FROM = 5
 PRIMARY, SECONDARY = "primary", "secondary"
+INCOMPARABLE = "incomparable"
+"""The verdict on a significant difference that favours the side that did less work."""
 
 COLUMNS = [
     "policy", "workload", "metric", "part", "title", "unit", "better",
     "value", "baseline", "diff", "lo", "hi", "relative", "relative_lo", "relative_hi",
     "effect", "rank_biserial", "p", "p_wilcoxon", "p_permutation", "p_holm", "n", "method", "family", "verdict", "note",
+    "comparable",
 ]  # fmt: skip
 PAIR_COLUMNS = ["policy", "workload", "seed", "metric", "part", "value", "baseline", "diff"]
 OVERLAP_COLUMNS = [
@@ -68,7 +72,8 @@ class Comparison:
     ``p_permutation`` beside it; ``family`` "primary" for the metrics of ``primary``, else "secondary"; ``p_holm``
     corrected over the primary metrics of that policy on that workload, NaN for others; ``verdict`` one of better, worse
     (significant), higher, lower (significant, of a metric that is no merit), undecided, equal (in every pair),
-    untested (too few replicates), exploratory (a secondary metric: its interval is shown, nothing is claimed).
+    untested (too few replicates), exploratory (a secondary metric: its interval is shown, nothing is claimed),
+    incomparable (significant, but it favours the side that did less work; ``comparable`` is then false).
     ``pairs``: the pairs behind it, one row each. ``per_run``: policy, workload, seed, run_id, metric, part, value of
     every run. ``overlap``: per pair, how many pods landed on another node than under the baseline, and how many were
     scheduled or finished under one of the two only (``here`` the policy, ``there`` the baseline). ``censoring``: per
@@ -76,7 +81,7 @@ class Comparison:
     ``failed_metrics``: metrics left out because they failed on some run, with the first failure. ``primary``: (metric,
     part) of the family that is tested, ``declared`` by the experiment file or by default. ``cells``: (policy,
     workload) -> its axes without the seed. ``refusals``: (policy, workload) that placed no pod -> why; only
-    the numbers of pods are compared with these.
+    the numbers of pods and jobs are compared with these. ``work``: (policy, workload) -> seed -> the work done.
     """
 
     results: Results
@@ -98,6 +103,13 @@ class Comparison:
     declared: bool = False
     cells: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
     refusals: Mapping[tuple[str, str], Refusals] = field(default_factory=dict)
+    work: Mapping[tuple[str, str], WorkBySeed] = field(default_factory=dict, repr=False)
+
+    def shortfalls(self, policy: str, workload: str) -> dict[str, Shortfall]:
+        """Return the policies that did more work than this one. A policy with any is never named the winner."""
+        mine = self.work.get((policy, workload), {})
+        gaps = {other: shortfall(mine, self.work.get((other, workload), {})) for other in self.policies}
+        return {other: gap for other, gap in gaps.items() if gap}
 
     @cached_property
     def _rows(self) -> dict[tuple[str, str, str, str], dict[str, Any]]:
@@ -173,7 +185,7 @@ def compare(
         workloads=grid.workloads,
         seeds=results.axes.get(SEED_AXIS, ()),
         metrics=known,
-        frame=_frame(known, pairs, collected, set(family)),
+        frame=_frame(known, pairs, collected, set(family), grid.baseline),
         pairs=pairs,
         per_run=per_run,
         overlap=pd.DataFrame(collected.overlap, columns=OVERLAP_COLUMNS),
@@ -185,17 +197,25 @@ def compare(
         declared=bool(declared),
         cells=grid.cells,
         refusals=collected.refusals,
+        work=collected.work,
     )
 
 
 def metric_pairs(results: Results, known: Mapping[str, Metric]) -> pd.DataFrame:
     """The pairs (``Comparison.pairs``) of some metrics against the experiment's own baseline, and nothing else. Raises
     PluginError when a metric fails."""
+    return pairs_and_work(results, known)[0]
+
+
+def pairs_and_work(
+    results: Results, known: Mapping[str, Metric]
+) -> tuple[pd.DataFrame, Mapping[tuple[str, str], WorkBySeed]]:
+    """Return :func:`metric_pairs` and ``Comparison.work`` from one pass over the runs."""
     grid = Grid(results, baseline_of(results, None))
     collected = collect(grid, known)
     for failure in collected.failures.values():
         raise failure
-    return _pairs(grid, known, _parts(collected, known), collected)
+    return _pairs(grid, known, _parts(collected, known), collected), collected.work
 
 
 def metrics_of(results: Results, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
@@ -299,7 +319,9 @@ def _values(
     return collected.values[cell][metric.name].get(part, default), base[metric.name].get(part, default)
 
 
-def _frame(known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected, primary: Set[Key]) -> pd.DataFrame:
+def _frame(
+    known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected, primary: Set[Key], baseline: str = ""
+) -> pd.DataFrame:
     families: dict[tuple[str, str], list[dict[str, Any]]] = {}
     for key, group in pairs.groupby(KEYS, sort=False):
         policy, workload, name, part = (str(value) for value in key)
@@ -309,7 +331,22 @@ def _frame(known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collecte
             families.setdefault((policy, workload), []).append(row)
     for family in families.values():
         _correct(family)
+        _mark_incomparable(family, collected, baseline)
     return pd.DataFrame([row for family in families.values() for row in family], columns=COLUMNS)
+
+
+def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, baseline: str) -> None:
+    """Withdraw the verdict from differences that favour the side that did less work."""
+    policy, workload = family[0]["policy"], family[0]["workload"]
+    mine, theirs = (collected.work.get((name, workload), {}) for name in (policy, baseline))
+    gaps = {policy: shortfall(mine, theirs), baseline: shortfall(theirs, mine)}
+    for row in family:
+        favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
+        row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gaps[favoured] is None
+        if not row["comparable"]:
+            row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} did less work"]))
+            if row["verdict"] in ("better", "worse"):
+                row["verdict"] = INCOMPARABLE
 
 
 def _correct(family: Sequence[dict[str, Any]]) -> None:

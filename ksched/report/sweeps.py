@@ -12,7 +12,7 @@ from ksched.report.grid import joined
 from ksched.report.page.headlines import Column
 from ksched.report.results import SEED_AXIS
 
-COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "verdict"]
+COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "verdict", "less_work"]
 
 
 def swept_axes(comparison: Comparison) -> list[str]:
@@ -33,7 +33,8 @@ def _number(text: str) -> bool:
 def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.DataFrame:
     """One row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the value of
     ``axis``, ``y`` the baseline's mean plus the mean paired difference, ``lo`` and ``hi`` its interval (equal to ``y``
-    where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself.
+    where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
+    ``less_work`` where it did less work than another.
 
     The interval is that of the paired difference, so it is to be read against the baseline it was paired with.
     """
@@ -43,10 +44,11 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.Da
         if axis not in cell:
             continue
         line = joined(cell, others) if others else axis
+        less_work = int(bool(comparison.shortfalls(policy, workload)))
         for column in columns:
             point = _point(comparison, policy, workload, column)
             if point is not None:
-                rows.append((line, float(cell[axis]), column.metric, column.part, *point))
+                rows.append((line, float(cell[axis]), column.metric, column.part, *point, less_work))
     frame = pd.DataFrame(rows, columns=COLUMNS)
     lines = list(dict.fromkeys(frame["line"]))
     order = frame["line"].map(lines.index) if len(frame) else frame["line"]

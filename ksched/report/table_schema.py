@@ -270,8 +270,13 @@ REPORT: dict[str, Table] = {
                 Column("n", "integer", "Pairs.", "pairs"),
                 Column("method", "text", "How the interval was made."),
                 Column("family", "text", "primary: tested with the metrics the experiment is about; else secondary."),
-                Column("verdict", "text", "better, worse, higher, lower, undecided, equal, untested or exploratory."),
+                Column(
+                    "verdict",
+                    "text",
+                    "better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable.",
+                ),
                 Column("note", "text", "What to know before quoting the row."),
+                Column("comparable", "yes or no", "False if the difference favours the side that did less work."),
             ),
         ),
         Table(
@@ -361,6 +366,7 @@ REPORT: dict[str, Table] = {
                 Column("never_scheduled_cpu", "number", "Share of the CPU demand that never got a node.", "0 to 1"),
                 Column("never_scheduled_memory", "number", "The same for memory.", "0 to 1"),
                 Column("never_scheduled_gpu", "number", "The same for GPUs.", "0 to 1"),
+                Column("still_running", "integer", "Those of `unfinished` that had started.", "pods"),
             ),
         ),
         Table(

@@ -7,10 +7,11 @@ equal seeds try equal values; a search that is started again finds its finished 
 from __future__ import annotations
 
 import math
+import operator
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import optuna
@@ -18,6 +19,7 @@ from optuna.distributions import BaseDistribution, CategoricalDistribution, Floa
 
 from ksched.experiments.tune_keys import SearchedArgument, TuneKeys
 from ksched.report.metrics.registry import Metric
+from ksched.report.work import WorkBySeed, shortfall
 
 _DIGITS = 4
 """Significant digits of a value that is searched between two numbers: more would say nothing, and read badly."""
@@ -25,15 +27,25 @@ _DIGITS = 4
 
 @dataclass(frozen=True)
 class Trial:
-    """Values that were tried, and per goal the mean difference to the baseline; NaN where there was no result."""
+    """Values that were tried, and per goal the mean difference to the baseline; NaN where there was no result.
+
+    ``work`` is what its runs did, by workload; ``less_work`` says that this is less than the baseline did.
+    """
 
     number: int
     values: dict[str, Any]
     differences: tuple[float, ...]
+    less_work: bool = False
+    work: Mapping[str, WorkBySeed] = field(default_factory=dict, repr=False)
 
 
-Evaluate = Callable[[Sequence[tuple[int, dict[str, Any]]]], Sequence[tuple[float, ...]]]
-"""Takes trials as (number, values), returns their differences to the baseline."""
+def did_less(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> bool:
+    """Test whether a policy did less work than another on some workload."""
+    return any(shortfall(work, other.get(workload, {})) for workload, work in mine.items())
+
+
+Evaluate = Callable[[Sequence[tuple[int, dict[str, Any]]]], Sequence[Trial]]
+"""Runs the trials given as (number, values)."""
 
 
 class Search:
@@ -59,25 +71,38 @@ class Search:
             with _quietly():
                 asked = [self._study.ask(self._space) for _ in range(count)]
             values = [{name: self._rounded(name, value) for name, value in one.params.items()} for one in asked]
-            found = evaluate([(one.number, given) for one, given in zip(asked, values, strict=True)])
+            batch = evaluate([(one.number, given) for one, given in zip(asked, values, strict=True)])
             with _quietly():
-                for one, differences in zip(asked, found, strict=True):
-                    if any(map(math.isnan, differences)):
+                for one, trial in zip(asked, batch, strict=True):
+                    if trial.less_work:  # the sampler avoids the region of pruned trials, but ignores failed ones
+                        self._study.tell(one, state=optuna.trial.TrialState.PRUNED)
+                    elif any(map(math.isnan, trial.differences)):
                         self._study.tell(one, state=optuna.trial.TrialState.FAIL)
                     else:
-                        self._study.tell(one, differences)
-            batch = [Trial(one.number, v, d) for one, v, d in zip(asked, values, found, strict=True)]
+                        self._study.tell(one, trial.differences)
             self.trials += batch
             yield batch
 
     def best(self) -> list[Trial]:
-        """The best trial; of several goals those that no other beats in all. The earliest of equals, none twice."""
-        numbers = sorted(trial.number for trial in self._study.best_trials)
-        found: dict[tuple[float, ...], Trial] = {}
-        for number in numbers:
-            trial = self.trials[number]
-            found.setdefault(trial.differences, trial)
-        return list(found.values())
+        """Return the best trial, or the Pareto front of several goals; of equal trials the earliest.
+
+        Trials that did less work than the baseline are left out, and so are those that did less than another trial,
+        unless that leaves none.
+        """
+        valid = [one for one in self.trials if not one.less_work and not any(map(math.isnan, one.differences))]
+        valid.sort(key=self._losses)
+        return self._front(valid, rivals=valid) or self._front(valid, rivals=())
+
+    def _front(self, ranked: Sequence[Trial], rivals: Sequence[Trial]) -> list[Trial]:
+        front: list[Trial] = []
+        for trial in ranked:
+            beaten = any(all(map(operator.le, self._losses(one), self._losses(trial))) for one in front)
+            if not beaten and not any(did_less(trial.work, rival.work) for rival in rivals):
+                front.append(trial)
+        return sorted(front, key=lambda trial: trial.number)
+
+    def _losses(self, trial: Trial) -> list[float]:
+        return [-d if goal.better == "higher" else d for goal, d in zip(self._goals, trial.differences, strict=True)]
 
     def _rounded(self, name: str, value: Any) -> Any:
         argument = self._keys.arguments[name]

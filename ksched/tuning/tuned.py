@@ -17,7 +17,7 @@ from ksched.experiments.runner import run_all
 from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import Sweep, default_output, run_plan
 from ksched.experiments.tune_keys import TuneKeys
-from ksched.report.comparison import metric_pairs
+from ksched.report.comparison import pairs_and_work
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.report.opening import open_results
 from ksched.report.primary import Key, find_name
@@ -45,6 +45,7 @@ class Tuned:
     ``policies`` are the policies with these arguments, by name, as an experiment file writes them. ``trials`` has one
     row a trial: its arguments, and per goal the mean difference to the baseline on what the search looked at. ``sweep``
     are the runs that judge the best, ``search`` the result directory of the trials. ``remarks`` say what to know of it.
+    A trial that did less work than the baseline (column ``less_work``) is never among the best.
     """
 
     best: tuple[dict[str, Any], ...]
@@ -72,7 +73,7 @@ class Progress:
     def __str__(self) -> str:
         said = f"{self.done} of {self.total} trials"
         if self.best is None:
-            return f"{said}, none had a result"
+            return f"{said}, none had a usable result"
         return (
             f"{said}; best {self.goal}: {self.best.differences[0]:+.4g} to {self.baseline}, {_said(self.best.values)}"
         )
@@ -173,6 +174,16 @@ class _Tuning:
                 progress(Progress(len(search.trials), self.number, leading, goal, baseline))
         table = self._finish(search.trials)
         best = search.best()
+        rejected = sum(trial.less_work for trial in search.trials)
+        less_work = f"{rejected} of {self.number} trials did less work than {self.experiment.baseline['policy']}"
+        if rejected and not best:
+            raise InputError(
+                f"no trial can be chosen: {less_work}",
+                where=str(self.directory),
+                hint=f"search values that run every job; ksched report {self.directory} shows what was left undone",
+            )
+        if rejected:
+            self.remarks += (f"{less_work} and were rejected",)
         if not best:
             raise InputError(
                 f"none of the {self.number} trials had a result for {', '.join(self.keys.goal)}",
@@ -190,24 +201,32 @@ class _Tuning:
 
     # -- trials ---------------------------------------------------------------------------------------------
 
-    def _evaluate(self, asked: Sequence[tuple[int, dict[str, Any]]], executor: Executor) -> list[tuple[float, ...]]:
-        """Run trials that are not finished; per trial and goal the mean difference to the baseline."""
+    def _evaluate(self, asked: Sequence[tuple[int, dict[str, Any]]], executor: Executor) -> list[Trial]:
+        """Run the trials that are not finished, and compare each with the baseline."""
+        from ksched.tuning.search import Trial, did_less
+
         candidates = {_name(number): values for number, values in asked}
         self._candidates |= candidates
         plan = make_plan(for_search(self.experiment, self.policy, candidates), data=self.data)
         store = self._store(plan)
         run_all(plan.selected, store, simulate, executor, is_open=True)
         if not any(store.state(spec.run_id) == "done" for spec in plan.selected):
-            return [(math.nan,) * len(self.goals) for _ in asked]
-        pairs = metric_pairs(open_results(self.directory), {name: self.metrics[name] for name, _ in self.goals})
+            return [Trial(number, values, (math.nan,) * len(self.goals)) for number, values in asked]
+        results = open_results(self.directory)
+        pairs, work = pairs_and_work(results, {name: self.metrics[name] for name, _ in self.goals})
         found = []
-        for name in candidates:
+        for number, values in asked:
+            name = _name(number)
             differences = []
             for metric, part in self.goals:
                 rows = pairs[(pairs["policy"] == name) & (pairs["metric"] == metric) & (pairs["part"] == part)]
                 # One run without a result makes the trial one without, so that all are over the same runs.
                 differences.append(float(rows["diff"].mean(skipna=False)) if len(rows) else math.nan)
-            found.append(tuple(differences))
+            mine, baseline = (
+                {workload: done for (policy, workload), done in work.items() if policy == side}
+                for side in (name, self.experiment.baseline["policy"])
+            )
+            found.append(Trial(number, values, tuple(differences), did_less(mine, baseline), mine))
         return found
 
     def _store(self, plan: Plan) -> ResultStore:
@@ -227,7 +246,12 @@ class _Tuning:
         goals = [_goal_name(goal) for goal in self.goals]
         table = pd.DataFrame(
             [
-                {"trial": _name(trial.number), **trial.values, **dict(zip(goals, trial.differences, strict=True))}
+                {
+                    "trial": _name(trial.number),
+                    **trial.values,
+                    **dict(zip(goals, trial.differences, strict=True)),
+                    "less_work": trial.less_work,
+                }
                 for trial in trials
             ]
         )

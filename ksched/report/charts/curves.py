@@ -66,9 +66,9 @@ def progress(
     over = "over time" if timed else "as demand arrives"
     caption = {
         "allocated": "What pods request, in percent of capacity. Line: mean; band: all seeds."
-        + (" Panels begin where the curves part; before, every pod fits under every policy." if trimmed else ""),
+        + (" Panels begin where the curves part." if trimmed else ""),
         "imbalance": "Standard deviation over nodes of their requested share.",
-        "stranded": "Free capacity on nodes where pods of this trace do not fit.",
+        "stranded": "Free capacity on nodes where pods of this trace do not fit, estimated from samples.",
     }[measure]
     drawn = spec.to_dict()
     if timed and faults is not None:

@@ -103,7 +103,7 @@ def matrix(comparison: Comparison) -> list[Figure]:
     frame = rows[["policy", "workload", "verdict"]].copy()
     frame["difference"] = rows[prefix]
     frame["low"], frame["high"] = (rows[f"relative_{end}" if relative else end] for end in ("lo", "hi"))
-    frame["gain"] = frame["difference"] * (1 if better == "higher" else -1)
+    frame["gain"] = frame["difference"] * (1 if better == "higher" else -1) * rows["comparable"]
     frame["text"] = [
         f"{difference:+.2g}{'*' if p < SIGNIFICANT and verdict != 'equal' else ''}".replace("-", "\N{MINUS SIGN}")
         for difference, p, verdict in zip(frame["difference"], rows["p_holm"], frame["verdict"], strict=True)
@@ -142,6 +142,6 @@ def _matrix(
     )
     caption = (
         f"Mean paired difference to {comparison.baseline}, {unit}; green is better, orange worse, a star marks p < "
-        f"{SIGNIFICANT} after Holm's correction."
+        f"{SIGNIFICANT} after Holm's correction. No colour where the favoured side did less work."
     )
     return Figure("matrix", title, caption, spec.to_dict())

@@ -50,7 +50,8 @@ def rank_plot(comparison: Comparison) -> list[Figure]:
     ]
     spec = alt.layer(*layers, data=csv_data(frame)).properties(width=720, height=max(60, 26 * len(frame)))
     caption = (
-        f"Each of {found.workloads} workloads ranks the policies by their mean over seeds. Bars reach half of "
+        f"Each of {found.workloads} workloads ranks the policies by their mean over seeds; those that did less "
+        "work come last. Bars reach half of "
         f"Nemenyi's critical difference ({found.critical_difference:.2f}) to either side: where two do not overlap, "
         "the policies differ at the 5 % level. Friedman's test, Iman and Davenport's F: p "
         f"{_p(found.p_f)} (Demšar 2006)."

@@ -9,7 +9,7 @@ import pandas as pd
 from ksched.report.charts.figure import Figure, colour, csv_data
 from ksched.report.comparison import Comparison
 from ksched.report.page.headlines import Column, headline_columns, ordered, separating_column
-from ksched.report.page.numbers import capitalised, scale
+from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.page.phrases import name_of
 
 MOST_PANELS = 3
@@ -32,6 +32,8 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     if not panels:
         return []
     caption = "A dot is a run with one seed, a bar the mean of a policy."
+    if behind := [policy for policy in comparison.policies if comparison.shortfalls(policy, workload)]:
+        caption += f" Less work was done by {listed(behind)}."
     return [Figure("seeds", "Every run", caption, alt.concat(*panels, columns=MOST_PANELS).to_dict())]
 
 

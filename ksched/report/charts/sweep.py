@@ -7,7 +7,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, csv_data
+from ksched.report.charts.figure import NEUTRAL, PALETTE, VERDICT_COLOURS, Figure, csv_data
 from ksched.report.comparison import Comparison
 from ksched.report.page.headlines import HEADLINES, heading, headline_columns
 from ksched.report.page.numbers import scale
@@ -42,7 +42,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         title = heading(comparison, column)
         suffix = chosen.suffix.strip() or unit
         panels.append(
-            mine[["line", "x", "baseline", "verdict"]]
+            mine[["line", "x", "baseline", "verdict", "less_work"]]
             .assign(**{name: mine[name] / chosen.factor for name in ("y", "lo", "hi", "own")})
             .assign(panel=title if title.endswith(suffix) else f"{title}, {suffix}")
         )
@@ -78,6 +78,10 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
     ]
     if axis not in comparison.compared:
         layers = layers[1:-1]  # the baseline is a line of its own
+    ringed = bool(data["less_work"].any())
+    if ringed:
+        rings = base.mark_point(size=260, color=VERDICT_COLOURS["incomparable"]).encode(x=x, y=y)
+        layers.append(rings.transform_filter(alt.datum.less_work == 1))
     spec = (
         alt.layer(*layers, data=csv_data(data))
         .properties(width=270, height=170)
@@ -88,6 +92,8 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
     marked = f"Diamond and dashed line: the baseline, {comparison.baseline}."
     if axis not in comparison.compared:
         marked = f"Every point is paired with {comparison.baseline} at the same {axis}."
+    if ringed:
+        marked += " A ringed point did less work than another and cannot be the best."
     caption = (
         f"Mean over seeds against {axis}, as the baseline's mean plus the mean paired difference; bars: the 95 % "
         f"interval of that difference, not corrected for many tests. {marked} Each panel has its own axis."

@@ -33,6 +33,7 @@ def warnings(comparison: Comparison) -> list[str]:
         if tied:
             found.append(f"No difference at all on {listed(tied)}: these workloads cannot tell the policies apart.")
         found += _same_outcome(comparison)
+    found += _lost(comparison)
     found += _never_ran(comparison)
     found += _replication(comparison)
     if comparison.failed_metrics:
@@ -71,6 +72,15 @@ def of_runs(comparison: Comparison) -> list[str]:
     return told
 
 
+def _lost(comparison: Comparison) -> list[str]:
+    """Warn that times leave out the jobs that a policy lost."""
+    rows = comparison.per_run
+    losing = list(rows.loc[(rows["metric"] == "lost_jobs") & (rows["value"] > 0), "policy"].unique())
+    if not losing:
+        return []
+    return [f"Jobs were lost under {listed(losing)}. They have no completion time; the table jobs gives the reasons."]
+
+
 def _never_ran(comparison: Comparison) -> list[str]:
     """How many pods a run never got a node, and why, where every pod could have had one in time."""
     if not any(run.pending_time_meaningful for run in comparison.results.finished):
@@ -78,28 +88,32 @@ def _never_ran(comparison: Comparison) -> list[str]:
     told: dict[str, list[str]] = {}
     for policy in comparison.policies:
         rows = comparison.per_run[comparison.per_run["policy"] == policy]
-        means = rows.groupby(["metric", "part"])["value"].sum() / max(rows["run_id"].nunique(), 1)
-        placed, missed = (float(means.get((name, ""), 0.0)) for name in ("scheduled_pods", "unscheduled_pods"))
+        means = rows.groupby(["metric", "part"])["value"].sum() / max(
+            len(rows[["workload", "seed"]].drop_duplicates()), 1
+        )
+        missed = float(means.get(("unscheduled_pods", ""), 0.0))
         if missed:
+            total = float(comparison.censoring.loc[comparison.censoring["policy"] == policy, "created"].mean())
             reasons = means[means.index.get_level_values("metric") == "unscheduled_by_reason"].droplevel("metric")
-            shown = scale("pods", placed + missed).plain
-            why = ", ".join(f"{name} ({shown(count)})" for name, count in reasons.nlargest(3).items() if count >= 0.5)
-            text = f"{shown(missed)} of {shown(placed + missed)} pods never ran: {why}."
+            shown = scale("pods", total).plain if missed >= 1 else "{:,.2f}".format
+            why = ", ".join(
+                f"{name} ({shown(count)})" for name, count in reasons.nlargest(3).items() if count >= missed / 10
+            )
+            text = f"{shown(missed)} of {shown(total)} pods never ran: {why}."
             told.setdefault(text, []).append(policy)
     return [text if len(who) == len(comparison.policies) else f"{listed(who)}: {text}" for text, who in told.items()]
 
 
 def _same_outcome(comparison: Comparison) -> list[str]:
-    """Policies that place differently while everything fits: said, because ties in outcome are easily overread."""
-    rows = comparison.frame
-    outcome = rows[rows["metric"].isin(["scheduled_pods", "pending_mean", "completion_mean"])]
-    peaks = comparison.per_run[comparison.per_run["metric"] == "allocation_max"].dropna(subset=["value"])
-    if not len(outcome) or not (outcome["verdict"] == "equal").all() or not len(peaks):
+    """Warn if every replica has the same times under all policies, and only nodes differ."""
+    overlap = comparison.overlap
+    if not len(overlap) or overlap["retimed"].any() or not overlap["moved"].any():
         return []
-    return [
-        "The policies place the same pods at the same times; they differ only in where these land. At most "
-        f"{peaks['value'].max():.0f} % of any resource is in use, so there is little to win."
-    ]
+    if overlap[["finished_here_only", "finished_there_only"]].to_numpy().any():
+        return []
+    text = "The policies place the same pods at the same times; they differ only in where these land."
+    peak = comparison.per_run.loc[comparison.per_run["metric"] == "allocation_max", "value"].max()
+    return [text if math.isnan(peak) else f"{text} The peak allocation of any resource is {peak:.0f} %."]
 
 
 def _replication(comparison: Comparison) -> list[str]:
@@ -119,13 +133,13 @@ def what_seeds_vary(comparison: Comparison) -> str:
         return "There is one seed, so nothing shows how much of a difference is chance."
     told: dict[str, list[str]] = {}
     for workload, prints in comparison.fingerprints.items():
-        changing, constant = what_varies(prints)
+        changing, _ = what_varies(prints)
         if len(prints) < 2:
             text = "the baseline has fewer than two finished runs"
         elif not changing:
-            text = "nothing: all runs of the baseline are the same run"
+            text = "nothing in the baseline's arrivals, nodes or placements"
         else:
-            text = f"{listed(changing)}{'; all else stays' if constant else ''}"
+            text = listed(changing)
         told.setdefault(text, []).append(workload)
     if len(told) == 1:
         return f"From seed to seed changes {next(iter(told))}."
@@ -174,7 +188,8 @@ def horizon(comparison: Comparison) -> str:
     span = shown.value(longest) if shortest == longest else f"{shown.plain(shortest)} to {shown.value(longest)}"
     return (
         f"Runs end after {span} of simulated time. Pods that never got a node have no waiting time. Differences are "
-        "over pods that both policies placed (or finished), so leaving slow pods out wins nothing."
+        "over pods that both policies placed (or finished). These gain from the capacity that the others left free, "
+        "so a policy that did less work is never named the winner."
     )
 
 
@@ -189,9 +204,8 @@ def censoring_table(comparison: Comparison) -> list[tuple[str, list[str]]]:
     for policy in ordered(list(means.index), comparison.policies):
         mean = dict(zip(map(str, means.columns), means.loc[[policy]].to_numpy(dtype=float)[0].tolist(), strict=True))
         counts = scale("pods", mean["created"], mean["never_scheduled"], mean["unfinished"])
-        waiting = mean["unfinished"] - mean["never_scheduled"]
         cells = [counts.plain(mean["created"]), counts.plain(mean["never_scheduled"]), _shares(mean)]
-        found.append((policy, [*cells, counts.plain(max(waiting, 0.0))]))
+        found.append((policy, [*cells, counts.plain(mean["still_running"])]))
     return found
 
 

@@ -8,6 +8,7 @@ from enum import Enum
 from typing import Any
 
 from ksched.report import statistics
+from ksched.report.comparison import INCOMPARABLE
 
 FEW_SEEDS = 10
 """Below so many seeds it is their number that a reader can do something about."""
@@ -28,7 +29,7 @@ def certainty(row: Mapping[str, Any]) -> Certainty:
     """How sure the difference in a row is."""
     if row["verdict"] == "equal":
         return Certainty.EQUAL
-    if row["verdict"] in ("better", "worse", "higher", "lower"):
+    if row["verdict"] in ("better", "worse", "higher", "lower", INCOMPARABLE):
         return Certainty.SHOWN
     if row["n"] == 1:
         return Certainty.ONE_SEED

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.comparison import UNDER_BOTH, Comparison
-from ksched.report.page.numbers import change, scale
+from ksched.report.comparison import Comparison
+from ksched.report.page.numbers import scale
 from ksched.report.primary import by_pressure
 
 
@@ -21,7 +22,9 @@ class Column:
 
 
 OTHER_PODS = "\N{DAGGER}"
-OTHER_PODS_LEGEND = f"{OTHER_PODS} over the pods that both placed, the value above over all that the policy placed"
+OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and seeds that have a value under both"
+UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
+UNEQUAL_WORK_LEGEND = f"{UNEQUAL_WORK} favours the side that did less work"
 LEAST = 0.5
 """From so much of a unit on a value is written in it: 0.8 h beside 2.1 h, but 70 s beside 2.1 h."""
 HEADLINES = 6
@@ -78,14 +81,34 @@ def mean_text(comparison: Comparison, policy: str, workload: str, column: Column
     return (common if abs(mean) >= LEAST * common.factor or not mean else scale(unit, mean)).value(mean)
 
 
-def change_text(row: Mapping[str, Any]) -> str:
-    """The difference below a policy's own value, marked where it is over fewer pods than that value."""
-    return f"{change(row)}{OTHER_PODS if UNDER_BOTH in str(row['note']) else ''}"
+def value_text(comparison: Comparison, policy: str, workload: str, column: Column) -> str:
+    """Format the value above a difference: the policy's mean, or both compared values if they are of a subset."""
+    row = cell(comparison, policy, workload, column)
+    if row is None or not _is_of_subset(comparison, row):
+        return mean_text(comparison, policy, workload, column)
+    value, baseline = (scale(row["unit"], row[side]).value(row[side]) for side in ("value", "baseline"))
+    return f"{value} vs {baseline}{OTHER_PODS}"
 
 
-def other_pods(comparison: Comparison) -> bool:
-    """Whether some difference carries the mark that OTHER_PODS_LEGEND explains."""
-    return bool(comparison.frame["note"].astype(str).str.contains(UNDER_BOTH, regex=False).any())
+def _is_of_subset(comparison: Comparison, row: Mapping[Any, Any]) -> bool:
+    key = (row["workload"], row["metric"], row["part"])
+    sides = ((row["policy"], row["value"]), (comparison.baseline, row["baseline"]))
+    return not all(math.isclose(comparison.mean(policy, *key), value, abs_tol=1e-9) for policy, value in sides)
+
+
+def work_mark(row: Mapping[str, Any]) -> str:
+    """Return the mark of a difference that favours the side that did less work."""
+    return "" if row["comparable"] else UNEQUAL_WORK
+
+
+def legends(comparison: Comparison) -> list[str]:
+    """Explain the marks that the comparison's cells carry."""
+    rows = comparison.frame[comparison.frame["metric"] != "unscheduled_by_reason"]
+    used = {
+        OTHER_PODS_LEGEND: any(_is_of_subset(comparison, row) for row in rows.to_dict("records")),
+        UNEQUAL_WORK_LEGEND: not rows["comparable"].all(),
+    }
+    return [legend for legend, is_used in used.items() if is_used]
 
 
 def separating_column(comparison: Comparison) -> Column:

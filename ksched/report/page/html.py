@@ -13,11 +13,11 @@ from ksched.report.comparison import Comparison
 from ksched.report.departures import Departure
 from ksched.report.ideas import ideas
 from ksched.report.page import cautions, words
+from ksched.report.page.accounts import job_counts
 from ksched.report.page.headlines import (
-    OTHER_PODS_LEGEND,
     Column,
     headline_columns,
-    other_pods,
+    legends,
     separating_column,
 )
 from ksched.report.page.metric_rows import COLUMNS as METRIC_COLUMNS
@@ -83,7 +83,8 @@ def render(
         ],
         unlisted=max(0, len(comparison.policies) - 1 - MOST_CARDS),
         matrices=_matrices(comparison, headlines),
-        other_pods=f" {OTHER_PODS_LEGEND}." if other_pods(comparison) else "",
+        job_counts=job_counts(comparison),
+        legends=legends(comparison),
         picture=picture,
         overview=overview[1:],
         workloads=[

@@ -16,17 +16,20 @@ FEWEST_POLICIES = 3
 @dataclass(frozen=True)
 class Leaders:
     """The policy with the best mean; those equal to it in every pair; those whose difference to it is not shown
-    (Holm over all policies compared with the leader)."""
+    (Holm over all policies compared with the leader). Policies that did less work than another never lead;
+    ``excluded`` are those of them whose mean is at least as good as the leader's."""
 
     best: str
     equal: tuple[str, ...]
     open: tuple[str, ...]
+    excluded: tuple[str, ...] = ()
 
 
 def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | None:
-    """The leaders of one workload by one metric; None for a metric without a better direction or without pairs.
+    """Find the leaders of one workload by one metric.
 
-    Policies are compared through their paired differences to the baseline, which rest on the same pods.
+    Policies are compared through their paired differences to the baseline, which rest on the same pods. Returns
+    None for a metric without a better direction or without pairs, and if every policy did less work than another.
     """
     better = comparison.metrics[column.metric].better
     differences = {
@@ -39,14 +42,19 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     seeds = {seed: 0.0 for known in differences.values() for seed in known}
     differences = {comparison.baseline: seeds, **differences}
     sign = -1 if better == "lower" else 1
-    best = max(differences, key=lambda policy: sign * sum(differences[policy].values()) / len(differences[policy]))
-    others = [policy for policy in differences if policy != best]
+    gains = {policy: sign * sum(known.values()) / len(known) for policy, known in differences.items()}
+    eligible = [policy for policy in gains if not comparison.shortfalls(policy, workload)]
+    if not eligible:
+        return None
+    best = max(eligible, key=gains.__getitem__)
+    excluded = tuple(policy for policy in gains if policy not in eligible and gains[policy] >= gains[best])
+    others = [policy for policy in eligible if policy != best]
     found = {policy: _difference(differences[best], differences[policy], f"{best}\0{policy}") for policy in others}
     equal = tuple(p for p in others if found[p].n and found[p].difference == 0 and _without_spread(found[p]))
     rest = [p for p in others if p not in equal]
     p_values = statistics.holm([found[p].p for p in rest])
     untold = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if not p_holm < SIGNIFICANT)
-    return Leaders(best, equal, untold)
+    return Leaders(best, equal, untold, excluded)
 
 
 def _defined(differences: dict[str, float]) -> dict[str, float]:
@@ -63,13 +71,17 @@ def _without_spread(found: statistics.PairedDifference) -> bool:
 
 def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison | None:
     """Policies ranked over the workloads on which all have a value; None below FEWEST_WORKLOADS such workloads or
-    FEWEST_POLICIES policies, where ranks tell nothing apart."""
+    FEWEST_POLICIES policies, where ranks tell nothing apart. Policies that did less work rank behind the others."""
     better = comparison.metrics[column.metric].better
-    table = [
-        [comparison.mean(policy, workload, column.metric, column.part) for policy in comparison.policies]
-        for workload in comparison.workloads
-    ]
-    complete = [row for row in table if not any(math.isnan(value) for value in row)]
+    sign = 1 if better == "lower" else -1
+    complete = []
+    for workload in comparison.workloads:
+        keys = [
+            (len(comparison.shortfalls(p, workload)), sign * comparison.mean(p, workload, column.metric, column.part))
+            for p in comparison.policies
+        ]
+        if not any(math.isnan(value) for _, value in keys):
+            complete.append(list(map(sorted(keys).index, keys)))
     if better == "none" or len(complete) < FEWEST_WORKLOADS or len(comparison.policies) < FEWEST_POLICIES:
         return None
-    return statistics.compare_ranks(complete, comparison.policies, better=better)
+    return statistics.compare_ranks(complete, comparison.policies, better="lower")

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.comparison import Comparison
+from ksched.report.comparison import UNDER_BOTH, Comparison
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import headline_columns
 from ksched.report.page.numbers import NOTHING, Scale, p_text, scale
@@ -61,12 +61,14 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
 def _rows(comparison: Comparison, workload: str, key: tuple[str, str], shown: Scale) -> list[list[str]]:
     others = [(policy, comparison.row(policy, workload, *key)) for policy in comparison.policies[1:]]
     base = shown.plain(comparison.mean(comparison.baseline, workload, *key))
-    if all(row is not None and row["verdict"] == "equal" for _, row in others):
+    if all(row is not None and row["verdict"] == "equal" and UNDER_BOTH not in row["note"] for _, row in others):
         return [["all", base]]
     rows = []
     for policy, row in others:
-        own = shown.plain(comparison.mean(policy, workload, *key))
-        rows.append([policy, own, base, *(_statistics(row, shown) if row is not None else ())])
+        if row is None:
+            rows.append([policy, shown.plain(comparison.mean(policy, workload, *key)), base])
+        else:
+            rows.append([policy, shown.plain(row["value"]), shown.plain(row["baseline"]), *_statistics(row, shown)])
     return rows
 
 

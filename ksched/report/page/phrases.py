@@ -61,8 +61,10 @@ PHRASES: Mapping[str, Phrase] = {
     "unscheduled_pods": Phrase(
         "pods left without a node", "{size} more pods left without a node", "{size} fewer pods left without a node"
     ),
+    "completed_jobs": Phrase("completed jobs", "{size} more jobs completed", "{size} fewer jobs completed"),
+    "lost_jobs": Phrase("lost jobs", "{size} more jobs lost", "{size} fewer jobs lost"),
     "failed_pods": Phrase("failed pods", "{size} more failed pods", "{size} fewer failed pods"),
-    "preempted_pods": Phrase("evicted pods", "{size} more pods evicted", "{size} fewer pods evicted"),
+    "preempted_pods": Phrase("preempted pods", "{size} more pods preempted", "{size} fewer pods preempted"),
     "pending_mean": Phrase("waiting on average", "{size} more waiting on average", "{size} less waiting on average"),
     "pending_p50": _waits("typical", "median"),
     "pending_p95": _waits("long", "p95"),

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.comparison import UNDER_BOTH, Comparison
-from ksched.report.page.headlines import OTHER_PODS, Column, cell, change_text, mean_text
-from ksched.report.page.numbers import capitalised, p_text
+from ksched.report.comparison import Comparison
+from ksched.report.page.headlines import Column, cell, value_text, work_mark
+from ksched.report.page.numbers import capitalised, change, p_text
 from ksched.report.page.phrases import brief, name_of
 
 
@@ -79,7 +79,7 @@ def part_table(
 
 def metric_cell(comparison: Comparison, policy: str, workload: str, column: Column) -> Cell:
     """A policy's own mean and below it the difference to the baseline, coloured where that is established."""
-    own = mean_text(comparison, policy, workload, column)
+    own = value_text(comparison, policy, workload, column)
     row = cell(comparison, policy, workload, column)
     if policy == comparison.baseline:
         return Cell(own, "baseline")
@@ -87,7 +87,7 @@ def metric_cell(comparison: Comparison, policy: str, workload: str, column: Colu
         return Cell(own)
     if row["verdict"] == "equal":
         return Cell(own, "equal", "equal")
-    return Cell(own, change_text(row), str(row["verdict"]), _hint(row))
+    return Cell(own, change(row) + work_mark(row), str(row["verdict"]), _hint(row))
 
 
 def table_head(comparison: Comparison, column: Column, *, marked: bool = True) -> str:
@@ -99,12 +99,11 @@ def table_head(comparison: Comparison, column: Column, *, marked: bool = True) -
 
 def brief_cell(comparison: Comparison, policy: str, workload: str, column: Column) -> Cell:
     """A cell of the first screen: the policy's own mean, and below it the difference in words."""
-    own = mean_text(comparison, policy, workload, column)
+    own = value_text(comparison, policy, workload, column)
     row = cell(comparison, policy, workload, column)
     if policy == comparison.baseline or row is None:
         return Cell(own)
-    mark = OTHER_PODS if UNDER_BOTH in str(row["note"]) and row["diff"] else ""
-    return Cell(own, f"{brief(row)}{mark}", str(row["verdict"]), f"{change_text(row)}; {_hint(row)}".strip("; "))
+    return Cell(own, f"{brief(row)}{work_mark(row)}", str(row["verdict"]), f"{change(row)}; {_hint(row)}".strip("; "))
 
 
 def _hint(row: Mapping[str, Any]) -> str:

@@ -13,11 +13,11 @@ from ksched.report.comparison import Comparison
 from ksched.report.departures import departures
 from ksched.report.ideas import ideas
 from ksched.report.page import cautions, words
+from ksched.report.page.accounts import job_counts
 from ksched.report.page.headlines import (
-    OTHER_PODS_LEGEND,
     Column,
     headline_columns,
-    other_pods,
+    legends,
 )
 from ksched.report.page.tables import brief_cell, metric_columns, table_head
 
@@ -46,18 +46,35 @@ def comparison_table(
     parts += [Text(f"! {text}", style="yellow") for text in cautions.warnings(comparison)]
     if comparison.results.question:
         parts.insert(0, Text(comparison.results.question, style="dim"))
-    parts += ["", *_policies(comparison), _table(comparison, width, headline_columns(comparison))]
+    parts += [
+        "",
+        _job_table(comparison),
+        "",
+        *_policies(comparison),
+        _table(comparison, width, headline_columns(comparison)),
+    ]
     found = metric_columns(comparison, _COSTS)
     if found:
         parts += [Text("\nWhat placements cost", style="bold"), _table(comparison, width, found), ""]
     legend = f"below each value: the difference to {comparison.baseline}, where it lies at 95 %, ? not sure"
     if len(comparison.policies) > 1:
-        parts.append(Text(f"{legend}; {OTHER_PODS_LEGEND}" if other_pods(comparison) else legend, style="dim"))
+        parts.append(Text("; ".join([legend, *legends(comparison)]), style="dim"))
     departed = [one for one in departures(comparison, divergence) if one.decision is not None]
     for one in departed[:MOST_DEPARTURES]:
         where = f" on {one.workload}" if len(comparison.workloads) > 1 else ""
         parts.append(Text(f"{one.policy}{where}: {one.sentence}", style="dim"))
     return Group(*parts)
+
+
+def _job_table(comparison: Comparison) -> Table:
+    counts = job_counts(comparison)
+    table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
+    table.add_column(counts.corner, max_width=_NAME, overflow="fold")
+    for head in counts.columns:
+        table.add_column(head, justify="right", overflow="fold")
+    for policy, cells in counts.rows[:MOST_ROWS]:
+        table.add_row(Text(policy), *(cell.text for cell in cells))
+    return table
 
 
 def _policies(comparison: Comparison) -> list[Text]:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from ksched.report import unplaced
-from ksched.report.comparison import Comparison
+from ksched.report.comparison import INCOMPARABLE, Comparison
+from ksched.report.page.accounts import less_work_sentences
 from ksched.report.page.cautions import cannot_separate
 from ksched.report.page.certainty import Certainty, certainty, doubt, says_nothing
 from ksched.report.page.headlines import HEADLINES, Column, cell, headline_columns, mean_text, separating_column
@@ -38,18 +40,25 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     by_certainty = {one: [row for row in rows if certainty(row) is one] for one in Certainty}
     order = {"better": 0, "worse": 1}
     shown = sorted(by_certainty[Certainty.SHOWN], key=lambda row: order.get(row["verdict"], 2))
-    found = [Statement(clause(row), row["verdict"] if row["verdict"] in order else "neutral") for row in shown]
+    found = [Statement(_qualified(row), row["verdict"] if row["verdict"] in order else "neutral") for row in shown]
     tested = len(comparison.primary)
     doubted: dict[str, list[str]] = {}
     for one in (Certainty.LIKELY, Certainty.ONE_SEED, Certainty.ONE_RUN):
         for row in by_certainty[one]:
-            doubted.setdefault(doubt(row, tested), []).append(clause(row))
+            doubted.setdefault(doubt(row, tested), []).append(_qualified(row))
     found += [Statement(f"{', '.join(told)}; {why}", "undecided") for why, told in doubted.items()]
     silent = [row_name(row) for row in by_certainty[Certainty.OPEN]]
     if silent:
         found.append(Statement(f"no clear difference: {', '.join(silent)}", "undecided"))
     same = [clause(row) for row in by_certainty[Certainty.EQUAL] if row["metric"] == "scheduled_pods"]
     return [*found, *(Statement(text, "equal") for text in same)]
+
+
+def _qualified(row: Row) -> str:
+    """State a difference, and that the work differs if that may explain it."""
+    if row["comparable"]:
+        return clause(row)
+    return f"{clause(row)} ({'the baseline' if _for_the_worse(row) else 'but it'} did less work)"
 
 
 def _across(comparison: Comparison, policy: str, column: Column) -> Statement | None:
@@ -60,6 +69,7 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
         return None
     records = [{str(name): value for name, value in record.items()} for record in mine.to_dict("records")]
     words = {"better": "better", "worse": "worse", "higher": "higher", "lower": "lower", "equal": "the same"}
+    words[INCOMPARABLE] = "incomparable (unequal work)"
     counts = dict.fromkeys([*words.values(), "not sure"], 0)
     for row in records:
         counts[words.get(row["verdict"], "not sure")] += 1
@@ -77,9 +87,9 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
 
 
 def finding(comparison: Comparison) -> str:
-    """The answer, after a sentence for each policy that placed no pod."""
+    """The answer, after a sentence for each policy that placed no pod or did less work."""
     empty = unplaced.sentences(comparison.refusals, comparison.policies, comparison.workloads)
-    return " ".join([*empty, _answer(comparison)])
+    return " ".join([*empty, *less_work_sentences(comparison), _answer(comparison)])
 
 
 def _answer(comparison: Comparison) -> str:
@@ -94,24 +104,32 @@ def _answer(comparison: Comparison) -> str:
         return _finding_across(comparison, column)
     workload = comparison.workloads[0]
     ahead = leaders(comparison, workload, column)
-    if ahead is None:  # a property, not a merit
+    name = name_of(column.metric, column.title, column.part)
+    if ahead is None:
+        if all(comparison.shortfalls(policy, workload) for policy in comparison.policies):
+            return "No winner: each policy left work undone that another did."
         rows = [cell(comparison, p, workload, column) for p in comparison.policies[1:]]
         told = [f"{row['policy']}: {_doubted(comparison, row)}" for row in rows if row is not None]
-        return f"{'. '.join(told)}."
+        return f"{'. '.join(told)}." if told else f"No winner: {name} is not defined under two policies."
+    if comparison.baseline in ahead.excluded:
+        return f"No winner in {name}: the value of {comparison.baseline} comes with less work."
     if ahead.best == comparison.baseline or comparison.baseline in ahead.equal:
         return _baseline_ahead(comparison, column, ahead)
-    return _policy_ahead(comparison, workload, column, ahead)
+    answer = _policy_ahead(comparison, workload, column, ahead)
+    return f"Among the other policies: {answer}" if ahead.excluded else answer
 
 
 def _doubted(comparison: Comparison, row: Row) -> str:
     """A difference, and what keeps it from being sure."""
     why = doubt(row, len(comparison.primary))
-    return f"{clause(row)}; {why}" if why else clause(row)
+    return f"{_qualified(row)}; {why}" if why else _qualified(row)
 
 
 def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> str:
     baseline, name = comparison.baseline, name_of(column.metric, column.title, column.part)
     told = f"No policy does better than {baseline} in {name}"
+    if ahead.excluded:
+        told += " without doing less work"
     level = [p for p in (ahead.best, *ahead.equal) if p != baseline]
     if level:
         told += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"
@@ -173,8 +191,12 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
     rows = comparison.frame
     mine = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
     wins = {p: int(((mine["policy"] == p) & (mine["verdict"] == "better")).sum()) for p in comparison.policies[1:]}
-    name, most = name_of(column.metric, column.title, column.part), max(wins.values())
-    if not most:
+    excluded = [p for p in wins if wins[p] and _mostly_did_less(comparison, p)]
+    wins = {policy: count for policy, count in wins.items() if policy not in excluded}
+    name, most = name_of(column.metric, column.title, column.part), max(wins.values(), default=0)
+    if not most and (excluded or not mine["comparable"].all()):
+        told = f"No overall winner in {name}, because the policies did unequal work."
+    elif not most:
         told = f"On no workload is it sure that a policy does better than {comparison.baseline} in {name}."
     else:
         best = [policy for policy in wins if wins[policy] == most]
@@ -184,8 +206,17 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
             f"In {name}, {listed(best)} {'does' if len(best) == 1 else 'each do'} better than {comparison.baseline} on "
             f"{most} of {len(comparison.workloads)} workloads and worse on {worse if any(lost) else 'none'}"
         )
-        told += "; no other policy is better on as many." if len(wins) > len(best) else "."
+        told += "; no other policy is better on as many." if len(wins) > len(best) and not excluded else "."
     return f"{told}{_rank_sentence(comparison, column)}"
+
+
+def _mostly_did_less(comparison: Comparison, policy: str) -> bool:
+    """Test whether a policy did less work than some other on more workloads than the reverse."""
+    behind = Counter(other for w in comparison.workloads for other in comparison.shortfalls(policy, w))
+    return any(
+        count > sum(policy in comparison.shortfalls(other, w) for w in comparison.workloads)
+        for other, count in behind.items()
+    )
 
 
 def _rank_sentence(comparison: Comparison, column: Column) -> str:
@@ -194,9 +225,12 @@ def _rank_sentence(comparison: Comparison, column: Column) -> str:
         return ""
     apart = found.critical_difference
     level = [p for p, rank in zip(found.policies, found.ranks, strict=True) if rank - found.ranks[0] <= apart]
+    if _mostly_did_less(comparison, level[0]):
+        return ""
     if len(level) == 1:
         return f" By mean rank {level[0]} is ahead of every other policy."
-    return f" By mean rank {listed(level)} lead; which of them is best is not sure."
+    level = [policy for policy in level if not _mostly_did_less(comparison, policy)]
+    return f" By mean rank {listed(level)} lead; which of them is best is not sure." if len(level) > 1 else ""
 
 
 def tested_text(comparison: Comparison) -> str:

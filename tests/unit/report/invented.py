@@ -10,13 +10,18 @@ import pandas as pd
 from ksched.report.collection import Collected
 from ksched.report.comparison import PAIR_COLUMNS, Comparison, _frame
 from ksched.report.metrics.registry import all_metrics
+from ksched.report.work import Work
 
 Values = Mapping[str, Mapping[str, Sequence[float]]]
 """policy -> metric, or metric.part -> a value a seed; the first policy is the baseline."""
 
 
 def invented(
-    values: Values | Mapping[str, Values], *, primary: Sequence[str] | None = None, question: str = ""
+    values: Values | Mapping[str, Values],
+    *,
+    primary: Sequence[str] | None = None,
+    question: str = "",
+    work: Mapping[str, Work] | None = None,
 ) -> Comparison:
     """``values``, or workload -> values. ``primary``: the metrics that are tested, by default all."""
     first = next(iter(next(iter(values.values())).values()))
@@ -40,10 +45,11 @@ def invented(
     frame = pd.DataFrame(pairs, columns=PAIR_COLUMNS)
     run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={})
     nothing = pd.DataFrame(columns=["policy"])
+    done = {(p, w): {"0": (work or {}).get(p, Work(1.0, 1.0))} for p in policies for w in by_workload}
     return Comparison(
         results=SimpleNamespace(finished=[run], failed=(), planned=1, stopped="", question=question),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
-        frame=_frame(known, frame, Collected(), set(tested)), pairs=frame, per_run=per_run,
-        overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested),
+        frame=_frame(known, frame, Collected(work=done), set(tested), policies[0]), pairs=frame, per_run=per_run,
+        overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), work=done,
     )  # fmt: skip

@@ -58,7 +58,7 @@ def test_the_search_finds_the_values_that_pack_and_judges_them_on_the_other_trac
     tuned = ksched.tune(written(folder), folder / "out", jobs=1, progress=lambda progress: said.append(str(progress)))
     assert len(said) == 2
     assert "6 of 6 trials; best pending_mean: -" in said[-1]
-    assert list(tuned.trials.columns) == ["trial", "pack", "kind", "pending_mean"]
+    assert list(tuned.trials.columns) == ["trial", "pack", "kind", "pending_mean", "less_work"]
     assert tuned.trials.iloc[0][["pack", "kind"]].tolist() == [0, "LeastAllocated"]  # what it is told to begin with
     assert tuned.best[0] == tuned.trials.loc[tuned.trials.pending_mean.idxmin(), ["pack", "kind"]].to_dict()
     assert tuned.policies["mix"]["score"]["BestFit"] == tuned.best[0]["pack"]

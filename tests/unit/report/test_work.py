@@ -1,0 +1,86 @@
+"""The definition of less work, and its effect on verdicts, leaders and ranks."""
+
+from __future__ import annotations
+
+import pytest
+
+from ksched.report.page import words
+from ksched.report.page.headlines import Column
+from ksched.report.page.leaders import leaders, ranks
+from ksched.report.work import Work, WorkMeter, shortfall
+
+from .fabricated import small_run
+from .invented import invented
+
+NEVER = {"t_scheduled_us": None, "node": None, "outcome": "unschedulable"}
+KILLED = {"t_deleted_us": 900, "outcome": "preempted"}
+SMALL, HUGE, RUNNING, SERVICE = {"t_finished_us": 1}, {"t_finished_us": 1000}, {}, {"t_deleted_us": 1000}
+LATE, VERY_LATE = {"t_scheduled_us": 100}, {"t_scheduled_us": 900}
+WAIT = Column("pending_mean", "", "")
+
+
+def behind(a, b, *, timed=True, ends=(1000, 1000)) -> str:
+    meter = WorkMeter()
+    for name, pods, end in zip("ab", (a, b), ends, strict=True):
+        meter.add(name, small_run(pods, [{"gpu_count": 4}], end_us=end, timed=timed))
+    work = meter.measure()
+    return "".join(one for one, other in ("ab", "ba") if shortfall({"1": work[one]}, {"1": work[other]}))
+
+
+TIMED = {
+    "all complete, at other times": ([SMALL, HUGE], [LATE | {"t_finished_us": 150}, HUGE], ""),
+    "different traces, all complete": ([SMALL], [SMALL, HUGE], ""),
+    "no jobs": ([], [], ""),
+    "a huge job refused for a small one": ([NEVER, SMALL], [HUGE, NEVER], "a"),
+    "one of many small jobs refused": ([NEVER, *[HUGE] * 200], [SMALL, *[HUGE] * 200], "a"),
+    "a huge job against two small ones": ([NEVER, SMALL, SMALL], [HUGE, NEVER, NEVER], "ab"),
+    "a service never starts": ([NEVER], [RUNNING], "a"),
+    "a service is killed": ([KILLED], [SERVICE], "a"),
+    "its replacement never starts": ([KILLED, NEVER | {"workload": "w0", "t_create_us": 900}], [RUNNING], "a"),
+    "services start a little later": ([SERVICE | LATE, LATE], [SERVICE, RUNNING], ""),
+    "a service misses most of its life": ([SERVICE | VERY_LATE], [SERVICE], "a"),
+    "work is left at the horizon": ([LATE], [HUGE], "a"),
+    "one of many jobs just misses the horizon": ([LATE, *[HUGE] * 200], [HUGE] * 201, ""),
+    "one of many is killed before the horizon": ([LATE, KILLED, *[HUGE] * 300], [HUGE] * 302, "a"),
+}
+
+
+@pytest.mark.parametrize(("a", "b", "expected"), TIMED.values(), ids=TIMED)
+def test_less_work_in_timed_replays(a, b, expected):
+    assert behind(a, b) == expected
+
+
+def test_ending_sooner_beside_a_service_is_not_less_work():
+    assert behind([RUNNING, SMALL], [RUNNING, VERY_LATE | {"t_finished_us": 901}], ends=(1, 901)) == ""
+
+
+def test_without_times_gpus_count_before_pods():
+    one, four = {"gpu_milli": 1000}, {"gpu_milli": 4000}
+    assert behind([one, one, four | NEVER], [one | NEVER, one | NEVER, four], timed=False) == "a"
+    assert behind([four, one | NEVER, NEVER], [four, one | NEVER, RUNNING], timed=False) == "a"
+
+
+def waits(**means: float) -> dict:
+    return {policy: {"pending_mean": [mean * (1 + i / 100) for i in range(5)]} for policy, mean in means.items()}
+
+
+def test_a_gain_from_less_work_is_incomparable_in_either_direction():
+    found = invented(waits(base=100, lazy=1, good=50), work={"lazy": Work(0.5, 0.5)})
+    assert list(found.frame["verdict"]) == ["incomparable", "better"]
+    ahead = leaders(found, "demo", WAIT)
+    assert (ahead.best, ahead.excluded) == ("good", ("lazy",))
+    found = invented(waits(lazy=1, good=50), work={"lazy": Work(0.5, 0.5)})
+    assert list(found.frame["verdict"]) == ["incomparable"]
+    assert "No winner" in words.finding(found)
+
+
+def test_nobody_leads_if_each_did_less_than_the_other():
+    found = invented(waits(a=100, b=1), work={"a": Work(0.5, 0.9), "b": Work(0.9, 0.5)})
+    assert leaders(found, "demo", WAIT) is None
+    assert "No winner" in words.finding(found)
+
+
+def test_less_work_ranks_last():
+    found = invented({name: waits(base=100, lazy=1, good=50) for name in "abcde"}, work={"lazy": Work(0.5, 0.5)})
+    assert list(ranks(found, WAIT).policies) == ["good", "base", "lazy"]
+    assert words.finding(found).count("lazy") == 1
