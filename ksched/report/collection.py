@@ -17,7 +17,7 @@ from ksched.report.grid import Grid
 from ksched.report.metrics.outcomes import was_placed
 from ksched.report.metrics.registry import Metric
 from ksched.report.occupancy import REQUEST
-from ksched.report.results import RunTables, find_replicas, is_among
+from ksched.report.results import RunTables, find_replicas, is_among, replicas_of
 from ksched.report.unplaced import Refusals, placed_nothing
 from ksched.report.work import Work, WorkMeter
 
@@ -74,7 +74,7 @@ def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
                 if policy == grid.baseline:
                     prints.append(fingerprint(tables))
                 elif reference is not None:
-                    _collect_common(collected, key, tables, reference, known)
+                    _collect_common(collected, key, tables, reference, grid.baseline, known)
             for policy, work in meter.measure().items():
                 collected.work.setdefault((policy, workload), {})[pair] = work
         collected.fingerprints[workload] = tuple(prints)
@@ -115,11 +115,12 @@ def _censoring(policy: str, workload: str, pair: str, tables: RunTables) -> dict
 
 
 def _collect_common(
-    collected: Collected, key: Cell, tables: RunTables, reference: RunTables, known: Mapping[str, Metric]
+    collected: Collected, key: Cell, tables: RunTables, reference: RunTables, baseline: str, known: Mapping[str, Metric]
 ) -> None:
-    workload, _, policy = key
+    workload, pair, policy = key
     mine, theirs = _aligned(tables.replicas, reference.replicas)
     collected.overlap.append(_overlap(key, tables, reference, mine, theirs))
+    whole = {tables: collected.values[key], reference: collected.values[workload, pair, baseline]}
     limited: dict[tuple[str, bool], tuple[RunTables, RunTables]] = {}
     for metric in known.values():
         if metric.common is None or metric.name in collected.failures:
@@ -132,7 +133,7 @@ def _collect_common(
             counts = (common, max(each))
             collected.common_pods.setdefault((workload, policy, *which), []).append(counts)
         try:
-            value, base = (metric(side) for side in limited[which])
+            value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited[which])
         except PluginError as error:
             collected.failures[metric.name] = error
             continue
@@ -190,9 +191,7 @@ def _pods_with(tables: RunTables, column: str) -> Bools:
 
 def _replicas_with(tables: RunTables, column: str) -> Bools:
     """Find the replicas of which some attempt has a time in ``column``."""
-    found = np.zeros(len(tables.replicas), dtype=np.bool_)
-    found[tables.replica_rows[_pods_with(tables, column)]] = True
-    return found
+    return replicas_of(tables, _pods_with(tables, column))
 
 
 def _jobs_with(tables: RunTables, column: str) -> pd.Series[Any]:

@@ -27,7 +27,8 @@ LOSSES = Table(
             "cause",
             "text",
             "node_crash, unreachable_node (evicted from a node that was not heard of), preemption, eviction, "
-            "node_pressure, node_left (the trace removed the node), or Kubernetes' own word.",
+            "node_pressure, node_left (the trace removed the node), gang_restart, out_of_memory, deletion, "
+            "or Kubernetes' own word.",
         ),
         Column("run_s", "number", "Run time lost.", "s"),
         Column("cpu_s", "number", "The same times its CPU request.", "CPU-seconds"),

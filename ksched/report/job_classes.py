@@ -72,7 +72,7 @@ def _run_times(run: RunTables) -> pd.Series[float]:
     pods = run.pods
     elapsed = np.nan_to_num(end_seconds(run) - seconds(pods["t_running_us"])).clip(min=0.0)
     kept = (pods["useful_s"] / (pods["useful_s"] + pods["wasted_s"])).fillna(0.0).to_numpy()
-    by_replica = np.bincount(run.replica_rows, elapsed * kept, minlength=len(run.replicas))
+    by_replica = np.bincount(run.replica_rows + 1, elapsed * kept, minlength=len(run.replicas) + 1)[1:]
     return pd.Series(by_replica).groupby(run.replicas["job"].to_numpy(), sort=False).max()
 
 

@@ -98,9 +98,9 @@ def _one_seed(runs: dict[str, list[Run]]) -> dict[str, Run]:
 def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
     """Columns node, kind, capacity of the nodes that have the resource, the same kinds side by side."""
     kind = [c for c in ("gpu_model", "gpu_count", "cpu_milli", "memory_b") if c in nodes.columns]
-    kept = nodes.loc[node_capacity(nodes, resource) > 0].drop_duplicates("node").copy()
+    kept = nodes.loc[node_capacity(nodes, resource) > 0].copy()
     kept["natural"] = [_natural(str(name)) for name in kept["node"]]
-    kept = kept.sort_values([*kind, "natural"], kind="stable")
+    kept = kept.sort_values([*kind, "natural"], kind="stable").drop_duplicates("node", keep="last")
     kept["kind"] = [str(model) for model in kept["gpu_model"]] if "gpu_model" in kept else ""
     kept["capacity"] = node_capacity(kept, resource).astype("float64")
     return kept[["node", "kind", "capacity"]].reset_index(drop=True)

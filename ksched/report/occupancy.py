@@ -48,17 +48,28 @@ def node_intervals(run: RunTables) -> pd.DataFrame:
     pods = run.pods.loc[run.held_node, ["node", "t_scheduled_us", "t_end_us", *REQUEST.values()]]
     row = _node_rows(run.nodes, added, pods)
     pods, row = pods[row >= 0], row[row >= 0]
-    begin = np.minimum(pods["t_scheduled_us"].to_numpy(dtype=np.int64), removed[row])
-    end = np.clip(pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us + 1), begin, removed[row])
-    every_node, no_change = np.arange(len(added)), np.zeros(len(added), dtype=np.int64)
-    at, on = np.concatenate([added, begin, end, removed]), np.concatenate([every_node, row, row, every_node])
+    # A resized node has several rows without a gap between them. They form one stay, which pods can span.
+    names = pd.factorize(run.nodes["node"])[0]
+    rows = np.lexsort((added, names))
+    position, names, added, removed = np.argsort(rows), names[rows], added[rows], removed[rows]
+    joins = np.ones(len(rows), dtype=np.bool_)
+    joins[1:] = (names[1:] != names[:-1]) | (added[1:] != removed[:-1])
+    stay = np.cumsum(joins) - 1
+    pod_stay = stay[position[row]]
+    node_left = removed[np.roll(joins, -1)][pod_stay]
+    begin = np.minimum(pods["t_scheduled_us"].to_numpy(dtype=np.int64), node_left)
+    end = np.clip(pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us + 1), begin, node_left)
+
+    at, on = np.concatenate([added, begin, end, removed]), np.concatenate([stay, pod_stay, pod_stay, stay])
     order = np.lexsort((at, on))
     at, on = at[order], on[order]
     lasting = np.flatnonzero((on[1:] == on[:-1]) & (at[1:] > at[:-1]))
-    columns = {"row": on[lasting], "begin": at[lasting], "end": at[lasting + 1]}
+    last_added = np.maximum.accumulate(np.where(order < len(rows), order, 0))
+    columns = {"row": rows[last_added[lasting]], "begin": at[lasting], "end": at[lasting + 1]}
+    no_change = np.zeros(len(rows), dtype=np.int64)
     amounts = {resource: pods[column].to_numpy(dtype=np.int64) for resource, column in REQUEST.items()}
     for name, amount in {**amounts, "pods": np.ones(len(pods), dtype=np.int64)}.items():
-        # Everything is released by the end of a node's lifetime, so the sum is zero again for the next node.
+        # Everything is released by the end of a stay, so the sum is zero again for the next one.
         columns[name] = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]
     return pd.DataFrame(columns)
 

@@ -188,7 +188,7 @@ class RunTables:
 
     @cached_property
     def replica_rows(self) -> npt.NDArray[np.intp]:
-        """For each row of ``pods``, the position of its replica in ``replicas``."""
+        """For each row of ``pods``, the position of its replica in ``replicas``; -1 for a surplus pod."""
         return find_replicas(self.pods, self.replicas)
 
     @cached_property
@@ -248,14 +248,16 @@ class RunTables:
 
     def limited_to(self, kept: npt.NDArray[np.bool_]) -> RunTables:
         """Select pods by a mask over ``pods``, with their replicas and jobs; other tables are shared."""
+        replicas = replicas_of(self, kept)
+        if np.all(kept) and replicas.all():
+            return self
         limited = RunTables(self.run)
         limited._optional = self._optional
         for name in ("nodes", "samples", "resources"):
             if name in self.__dict__:
                 limited.__dict__[name] = self.__dict__[name]
         limited.__dict__["pods"] = self.pods[kept]
-        replicas, rows = np.unique(self.replica_rows[kept], return_inverse=True)
-        limited.__dict__.update(replicas=self.replicas.iloc[replicas], replica_rows=rows)
+        limited.__dict__["replicas"] = self.replicas[replicas]
         limited.__dict__["job_records"] = self.job_records[is_among(self.job_records["job"], limited.replicas["job"])]
         return limited
 
@@ -274,11 +276,16 @@ def find_replicas(rows: pd.DataFrame, replicas: pd.DataFrame) -> npt.NDArray[np.
     return rows[REPLICA_KEY].merge(numbered, how="left")["position"].fillna(-1).to_numpy(dtype=np.intp)
 
 
+def replicas_of(run: RunTables, pods: npt.NDArray[np.bool_]) -> npt.NDArray[np.bool_]:
+    """Turn a mask over ``pods`` into the mask of their replicas."""
+    return np.isin(np.arange(len(run.replicas)), run.replica_rows[pods])
+
+
 def last_attempts(run: RunTables, values: npt.NDArray[Any], default: object) -> npt.NDArray[Any]:
     """Pick, from one value per pod, that of each replica's last pod; ``default`` where it had none."""
-    last = np.full(len(run.replicas), -1)
+    last = np.full(len(run.replicas) + 1, -1)  # the extra slot takes surplus pods
     np.maximum.at(last, run.replica_rows, np.arange(len(values)))
-    return np.append(values, np.array([default], dtype=values.dtype))[last]
+    return np.append(values, np.array([default], dtype=values.dtype))[last[:-1]]
 
 
 def once_a_run(compute: Callable[[RunTables], Made]) -> Callable[[RunTables], Made]:

@@ -54,7 +54,7 @@ PODS = Table(
 
 NODES = Table(
     "nodes",
-    "One row per lifetime of a node, in order of joining.",
+    "One row per lifetime of a node, in order of joining. A change of its capacity begins a new row.",
     (
         Column("node", "text", "Name."),
         time_column("t_add_us", "When it joined."),

@@ -17,7 +17,7 @@ KEYS = ["policy", "workload", "seed", "run_id", "metric", "part"]
 CORRECTED = {
     "follow a job across its attempts": r"(pending|completion|job_completion|waiting_by_\w+)_(mean|p\d+|censored)",
     "an eviction is not a completion": r"finished_pods|makespan",
-    "exact integrals instead of samples": r"allocation_(mean|max)",
+    "exact integrals instead of samples": r"(allocation|imbalance)_(mean|max)",
     "relative to the nominal run time": r"slowdown_\w+|finish_time_fairness_\w+",
     "counts every lost attempt": r"wasted_work",
 }

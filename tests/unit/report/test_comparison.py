@@ -40,9 +40,7 @@ def test_the_first_policy_is_the_baseline_and_has_no_rows_of_its_own(found: Comp
 PLANTED = [
     ("free-memory", "scheduled_pods", "", "worse", 5),
     ("free-memory", "pending_p99", "", "worse", 5),
-    ("free-memory", "imbalance_mean", "memory", "better", 5),
-    ("best-fit", "imbalance_mean", "memory", "worse", 4),
-    ("best-fit", "stranded_mean", "memory", "better", 4),
+    ("best-fit", "stranded_mean", "cpu", "better", 4),
     ("default-again", "scheduled_pods", "", "equal", 5),
     ("default-again", "pending_mean", "", "equal", 5),
     ("free-memory", "pending_p95", "", "exploratory", 5),
@@ -131,7 +129,7 @@ def test_metrics_that_restate_each_other_share_their_p(timed: Path) -> None:
 
 def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: Comparison) -> None:
     pods, times = [("scheduled_pods", "")], [("pending_p99", ""), ("pending_mean", "")]
-    states = [(f"{name}_mean", "memory") for name in ("stranded", "imbalance", "allocation")]
+    states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance", "allocation")]
     assert list(found.primary) == [*pods, *times, *states, ("failed_pods", "")]
     states = [(f"{name}_final", "cpu") for name in ("stranded", "imbalance", "allocation")]
     assert list(found_inflated.primary) == [*pods, *states, ("failed_pods", "")]

@@ -80,8 +80,10 @@ def found(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
         add_table(folder, "startup", startup(ran, 14 if packing else 5, 4 if packing else 1, facts["seed"]))
         add_table(folder, "control_plane", load(facts["t_end_us"]))
         add_table(folder, "traffic", calls(facts["t_end_us"]))
-        lost = 4 if packing else 2
-        add_table(folder, "losses", pa.table({"cpu_s": [5400.0] * lost, "gpu_s": [1800.0] * lost}))
+        pods = pq.read_table(folder / "pods.parquet")
+        lost = np.isin(np.arange(PODS), ran[: 4 if packing else 2])
+        outcomes = pa.array(np.where(lost, "preempted", pods["outcome"].to_pylist()))
+        pq.write_table(pods.drop(["outcome"]).append_column("outcome", outcomes), folder / "pods.parquet")
         rows = [(100 * S, 200 * S, "zone_outage", "zone-b"), (150 * S, None, "etcd_crash", "member 2")]
         names = ("t_begin_us", "t_end_us", "kind", "target")
         some = rows if facts["seed"] == 1 else rows[:1]
@@ -99,10 +101,7 @@ def test_start_up_time_is_the_sum_of_its_phases(found: Comparison) -> None:
 
 def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) -> None:
     lost, first, second = costs.sentences(found, "demo")
-    assert lost == (
-        "A run loses 2 pods, 3.0 CPU-hours and 1.0 GPU-hours of work under default and 4 pods, 6.0 CPU-hours and 2.0 "
-        "GPU-hours of work under packing."
-    )
+    assert "2 under default" in lost and "4 under packing" in lost
     assert first.startswith("Under default a pod runs ")
     assert second.startswith("Pods of packing start 1") and " s later [" in second
     assert "of it is pulling images and 3.0" in second

@@ -24,9 +24,9 @@ def slowed(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
     for folder in sorted((directory / "runs").iterdir()):
         facts = json.loads((folder / "run.json").read_text())
         slow = 1.5 if facts["axes"]["policy"] == "packing" else 1.0
-        pods = pq.read_table(folder / "pods.parquet").num_rows
+        pods = pq.read_table(folder / "pods.parquet").select(["pod"]).to_pandas()
         times = {"run_s": 20.0 * slow, "alone_s": 10.0, "work_s": 8.0}
-        add_table(folder, "run_times", pa.table({name: np.full(pods, value) for name, value in times.items()}))
+        add_table(folder, "run_times", pa.table(pods.assign(t_end_us=facts["t_end_us"], **times)))
         # The first row is about no time at all; the second lasts three times as long as the third.
         t_us = np.array([0, 3 * facts["t_end_us"] // 4, facts["t_end_us"]])
         rows = {"used_cpu": [9.0, 0.4, 0.8], "used_memory": [9.0, 0.1, 0.1], "overloaded": [9.0, 0.0, 0.2 * slow]}

@@ -21,11 +21,16 @@ from tests.unit.experiments.small import GIB, S, make_trace
 
 CHECKPOINTS = {"checkpoints": [{"every": 0}]}
 HEADROOM = """
+from pydantic import BaseModel
+
 class Headroom:
     name = "Headroom"
 
-    def __init__(self, milli: int = 1000):
-        self.milli = milli
+    class Args(BaseModel):
+        milli: int = 1000
+
+    def __init__(self, args):
+        self.milli = args.milli
 
     def filter(self, cycle, pod, nodes):
         return nodes.free("cpu") - pod.request("cpu") >= self.milli
@@ -89,7 +94,7 @@ def test_times_follow_a_job_across_preemptions(tmp_path):
 def test_time_slicing_delays_equal_jobs_of_the_job_controller(tmp_path):
     policies = {"default": {}, "las": las(600, 1800, 3600)}
     found = simulate(
-        tmp_path, [(0, 4, 7200), (1, 4, 7200)], policies, faults=CHECKPOINTS, replay={"expand": "controllers"}
+        tmp_path, [(0, 4, 7200), (1, 4, 7200)], policies, faults=CHECKPOINTS, replay={"expand": "workloads"}
     )
     # The first to finish has yielded the node for 900 s (3,600 core-seconds); the other ends as before.
     for name in ("pending_mean", "completion_mean", "job_completion_mean"):
@@ -129,6 +134,11 @@ def test_a_crash_costs_completion_time(tmp_path):
     assert list(found.overlap["retimed"]) == [1] and not cautions._same_outcome(found)
 
 
+def test_equal_times_on_other_nodes_are_pointed_out(tmp_path):
+    found = simulate(tmp_path, [(0, 2, 60), (1, 2, 60)], {"spread": {}, "packed": {"score": {"FirstFit": 1}}}, nodes=2)
+    assert list(found.overlap["retimed"]) == [0] and cautions._same_outcome(found)
+
+
 def test_refusing_the_largest_job_does_not_win(tmp_path):
     policies = {"default": {}, "headroom": {"filter": ["policy.py:Headroom"]}}
     found = simulate(tmp_path, ONE_HUGE_JOB, policies, primary=["pending_mean"])
@@ -166,6 +176,6 @@ def test_slowdown_and_classes_use_the_nominal_run_time(tmp_path):
 
 def test_jobs_that_are_always_evicted_have_no_makespan(tmp_path):
     autoscaling = {"descheduler": {"strategies": {"PodLifeTime": {"maxPodLifeTimeSeconds": 100}}}}
-    replay = {"expand": "controllers", "horizon": "2h"}
+    replay = {"expand": "workloads", "horizon": "2h"}
     found = simulate(tmp_path, [(0, 1, 3600)] * 2, {"default": {}}, nodes=2, autoscaling=autoscaling, replay=replay)
     check(found, "default", submitted_jobs=2, completed_jobs=0, finished_pods=0, failed_pods=0, makespan=math.nan)

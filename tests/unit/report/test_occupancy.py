@@ -25,3 +25,10 @@ def test_states_follow_nodes_that_leave_and_rejoin():
     for name, series in expected.items():
         assert all_metrics()[f"{name}_mean"](run) == {"cpu": pytest.approx(100 * series.mean(), abs=1e-4)}
         assert all_metrics()[f"{name}_max"](run) == {"cpu": pytest.approx(100 * series.max(), abs=1e-4)}
+
+
+def test_a_pod_stays_on_a_node_that_is_resized():
+    nodes = [{"t_remove_us": 50}, {"node": "b"}, {"t_add_us": 50, "cpu_milli": 1000}]
+    run = small_run([{}], nodes, end_us=100)
+    assert all_metrics()["allocation_mean"](run) == {"cpu": pytest.approx((12.5 + 20) / 2)}
+    assert all_metrics()["imbalance_max"](run) == {"cpu": 50}

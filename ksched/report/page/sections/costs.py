@@ -60,9 +60,9 @@ def _lost(comparison: Comparison, workload: str) -> list[str]:
         hours = {part: comparison.mean(policy, workload, "wasted_work", part) for part in ("cpu", "gpu")}
         if pods > 0:
             work = [f"{value:,.1f} {RESOURCE_NAMES[part]}-hours" for part, value in hours.items() if value > 0]
-            lost = listed([f"{scale('pods', pods).plain(pods)} pods", *work])
-            told.append(f"{lost}{' of work' if work else ''} under {policy}")
-    return [f"A run loses {listed(told)}."] if told else []
+            wasted = f" ({listed(work)} wasted)" if work else ""
+            told.append(f"{scale('pods', pods).plain(pods)} under {policy}{wasted}")
+    return [f"Interrupted pods per run: {listed(told)}."] if told else []
 
 
 def _started(comparison: Comparison, workload: str) -> list[str]:
