@@ -6,12 +6,15 @@ Paths are relative to ``ksched``. A target is imported on first use, and may its
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from types import CodeType, ModuleType
-from typing import Any
+from typing import Any, TypeVar, cast
+
+_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 MOVED_MODULES = {
     "arrow_frames": "result_directory.frames",
@@ -114,6 +117,21 @@ MOVED_NAMES = {
     "traces.specs": {"traces.released": "initial_nodes"},
 }
 """Module, existing or moved -> new module -> the names that went there, with ``old=new`` for a renamed one."""
+
+
+def renamed_argument(old: str, new: str) -> Callable[[_Function], _Function]:
+    """Let the decorated function accept its argument ``new`` under the released keyword ``old``."""
+
+    def decorate(function: _Function) -> _Function:
+        @wraps(function)
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if old in kwargs and new not in kwargs:
+                kwargs[new] = kwargs.pop(old)
+            return function(*args, **kwargs)
+
+        return cast(_Function, call)
+
+    return decorate
 
 
 def _forward_missing_names(module: ModuleType) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 from typing import Any
 
+from ksched._compat import renamed_argument
 from ksched.framework.binding_cycle import BindingCycle
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.evaluation import CallArgs, DecidingPlugins, Evaluation
@@ -50,6 +51,7 @@ class ReleasedDryRuns(DryRuns):
     """The preemption helper with the names that PostFilter plugins written for 0.1.0 use."""
 
     lineups = DryRuns.eviction_order
+    dry_run = renamed_argument("lineups", "order")(DryRuns.dry_run)
 
     @property
     def extenders(self) -> Extenders:

@@ -68,8 +68,10 @@ class RunExplainer:
     def _simulate(self, row: TableRow, fit_on: tuple[str, ...]) -> ExplainedDecision:
         number = row["seq"]
         session = self._session_before(number)
-        if session.position != number or session.pod != row["pod"]:
-            raise InputError(f"the simulation does not stop before decision {number}, as within a pod group's cycle")
+        if session.position != number:
+            raise InputError(f"decision {number} was made within the scheduling cycle of a pod group")
+        if session.pod != row["pod"]:
+            raise self._choices.mismatch(number, f"{session.pod} is next, recorded {row['pod']}")
         explanation, nodes = session.explain(fit_on=fit_on), session.nodes
         try:
             session.step()

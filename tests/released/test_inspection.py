@@ -18,6 +18,12 @@ HERE = Path(__file__).parent
 VERSIONS = sorted(path.parent.name for path in HERE.glob("*/results"))
 
 
+@pytest.fixture(autouse=True)
+def no_public_traces(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Save the search through a developer's data folder for the missing trace."""
+    monkeypatch.delenv("KSCHED_DATA", raising=False)
+
+
 def first_run(results: Path) -> Path:
     return min((results / "runs").iterdir())
 

@@ -97,7 +97,7 @@ def test_preemption_helper() -> None:
     rejected = framework.rejected(cycle, pod)
     lineups = rejected.lineups(1)
     lineups.set(0, list(rejected.pods_on(0)))
-    verdicts, evicted = rejected.dry_run(np.array([0]), lineups)
+    verdicts, evicted = rejected.dry_run(np.array([0]), lineups=lineups)
     assert (verdicts.tolist(), evicted.sum()) == ([0], 1)
     assert rejected.remember("key") is rejected.remember("key") and not rejected.extenders
     assert framework.post_filter(cycle=cycle, pod=pod, decision=decision).nominated_node == "a"

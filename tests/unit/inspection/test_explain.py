@@ -103,3 +103,27 @@ def test_a_baseline_that_ignores_a_swept_parameter_is_resimulated(tmp_path: Path
 def test_a_run_with_several_schedulers_is_explained(tmp_path: Path) -> None:
     results = record(tmp_path, "policy: {profile: profile.yaml}\ncluster: {scheduler: {instances: 2}}")
     assert ksched.explain_run(results, "b").ranking()["total"].tolist() == [100, 20]
+
+
+def test_members_of_a_restarted_gang(tmp_path: Path) -> None:
+    jobs = [{"job": "g", "submit": 0, "pods": 2, "cpu": 3, "mem_gb": 1, "run": 1000}]
+    nodes = [{"name": f"n{number}", "cpu": 4, "mem_gb": 8} for number in range(3)]
+    write_trace(from_jobs(jobs, nodes, gangs=True), tmp_path / "trace")
+    (tmp_path / "experiment.yaml").write_text(
+        "name: e\ntrace: {path: ./trace}\npolicy: {filter: [GangScheduling], score: {FirstFit: 1}}\n"
+        "faults: {schedule: [{at: 10s, node_crash: {node: n0}}]}\n"
+    )
+    results = tmp_path / "out"
+    ksched.run_experiment(tmp_path, results, jobs=1, progress=False)
+    pods = find_run(results).rows("pods")
+    for pod in pods[:2]:  # decided in one cycle
+        explanation = ksched.explain_run(results, pod["pod"])
+        assert (explanation.pod.key, explanation.decision.node) == (pod["pod"], pod["node"])
+    (evicted,) = (pod for pod in pods if pod["outcome"] == "evicted")
+    simulated = ksched.life(results, evicted["pod"])
+    shutil.rmtree(tmp_path / "trace")
+    stored = ksched.life(results, evicted["pod"])
+    assert stored.notes and not simulated.notes
+    for table in (simulated.table, stored.table):
+        assert [evicted["t_end_us"], "outcome", "evicted (GangRestart)"] in table.to_numpy().tolist()
+        assert "completed" not in set(table["event"])

@@ -12,6 +12,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.experiments.sweep import run_experiment
+from ksched.inspection.reopen import equals, find_run
 from tests.unit.experiments.small import S, experiment_file, make_trace
 
 
@@ -68,7 +69,8 @@ def test_a_pod_is_followed_through_every_component(results: Path) -> None:
 def test_a_pod_that_never_fits_is_followed_to_the_end_of_the_run(results: Path) -> None:
     table = ksched.life(results, "default/w2", seed=1).table
     attempts = table[table["component"] == "scheduler"]
-    assert len(attempts) == 3
+    recorded = find_run(results, axes={"seed": 1}).rows("decisions", equals("pod", "default/w2"))
+    assert attempts["t_us"].tolist() == [row["t_us"] for row in recorded] and len(recorded) >= 3
     assert attempts["event"].str.contains("Insufficient cpu").all()
 
 
