@@ -28,6 +28,8 @@ class Priority(Plugin):
         spec = pod.spec
         named = spec.priority_class_name
         chosen = priority_class(named, self.around.objects.every(_CLASSES))
+        if named and chosen is None:  # the watch cache may lag behind a class that was just created
+            chosen = self.around.objects.find(_CLASSES, None, named)
         if named and chosen is None:
             raise refused(pod, f"no PriorityClass with name {named} was found")
         value, policy = (chosen.value or 0, chosen.preemption_policy or _PREEMPTS) if chosen else (0, _PREEMPTS)
