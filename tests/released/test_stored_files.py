@@ -40,7 +40,9 @@ def test_stored_results_give_the_figures_they_gave_then(version: Path) -> None:
     corrected = both["metric"].str.fullmatch("|".join(f"(?:{pattern})" for pattern in CORRECTED.values()))
     same = np.isclose(both["value_now"], both["value_then"], rtol=1e-6, atol=1e-12, equal_nan=True)
     assert sorted(set(both["metric"][~same & ~corrected])) == []
-    assert sorted(set(both["metric"][both["value_then"].notna() & both["value_now"].isna()])) == []
+    # A corrected metric may lose a part: a deleted service used to count as a completed job of the class "long".
+    values = both.groupby(["run_id", "metric"])[["value_then", "value_now"]].count()
+    assert values.query("value_then > 0 and value_now == 0").index.tolist() == []
 
 
 def test_stored_results_are_listed_and_timed(version: Path) -> None:
