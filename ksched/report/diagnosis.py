@@ -50,8 +50,8 @@ def fingerprint(tables: RunTables) -> Fingerprint:
 
 
 def last_nodes(tables: RunTables) -> npt.NDArray[np.object_]:
-    """Return the node of each replica's last attempt; None where it has none."""
-    return last_attempts(tables, tables.pods["node"].to_numpy(dtype="object", na_value=None), None)
+    """Return the node of each replica's last attempt; a missing value where it has none."""
+    return last_attempts(tables, tables.pods["node"].to_numpy(dtype="object"), None)
 
 
 def _digest(frame: pd.DataFrame) -> str:

@@ -120,7 +120,7 @@ def _end(tables: RunTables, resource: str, timed: bool) -> float:
 def _arrived(tables: RunTables, resource: str) -> Floats:
     """Demand in percent of capacity once each pod has arrived; pods are listed in the order of their creation."""
     demand = np.cumsum(tables.pods[REQUEST[resource]].to_numpy(dtype=np.float64))
-    return 100 * demand / float(_nodes(tables.nodes, resource)["capacity"].sum())
+    return np.asarray(100 * demand / float(_nodes(tables.nodes, resource)["capacity"].sum()))
 
 
 def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int], rows: int, edges: Floats) -> Floats:

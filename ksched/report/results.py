@@ -285,7 +285,7 @@ def last_attempts(run: RunTables, values: npt.NDArray[Any], default: object) -> 
     """Pick, from one value per pod, that of each replica's last pod; ``default`` where it had none."""
     last = np.full(len(run.replicas) + 1, -1)  # the extra slot takes surplus pods
     np.maximum.at(last, run.replica_rows, np.arange(len(values)))
-    return np.append(values, np.array([default], dtype=values.dtype))[last[:-1]]
+    return np.asarray(np.append(values, np.array([default], dtype=values.dtype))[last[:-1]])
 
 
 def once_a_run(compute: Callable[[RunTables], Made]) -> Callable[[RunTables], Made]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.report.jobs import SUBMITTERS
+from ksched.report.job_tables import SUBMITTERS
 from ksched.runs.submitters import submitter_table
 from ksched.traces.replay import timestamp
 from tests.unit.traces.factories import S, trace
