@@ -432,7 +432,7 @@ def fault_rates(s, rng):
     s.lag += 3 * (repair + RETRY_S)  # outages may follow each other
 
 
-# Comparisons
+# User plugins and comparisons
 
 _REFUSE_WIDE = '''
 class RefuseWide:
@@ -446,18 +446,35 @@ class RefuseWide:
 '''
 
 
+def _refuse_wide(s):
+    s.files["refuse_wide.py"] = _REFUSE_WIDE
+    s.strict_order |= s.has("kueue")  # an admitted job keeps its quota even if no node accepts it
+    return "refuse_wide.py:RefuseWide"
+
+
+@feature(0.06, group="rival")
+def refusing_filter(s, rng):
+    s.enable(_refuse_wide(s))
+    for job in s.jobs:
+        job.feasible &= job.cpu < 3
+
+
 def _rival(s, additions):
     s.rival = additions
     s.configure(scheduler={"decision": {"kind": "uniform", "high": "40ms"}})  # verdicts need seeds that differ
     s.lag += 1
 
 
-@feature(0.025, group="rival")
+@feature(0.02, group="rival")
 def rival_without_preemption(s, rng):
     _rival(s, {"disable": ["DefaultPreemption"]})
 
 
-@feature(0.025, group="rival")
+@feature(0.02, group="rival")
 def rival_refusing_work(s, rng):
-    s.files["refuse_wide.py"] = _REFUSE_WIDE
-    _rival(s, {"filter": ["refuse_wide.py:RefuseWide"]})
+    _rival(s, {"filter": [_refuse_wide(s)]})
+
+
+@feature(0.1)
+def all_metrics(s, rng):
+    """Also compute the slow breakdowns by owner and class, which must not fail."""

@@ -198,6 +198,7 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
     """Return the report's values by metric and part; None means undefined."""
     jobs, replicas = list(run.jobs.values()), list(run.replicas.values())
     all_done = all(row["state"] in ("completed", "deleted") for row in replicas)
+    all_done = all_done and all(accepted(run.pods(job, i)[-1]) for job in run.submitted for i in range(job.size))
     first = min(job["t_submit_us"] for job in jobs)
     expected = {
         ("submitted_jobs", ""): len(jobs),

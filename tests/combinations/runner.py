@@ -7,11 +7,15 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from unittest.mock import patch
 
 import ksched
 from ksched.errors import InputError
+from ksched.framework.configure import plugin_sources, registry
+from ksched.report.metrics import outcomes
+from ksched.runs import drivers
 from ksched.sim.kernel import SECOND, Kernel
 
 from .features import draw_scenario, refused_pair
@@ -40,7 +44,7 @@ def check(scenario: Scenario, folder: Path | None = None, budget: int = EVENT_BU
     """Run a scenario and check every invariant. Inputs and results are kept only if ``folder`` is given."""
     with tempfile.TemporaryDirectory() as scratch:
         try:
-            with _event_budget(budget):
+            with _event_budget(budget), _less_overhead(scenario):
                 return _check(scenario, folder or Path(scratch))
         except BudgetExceeded as error:
             return Outcome({"termination": str(error)})
@@ -79,6 +83,8 @@ def _check(scenario: Scenario, folder: Path) -> Outcome:
         return Outcome({"crash": next(iter(sweep.result.failed.values()))})
     results = sweep.results
     comparison = ksched.compare(results)
+    for failure in comparison.failed_metrics.values():
+        raise failure
     runs = [_observe(scenario, run, comparison) for run in results.finished]
     checks = [(invariant, invariant(run)) for invariant in RUN_INVARIANTS for run in runs]
     checks += [(invariant, invariant(runs, comparison)) for invariant in COMPARISON_INVARIANTS]
@@ -100,6 +106,21 @@ def _observe(scenario: Scenario, run, comparison) -> Observed:
         tables={name: run.arrow(name).to_pylist() for name in ("pods", "nodes", "replicas", "jobs")},
         metrics={(row.metric, row.part): row.value for row in values.itertuples()},
     )
+
+
+_source_digest = cache(plugin_sources.source_digest)
+
+
+@contextmanager
+def _less_overhead(scenario: Scenario) -> Iterator[None]:
+    """Skip fixed costs that dominate a tiny run and that no invariant depends on."""
+    metrics = tuple(metric for metric in outcomes.BUILT_IN if scenario.has("all_metrics") or "_by_" not in metric.name)
+    with (
+        patch.object(outcomes, "BUILT_IN", metrics),
+        patch.object(drivers, "SAMPLES", 20),
+        patch.object(registry, "source_digest", lambda module, file, read: _source_digest(module, file)),
+    ):
+        yield
 
 
 @contextmanager

@@ -15,7 +15,7 @@ from ksched.objects.node import Node
 from ksched.objects.pod import Pod
 from ksched.objects.storage import PersistentVolumeClaim
 
-from .harness import cluster, pod, pod_spec
+from .harness import Answers, cluster, pod, pod_spec
 from .test_apiserver import bind, do, get
 
 STRICT = {"apiserver": {"admission": "strict"}, "controllers": {"enabled": False}}
@@ -321,3 +321,14 @@ def test_a_job_orphans_its_pods_unless_told_otherwise(strict: Cluster) -> None:
     assert do(strict, "delete", model, "default", "j").result.metadata.finalizers == ("orphan",)
     do(strict, "delete", model, "default", "j", propagation="Background")
     assert do(strict, "get", model, "default", "j").error.code == 404
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_priority_class_can_be_used_as_soon_as_its_creation_is_confirmed(seed: int) -> None:
+    made = cluster({"etcd": {"network": {"kind": "uniform", "high": "40ms"}}}, scheduler=None, nodes=0, seed=seed)
+    made.run(10**9)
+    answers = Answers()
+    high = MODELS["PriorityClass"].model_validate({"metadata": {"name": "high"}, "value": 7})
+    made.client.create(high, lambda *_: made.client.create(pod("p", priorityClassName="high"), answers))
+    made.run(2 * 10**9)
+    assert answers.result.spec.priority == 7

@@ -1,0 +1,42 @@
+"""A sample of seeds in which every feature runs at least once, and the command line."""
+
+import itertools
+
+import pytest
+
+import ksched
+
+from .__main__ import main
+from .features import FEATURES, draw_features, draw_scenario, refused_pair
+from .runner import Outcome, check
+
+
+def covering_seeds(at_least=24):
+    """Yield the first seeds, then those that run a feature that none before them did."""
+    missing = set(FEATURES)
+    for seed in itertools.count():
+        features = draw_features(seed)
+        new = set() if refused_pair(features) else missing.intersection(features)
+        missing -= new
+        if new or seed < at_least:
+            yield seed
+        elif not missing:
+            return
+        assert seed < 5000, f"never drawn: {missing}"
+
+
+@pytest.mark.parametrize("seed", list(covering_seeds()))
+def test_a_combination_satisfies_every_invariant(seed):
+    scenario = draw_scenario(seed)
+    assert check(scenario).violations == {}, scenario.features
+
+
+@pytest.mark.parametrize("features", ["fifo drf", "topology kubernetes_1_35", "schedulers kueue"])
+def test_an_unsupported_pair_is_refused_before_the_run(features):
+    assert check(draw_scenario(0, features.split())) == Outcome(refused=True)
+
+
+def test_the_command_line_keeps_an_experiment_and_its_results(tmp_path):
+    assert main(["3", "--features=gangs", "--write", str(tmp_path)]) == 0
+    jobs = ksched.open_results(tmp_path / "3" / "results").table("jobs")
+    assert list(jobs["replicas"]) == [job.size for job in draw_scenario(3, ["gangs"]).jobs]

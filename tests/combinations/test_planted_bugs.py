@@ -1,0 +1,108 @@
+"""Each invariant catches a bug planted in the product, without help from the product's own audit."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pkgutil import resolve_name
+from typing import NamedTuple
+
+import pytest
+
+from ksched.errors import InputError
+
+from .features import draw_scenario
+from .invariants import COMPARISON_INVARIANTS, RUN_INVARIANTS
+from .runner import check, shrink
+
+
+class Bug(NamedTuple):
+    """``replacement`` is called instead of ``target``, with the original as its first argument."""
+
+    invariant: str
+    features: str
+    target: str
+    replacement: Callable
+
+
+def do_nothing(original, *args, **kwargs):
+    return None
+
+
+def refuse(original, *args, **kwargs):
+    raise InputError("not supported")
+
+
+def run_half(original, progress, pod, work, run_ns):
+    return original(progress, pod, work, run_ns // 2)
+
+
+def ignore_gangs(original, metadata, workload, name):
+    return {key: value for key, value in original(metadata, workload, name).items() if "gang" not in key}
+
+
+def end_early(original, end):
+    end._stop()
+
+
+RUN_END = "ksched.runs.jobs.run_end.RunEnd"
+RECOVERY = "ksched.runs.jobs.recovery.Recovery"
+BUGS = {
+    "the run never ends": Bug("termination", "descheduler", f"{RUN_END}._check", do_nothing),
+    "a valid experiment is refused": Bug("refusal", "", "ksched.experiments.sweep.make_plan", refuse),
+    "a refusal comes during the run": Bug("crash", "", "ksched.runs.simulation.Simulation.run", refuse),
+    "kubelets admit everything": Bug(
+        "node_capacity",
+        "schedulers replicas apiserver_latency",
+        "ksched.cluster.kubelet.admission.Capacity.refusal",
+        do_nothing,
+    ),
+    "pods run half their time": Bug("work", "", "ksched.cluster.faults.progress.Progress.start", run_half),
+    "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
+    "gangs start pod by pod": Bug("gangs", "gangs", "ksched.traces.pod_metadata.PodMetadata.annotations", ignore_gangs),
+    "a broken gang runs on": Bug("gangs", "gangs node_churn", f"{RECOVERY}._restart_gang", do_nothing),
+    "dependencies are ignored": Bug(
+        "submissions", "dependencies", "ksched.runs.jobs.dependencies.Dependencies.hold", do_nothing
+    ),
+    "lost pods are not resubmitted": Bug("completion", "bare_pods node_churn", f"{RECOVERY}._resubmit", do_nothing),
+    "the run ends at its first check": Bug("completion", "gangs", f"{RUN_END}._check", end_early),
+    "time on a node counts as wait": Bug(
+        "tables", "", "ksched.accounting.arrays.Groups.following", lambda original, *args: original(*args) * 0
+    ),
+    "allocation is sampled": Bug(
+        "metrics", "", "ksched.report.metrics.outcomes._states_with", lambda original, run, column: run.samples
+    ),
+    "pairs include unmatched jobs": Bug(
+        "paired_differences",
+        "rival_refusing_work",
+        "ksched.report.results.RunTables.limited_to",
+        lambda original, run, kept: run,
+    ),
+    "less work may win": Bug("verdicts", "rival_refusing_work", "ksched.report.comparison.shortfall", do_nothing),
+}
+
+
+def plant(monkeypatch, bug):
+    original = resolve_name(bug.target)
+    monkeypatch.setattr(bug.target, lambda *args, **kwargs: bug.replacement(original, *args, **kwargs))
+    monkeypatch.setattr("ksched.runs.simulation.audit", lambda *args, **kwargs: None)
+
+
+@pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
+def test_a_planted_bug_is_caught(monkeypatch, bug):
+    scenarios = (draw_scenario(seed, bug.features.split()) for seed in range(20))
+    with monkeypatch.context() as patch:
+        plant(patch, bug)
+        caught = next((one for one in scenarios if bug.invariant in check(one, budget=20_000).violations), None)
+    assert caught is not None
+    assert check(caught, budget=20_000).violations == {}
+
+
+def test_every_invariant_has_a_planted_bug():
+    names = {invariant.__name__ for invariant in (*RUN_INVARIANTS, *COMPARISON_INVARIANTS)}
+    assert names <= {bug.invariant for bug in BUGS.values()}
+
+
+def test_shrinking_keeps_only_the_features_that_a_violation_needs(monkeypatch):
+    plant(monkeypatch, BUGS["dependencies are ignored"])
+    scenario = draw_scenario(0, ["gpus", "dependencies", "fifo"])
+    assert shrink(scenario, "submissions").features == ("dependencies",)
