@@ -28,7 +28,7 @@ from ksched.experiments.file import Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
 from ksched.experiments.node_groups import check_node_groups
 from ksched.experiments.policy import PolicyFragment, canonical_policy, keeping_gangs_whole, scheduler_source
-from ksched.experiments.policy_checks import check_group_placement, declaring_plugins, node_label_keys
+from ksched.experiments.policy_checks import check_autoscaler, check_group_placement, declaring_plugins, node_label_keys
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.requirements import check_node_labels, check_scheduler_count
 from ksched.objects import Node
@@ -192,6 +192,7 @@ class _Resolver:
         trace, replay = self._replay(cell.trace)
         if trace.gangs and replay["mode"] != "inflate":
             policy = self._policy(cell.policy, cluster["kubernetes"], gangs=True)
+            check_autoscaler(policy.declaring, of_cluster.autoscaling, cell.policy.where())
         scaling = of_cluster.autoscaling
         if scaling.groups or scaling.descheduler is not None:
             check_node_groups(scaling, replay, partial(self._nodes, trace), cell.cluster)

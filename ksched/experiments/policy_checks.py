@@ -35,6 +35,18 @@ def node_label_keys(trace_nodes: Callable[[], list[Node]], scaling: AutoscalingO
     return keys.union(*(node.metadata.labels for node in nodes))
 
 
+def check_autoscaler(plugins: Sequence[Any], scaling: AutoscalingOptions, where: str) -> None:
+    """Raise InputError if gangs are confined to a topology domain while an autoscaler chooses the nodes."""
+    for plugin in plugins if scaling.scaler is not None else ():
+        if has_method(plugin, "generate_placements") and getattr(plugin, "required_node_labels", ()):
+            raise InputError(
+                f"plugin {plugin.name} keeps each gang in one {plugin.required_node_labels[0]}, but autoscalers add "
+                "nodes for single pods, so a gang might never start",
+                where=where,
+                hint="remove the scaler and give the node groups a 'start', or remove the plugin",
+            )
+
+
 def check_group_placement(profile: Profile, where: str) -> None:
     """Raise InputError if the profile has a placement generator that would never be called for a trace's gangs."""
     has_group_cycles = profile.features.pod_groups and any(

@@ -60,6 +60,10 @@ class Batch(QueuedPods):
             found = self._fits[number] = readonly(self._fitting(self.pods[number]))
         return found
 
+    def fitting_other(self, pod: PodView) -> BoolArray:
+        """Return :meth:`fitting` for a pod of ``cycle.queue`` that is not in the batch; asks the filters each time."""
+        return self._fitting(pod)
+
     @property
     def fits(self) -> BoolArray:
         """:meth:`fitting` of all pods, bool[pods, nodes]."""

@@ -125,6 +125,21 @@ def test_a_job_without_quota_does_not_block_the_line(with_gangs):
     assert scenario.delete("busy0", "small0") == {"g0", "g1", "g2"}
 
 
+def test_backfill_keeps_no_capacity_for_a_gang_without_quota(with_gangs):
+    scenario = with_gangs(Backfill={}, Kueue=quotas(a=3))
+    scenario.submit("g", range(4), least=4)
+    assert scenario.submit("small") == {"small0"}
+
+
+def test_backfill_stops_keeping_capacity_for_a_gang_larger_than_any_rack(tmp_path):
+    make_trace(tmp_path, gang(0, 4) + gang(1, 2, t_submit=S), RACKS, gangs=True)
+    chosen = policy("GangScheduling", "Backfill", TopologyPlacementGenerator={"topologyKey": "rack"})
+    output = run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy=chosen)
+    starts = dict(columns(output, "pods", "workload", "t_scheduled_us"))
+    assert starts["w0"] is None
+    assert starts["w1"] < 60 * S
+
+
 def test_reclaimed_quota_goes_to_the_preemptor_although_an_older_job_waits(tmp_path):
     scenario = Scenario(tmp_path, policy(Kueue=quotas(a=2, b=2)))
     for job, queue, cpu in (("own", "a", 1), ("base", "b", 2), ("extra", "b", 1), ("next", "b", 1), ("wide", "a", 2)):
@@ -179,6 +194,7 @@ def test_the_topology_key_is_a_column_or_a_label(tmp_path, key):
     assert not output.warnings
 
 
+SCALED = {"autoscaling": {"groups": {"g": {"like": "n0", "max": 2}}, "scaler": {"kind": "karpenter"}}}
 TWO = {"scheduler": {"instances": 2}}
 
 
@@ -188,6 +204,7 @@ TWO = {"scheduler": {"instances": 2}}
         (policy("GangScheduling", TopologyPlacementGenerator={"topologyKey": "rak"}), {}, "'rak'"),
         (policy("GangScheduling", TopologyPlacementGenerator={"topologyKey": "platform"}), {}, "'platform'"),
         (policy(TopologyPlacementGenerator={"topologyKey": "rack"}), {}, "GangScheduling"),
+        (policy("GangScheduling", TopologyPlacementGenerator={"topologyKey": "rack"}), SCALED, "autoscaler"),
         (policy(Kueue=quotas(a=1)), TWO, "Kueue"),
         (policy(Fifo={"headOfLine": True}), TWO, "Fifo"),
         *((policy(name), TWO, name) for name in ("DominantResourceFairness", "FairShare", "LeastAttainedService")),

@@ -121,9 +121,10 @@ class GroupCycles:
     def _members(self, name: GroupName, first: QueuedPod) -> list[QueuedPod]:
         """The pods of the group that wait in the queue, taken from it: by priority, then by how long they wait."""
         queue = self._scheduler.queue
-        others = [queue.take(uid) for uid in self._groups.pods_of(name).without_node() if uid != first.pod.uid]
-        members = [first, *(other for other in others if other is not None)]
-        return sorted(members, key=lambda queued: (-queued.pod.priority, queued.first_seen))
+        # Ties keep one order: if the pods took turns at being rejected, each turn would reset their back-off.
+        uids = dict.fromkeys([*self._groups.pods_of(name).without_node(), first.pod.uid])
+        members = [first if uid == first.pod.uid else queue.take(uid) for uid in uids]
+        return sorted(filter(None, members), key=lambda queued: (-queued.pod.priority, queued.first_seen))
 
     def _decide_late(self, name: GroupName, members: list[QueuedPod]) -> None:
         self._decide(name, members)

@@ -14,10 +14,10 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import Batch, Cycle
-from ksched.tables import NodeView
+from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import IntArray
 from ksched_plugins.backfilling.forecast import Forecast
-from ksched_plugins.backfilling.waiting_jobs import WaitingJobs
+from ksched_plugins.backfilling.waiting_jobs import Job, WaitingJobs
 from ksched_plugins.plugin_args import PluginArgs
 
 
@@ -45,6 +45,8 @@ class Backfill:
     def __init__(self, args: BackfillArgs) -> None:
         self.batch_size = args.batch_size
         self._reservations = math.inf if args.reservations is None else args.reservations
+        self._promised_at: dict[str, int] = {}
+        """By uid, for jobs outside the batch: their number of attempts when capacity was first kept for them."""
 
     @property
     def cluster_wide_state(self) -> bool:
@@ -58,6 +60,8 @@ class Backfill:
         rows, reserved = np.full(len(pods), -1, dtype=np.intp), 0
         for job in waiting:
             start = forecast.now(job.wanted, waiting.able(job), job.length) if job.has_its_turn else None
+            if start is not None and not job.is_in_batch and not self._will_start(job, waiting):
+                start = None
             if start is not None:
                 for number, row in zip(job.numbers, start.rows, strict=True):
                     if number is not None:
@@ -68,3 +72,16 @@ class Backfill:
             if start is not None:
                 forecast.take(start, job.wanted, job.length)
         return rows
+
+    def _will_start(self, job: Job, waiting: WaitingJobs) -> bool:
+        """Return whether to keep free capacity for a job that a later cycle decides, as that of a pod group.
+
+        A group that has twice failed to use it is blocked by something else, such as its topology constraint.
+        """
+        if waiting.is_rejected(job):
+            return False
+        return job.attempts < min(self._promised_at.setdefault(pod.uid, job.attempts) for pod in job.pods) + 2
+
+    def pod_gone(self, pod: PodView, now: int) -> None:
+        """Forget the pod."""
+        self._promised_at.pop(pod.uid, None)

@@ -36,6 +36,13 @@ class Job(NamedTuple):
 
     has_its_turn: bool
     """Whether it may start now: not if filters have rejected its pods and nothing changed since."""
+    attempts: int = 0
+    """How often its pods have been tried."""
+
+    @property
+    def is_in_batch(self) -> bool:
+        """Whether this plan can place a pod of it."""
+        return any(number is not None for number in self.numbers)
 
 
 class _Described(NamedTuple):
@@ -46,6 +53,7 @@ class _Described(NamedTuple):
     length: float
     is_gated: bool
     is_ready: bool
+    attempts: int
 
 
 class WaitingJobs:
@@ -77,6 +85,7 @@ class WaitingJobs:
                 tuple([self.room.wanted_by(pod) for pod in own]),
                 max(one.length for one in pods),
                 any(one.is_ready or one.pod.uid in numbers for one in pods),
+                max(one.attempts for one in pods),
             )
 
     def _split(self, pods: list[_Described]) -> list[list[_Described]]:
@@ -112,6 +121,10 @@ class WaitingJobs:
             for pod, number in zip(job.pods, job.numbers, strict=True)
         ]
 
+    def is_rejected(self, job: Job) -> bool:
+        """Return whether the filters reject a job outside the batch everywhere, for example for lack of quota."""
+        return not self._batch.fitting_other(job.pods[0]).any()
+
     def _may_run_on(self, pod: PodView) -> BoolArray:
         found = self._suitable.get(pod.info)
         if found is None:
@@ -122,7 +135,9 @@ class WaitingJobs:
 def _described(pods: QueuedPods) -> Iterator[_Described]:
     ranks = zip((-pods.priority).tolist(), (-pods.waited_s).tolist(), strict=True)
     gated, ready = pods.place == "gated", np.isin(pods.place, ("active", "backoff"))
-    return map(_Described, ranks, pods.pods, _expected(pods).tolist(), gated.tolist(), ready.tolist())
+    return map(
+        _Described, ranks, pods.pods, _expected(pods).tolist(), gated.tolist(), ready.tolist(), pods.attempts.tolist()
+    )
 
 
 def _expected(pods: PodColumns) -> FloatArray:

@@ -37,7 +37,8 @@ class _Line:
 
     def first(self) -> Workload | None:
         """The next to look at."""
-        if self._retry_due and not (self.untried and self.untried[0].workload is self.preemptor):
+        is_preempting = self.untried and self.untried[0].workload is self.preemptor
+        if self._retry_due and (self.queue.strict or not is_preempting):
             self.untried = sorted([*self.parked, *self.untried])
             self.parked.clear()
             self.hopeless.clear()
