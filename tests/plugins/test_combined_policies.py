@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
+import numpy as np
 import pytest
 
 from ksched.errors import InputError
@@ -145,6 +146,43 @@ def test_reclaimed_quota_goes_to_the_preemptor_although_an_older_job_waits(tmp_p
     for job, queue, cpu in (("own", "a", 1), ("base", "b", 2), ("extra", "b", 1), ("next", "b", 1), ("wide", "a", 2)):
         scenario.submit(job, queue=queue, cpu=cpu)
     assert scenario.submit("narrow") == {"own0", "base0", "narrow0"}
+
+
+def test_quota_goes_to_the_older_job_after_earlier_ones_have_ended(tmp_path):
+    scenario = Scenario(tmp_path, policy(Kueue=quotas(a=3)))
+    for job, cpu in (("x", 1), ("y", 1), ("z", 1), ("older", 3)):
+        scenario.submit(job, cpu=cpu)
+    scenario.delete("x0", "y0")
+    scenario.submit("newer", cpu=3)
+    assert scenario.delete("z0") == {"older0"}
+
+
+def test_jobs_do_not_displace_each_other_for_ever(tmp_path):
+    """By age ``wide`` displaces ``narrow``; by share ``rival`` displaces ``wide``, and ``narrow`` ``rival``."""
+    args = quotas(a=0, b=0, lender=4) | {"fairSharing": {}}
+    args["clusterQueues"]["a"]["preemption"]["withinClusterQueue"] = "LowerOrNewerEqualPriority"
+    scenario = Scenario(tmp_path, policy(Kueue=args))
+    scenario.submit("busy", cpu=4, queue="")  # needs no quota, and keeps the others pending
+    for job, queue, cpu in (("wide", "a", 4), ("narrow", "a", 2), ("rival", "b", 3)):
+        scenario.submit(job, queue=queue, cpu=cpu)
+    assert len(scenario.delete("busy0")) == 1
+
+
+class RejectsGangs:
+    name = "RejectsGangs"
+
+    def filter(self, cycle, pod, nodes):
+        return np.full(len(nodes), pod.gang is None)
+
+
+@pytest.mark.parametrize("plugin", ["Coscheduling", "GangScheduling"])
+def test_nothing_is_preempted_for_a_gang_that_a_filter_rejects(tmp_path, plugin):
+    make_trace(
+        tmp_path, [{"cpu_milli": 2e3, "run_us": 99 * S}, *gang(1, 2, t_submit=S)], [{"cpu_milli": 2e3}], gangs=True
+    )
+    chosen = policy(plugin, "ShortestRemainingTime", f"{__name__}:RejectsGangs")
+    output = run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy=chosen)
+    assert not any(victims for (victims,) in columns(output, "decisions", "victims"))
 
 
 def test_deleting_a_pending_pod_frees_its_quota(tmp_path):

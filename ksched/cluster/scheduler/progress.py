@@ -105,7 +105,8 @@ class StallDetector:
         pod = attempt.pod
         self._failures[pod.uid] += 1
         if self._failures[pod.uid] > self._limit:
-            names = ", ".join(sorted({*plugins, self._preempting_plugin} - {""})) or attempt.cycle.plugin
+            rejecting = plugins or {rejection.plugin for rejection in attempt.decision.rejections}
+            names = ", ".join(sorted({*rejecting, self._preempting_plugin} - {""})) or attempt.cycle.plugin
             raise self._error(
                 f"pod {pod.key} was rejected over {self._limit:,} times by {names}: {message}",
                 "call cycle.activate only after a change that helps the pod; to wait, use cycle.retry_after(seconds)",

@@ -12,7 +12,7 @@ from ksched.framework.protocols import PreemptionHelper
 from ksched.objects import PODS
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.tables import WHOLE, NodeView, PodView
-from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 from ksched_plugins.kubernetes.node_selection import selected_by
 
 
@@ -35,7 +35,7 @@ def make_room(
     """The first of ``jobs`` without which ``count`` pods like this one fit, less those that can stay all the same.
 
     None if it does not fit without any of them, or fits with all. What counts is free resources, on all ``nodes`` that
-    no filter rejects for good. For a single pod a dry run of the filters confirms it.
+    no filter rejects for good. A dry run of the filters confirms each node that is needed.
     """
     asked = {name: amount for name, amount in pod.requests.items() if amount and name not in GPU_RESOURCES}
     names = list(asked)
@@ -68,10 +68,13 @@ def make_room(
             gone[number] = False
             gone[number] = room(gone).sum() < count
         pods = [one for number in np.flatnonzero(gone).tolist() for one in jobs[number].pods]
-        row = int(room(gone).argmax())
-        if count > 1 or _fits_without(pods, row, helper):
-            return Eviction(tuple(other for _, other in pods), row)
-        allowed[row] = False
+        capacity = room(gone)
+        roomiest = np.argsort(-capacity, kind="stable")
+        needed = roomiest[: np.searchsorted(capacity[roomiest].cumsum(), count) + 1]
+        rejected = _rejected_without(pods, needed, helper)
+        if not len(rejected):
+            return Eviction(tuple(other for _, other in pods), int(needed[0]))
+        allowed[rejected] = False
     return None
 
 
@@ -81,9 +84,11 @@ def _free_milli(pod: PodView, nodes: NodeView) -> Int64Array:
     return nodes.devices.milli_free if pod.gpu.milli < WHOLE else nodes.devices.wholly_free * WHOLE
 
 
-def _fits_without(pods: Sequence[tuple[int, PodView]], row: int, helper: PreemptionHelper) -> bool:
-    """Whether the filters let the pod on the node of ``row`` once ``pods`` are gone."""
-    gone = {pod.uid for at, pod in pods if at == row}
+def _rejected_without(pods: Sequence[tuple[int, PodView]], rows: IntArray, helper: PreemptionHelper) -> IntArray:
+    """Return those of ``rows`` on which the filters still reject the pod once ``pods`` are gone."""
+    gone = {pod.uid for _, pod in pods}
     order = helper.eviction_order(helper.n)
-    order.set(row, [placed for placed in helper.pods_on(row) if placed.pod.uid in gone])
-    return not helper.dry_run(np.array([row]), order).verdicts[0]
+    rows = np.sort(rows)
+    for row in rows.tolist():
+        order.set(row, [placed for placed in helper.pods_on(row) if placed.pod.uid in gone])
+    return rows[np.flatnonzero(helper.dry_run(rows, order).verdicts)]

@@ -6,12 +6,19 @@ Upstream: pkg/scheduler/scheduler.go, fair_sharing_iterator.go and flavorassigne
 from __future__ import annotations
 
 from bisect import bisect_left, insort
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from ksched_plugins.shares.fair_reclaim import Strategy, fair_targets
 from ksched_plugins.shares.quota import Amounts, ClusterQueue, Workload
 from ksched_plugins.shares.reclaim import Target, short_of, targets
+
+_MAX_PREEMPTIONS = 3
+"""How often a job may preempt until the demand changes.
+
+Fair sharing and preemption within a queue can form a cycle in which jobs displace each other for ever.
+"""
 
 
 class _Waiting(NamedTuple):
@@ -90,6 +97,12 @@ class Admission:
         self._lines = {queue.name: _Line(queue) for queue in queues}
         self._strategies = strategies
         self._admitted = 0
+        self._preemptions: Counter[int] = Counter()
+        """By ``Workload.created``, which a job keeps when it is preempted."""
+
+    def demand_changed(self) -> None:
+        """Let all jobs preempt again: a job has arrived, or a pod has ended other than by preemption."""
+        self._preemptions.clear()
 
     def add(self, queue: ClusterQueue, workload: Workload) -> None:
         """A workload waits."""
@@ -149,6 +162,7 @@ class Admission:
             # One that waits for an eviction stays the first of its queue, so that no other takes what becomes free.
             elif new := [target for target in head.targets if not target.workload.evicted]:
                 head.line.preemptor = workload
+                self._preemptions[workload.created] += 1
                 preempting.setdefault(workload.name, []).extend(new)
                 for target in new:
                     target.workload.evicted = True
@@ -171,6 +185,8 @@ class Admission:
             found = fair_targets(queue, workload, needed, self._strategies)
         else:
             found = targets(queue, workload, needed)
+        if self._preemptions[workload.created] >= _MAX_PREEMPTIONS and not all(one.workload.evicted for one in found):
+            return _Head(line, workload, False)
         return _Head(line, workload, False, found, True)
 
     def _in_order(self, heads: list[_Head]) -> Iterator[_Head]:

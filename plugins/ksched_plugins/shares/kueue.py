@@ -68,6 +68,7 @@ class Kueue:
         """The jobs that are not admitted: pods that come join them."""
         self._created: dict[_Key, int] = {}
         """Numbers the workloads in the order they came; one that was preempted keeps its own."""
+        self._arrivals = 0
         self._with_quota: dict[_Key, set[str]] = {}
         """The pods of each job that were admitted and not preempted."""
         self._additions = 0
@@ -158,6 +159,8 @@ class Kueue:
         """Its quota is free."""
         job = self._job_of.get(pod.uid)
         if job is not None:
+            if not job.is_evicted:
+                self._admission.demand_changed()
             self._leave(job, pod)
 
     # -- workloads ------------------------------------------------------------------------------------------
@@ -174,8 +177,10 @@ class Kueue:
         key = (pod.namespace, pod.job)
         job = self._open.get(key)
         if job is None:
-            number = self._created.setdefault(key, len(self._created))
-            name = _name_of(key)
+            if key not in self._created:
+                self._created[key] = self._arrivals = self._arrivals + 1
+                self._admission.demand_changed()
+            name, number = _name_of(key), self._created[key]
             if name in self._jobs:  # pods that come when their workload has been admitted are a workload of their own
                 self._additions += 1
                 name = f"{name}+{self._additions}"
