@@ -24,7 +24,7 @@ class Column:
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and seeds that have a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
-UNEQUAL_WORK_LEGEND = f"{UNEQUAL_WORK} favours the side that did less work"
+UNEQUAL_WORK_LEGEND = f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work"
 LEAST = 0.5
 """From so much of a unit on a value is written in it: 0.8 h beside 2.1 h, but 70 s beside 2.1 h."""
 HEADLINES = 6

@@ -172,7 +172,9 @@ def _moved(comparison: Comparison, policy: str) -> str:
     if common == 0:
         return ""
     share = 100 * moved / common
-    return f"{scale('%', share).plain(share)} % of pods on another node" if moved else "every pod on the same node"
+    return (
+        f"{scale('%', share).plain(share)} % of pods on another node" if moved else "all common pods on the same node"
+    )
 
 
 def _matrices(comparison: Comparison, columns: Sequence[Column]) -> list[Matrix]:

@@ -58,7 +58,10 @@ def comparison_table(
         parts += [Text("\nWhat placements cost", style="bold"), _table(comparison, width, found), ""]
     legend = f"below each value: the difference to {comparison.baseline}, where it lies at 95 %, ? not sure"
     if len(comparison.policies) > 1:
-        parts.append(Text("; ".join([legend, *legends(comparison)]), style="dim"))
+        tables = [part for part in parts if isinstance(part, Table)]
+        printed = "".join(str(cell) for table in tables for column in table.columns for cell in column.cells)
+        marks = [text for text in legends(comparison) if text[0] in printed]
+        parts.append(Text("; ".join([legend, *marks]), style="dim"))
     departed = [one for one in departures(comparison, divergence) if one.decision is not None]
     for one in departed[:MOST_DEPARTURES]:
         where = f" on {one.workload}" if len(comparison.workloads) > 1 else ""
