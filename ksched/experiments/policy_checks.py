@@ -38,9 +38,10 @@ def node_label_keys(trace_nodes: Callable[[], list[Node]], scaling: AutoscalingO
 def check_autoscaler(plugins: Sequence[Any], scaling: AutoscalingOptions, where: str) -> None:
     """Raise InputError if gangs are confined to a topology domain while an autoscaler chooses the nodes."""
     for plugin in plugins if scaling.scaler is not None else ():
-        if has_method(plugin, "generate_placements") and getattr(plugin, "required_node_labels", ()):
+        keys: Sequence[str] = getattr(plugin, "required_node_labels", ())
+        if keys and has_method(plugin, "generate_placements"):
             raise InputError(
-                f"plugin {plugin.name} keeps each gang in one {plugin.required_node_labels[0]}, but autoscalers add "
+                f"plugin {plugin.name} keeps each gang in one {keys[0]}, but autoscalers add "
                 "nodes for single pods, so a gang might never start",
                 where=where,
                 hint="remove the scaler and give the node groups a 'start', or remove the plugin",
