@@ -3,6 +3,7 @@
 name: tiresias
 question: Which order of the queue gives training jobs the shortest completion times?
 baseline: {policy: tiresias}
+primary: [job_completion_mean, job_wait_mean]
 
 axes:
   policy:
