@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.persistent import PersistentClient
 from ksched.cluster.autoscaling.options import NodeGroup
 from ksched.cluster.priorities import ADD_NODE
 from ksched.objects.node import Node
@@ -52,7 +53,7 @@ class Cloud:
         """Those that were ordered and not returned, by name."""
         self.changed: list[Callable[[], object]] = []
         self._kernel = kernel
-        self._client = client
+        self._client = PersistentClient(client)
         self._streams = streams
         self._shapes = shapes
         self._numbers = dict.fromkeys(groups, 0)

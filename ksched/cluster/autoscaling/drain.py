@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.persistent import PersistentClient
 from ksched.cluster.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.node import Node, Taint
 from ksched.objects.tolerations import NO_SCHEDULE
@@ -90,7 +91,7 @@ class Drain:
             self._kernel.call_later(LOOK, self._look)
 
 
-def taint(client: Client, node_name: str, key: str, *, on: bool) -> None:
+def taint(client: Client | PersistentClient, node_name: str, key: str, *, on: bool) -> None:
     """Put a NoSchedule taint on a node, or take it off."""
 
     def change(node: Node) -> Node:

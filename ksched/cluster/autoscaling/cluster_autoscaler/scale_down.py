@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.persistent import PersistentClient
 from ksched.cluster.autoscaling.cloud import Cloud
 from ksched.cluster.autoscaling.cluster_autoscaler.drainability import Verdict, verdict
 from ksched.cluster.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
@@ -190,6 +191,6 @@ class ScaleDown:
         if gone:
             self._cloud.give_back(name)
             return
-        taint(self._client, name, TO_BE_DELETED, on=False)
+        taint(PersistentClient(self._client), name, TO_BE_DELETED, on=False)
         delay = self._options.scale_down_delay_after_failure
         self.quiet_until = max(self.quiet_until, self._kernel.now + delay)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.persistent import PersistentClient
 from ksched.cluster.autoscaling.cloud import Cloud
 from ksched.cluster.autoscaling.drain import Drain, taint
 from ksched.cluster.autoscaling.karpenter.consolidation import Candidate, Command, Consolidation
@@ -167,7 +168,7 @@ class Karpenter:
 
     def _mark(self, name: str) -> None:
         self._going.add(name)
-        taint(self._client, name, DISRUPTED, on=True)
+        taint(PersistentClient(self._client), name, DISRUPTED, on=True)
 
     def _remove(self, names: Sequence[str]) -> None:
         for name in names:
