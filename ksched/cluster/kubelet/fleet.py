@@ -104,6 +104,7 @@ class Kubelets:
         node = self._nodes.get(None, node_name)
         if node is not None:
             self._joined(node)
+            self.by_node[node_name].node_status.clear_pressures(node)
         for listener in self.on_machine:
             listener(node_name)
 

@@ -71,6 +71,12 @@ class NodeStatusManager:
         self._pressures: frozenset[str] = frozenset()
         self._is_waiting = False
 
+    def clear_pressures(self, node: Node) -> None:
+        """Withdraw the pressures that were reported before the machine restarted."""
+        reported = (one.type for one in node.status.conditions if one.type in _PRESSED and one.status == "True")
+        self._pressures = frozenset(reported)
+        self.set_pressures(())
+
     def images_changed(self) -> None:
         """The node has another image, or one less."""
         if not self._is_waiting:
