@@ -27,7 +27,8 @@ class _Round:
     errors: list[ApiError] = field(default_factory=list)
 
     def answered(self, error: ApiError | None) -> None:
-        if error is not None and not error.is_not_found:
+        # A conflict is a failed uid precondition: the victim is gone, and its replacement has the name.
+        if error is not None and not error.is_not_found and not error.is_conflict:
             self.errors.append(error)
         self.outstanding -= 1
         if not self.outstanding:
