@@ -49,6 +49,7 @@ from ksched.framework.released import ReleasedDryRuns, ReleasedFramework
 from ksched.framework.served_resources import ServedResources
 from ksched.framework.status import Code, Status
 from ksched.objects import Node
+from ksched.objects.meta import condition_of
 from ksched.tables import ExpectedPod, Memo, NodeTable, PodView
 from ksched.tables.arrays import Int32Array, Int64Array, IntArray
 
@@ -143,7 +144,7 @@ class Framework(ReleasedFramework):
         cycle = cycle or self.new_cycle(pod)
         decision = Decision(pod, Outcome.UNSCHEDULABLE, cycle.now, cycle.attempt, self.table.n, 0)
         if not self.table.n:
-            return decision
+            return self._without_nodes(decision, cycle)
         evaluation = self.evaluation(pod, cycle)
         outcome = evaluation.pre_filter()
         if outcome.status is not None:
@@ -176,6 +177,15 @@ class Framework(ReleasedFramework):
             if outcome.narrowing:
                 self._note_left_out(decision, (*outcome.narrowing, *asked))
             decision.plugins |= {*asked}
+        return decision
+
+    def _without_nodes(self, decision: Decision, cycle: Cycle) -> Decision:
+        """Reject a pod in an empty cluster. One that still lacks quota says so, or autoscalers would add a node."""
+        scheduled = condition_of(decision.pod.pod.status.conditions, "PodScheduled")
+        if scheduled is not None and scheduled.reason == "SchedulingGated":
+            status = self.evaluation(decision.pod, cycle).pre_filter().status
+            if status is not None and cycle.awaits_admission:
+                return self._rejected_everywhere(decision, status)
         return decision
 
     # -- finding the nodes that fit -------------------------------------------------------------------------
