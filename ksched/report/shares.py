@@ -46,7 +46,7 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
     """
     named = owners(run, by)
     end = run.run.t_end_us / 1e6
-    if not len(named) or not end > 0 or not run.run.pending_time_meaningful:
+    if not len(named) or not end > 0 or not capacity(run) or not run.run.pending_time_meaningful:
         return pd.DataFrame()
     pods = run.pods
     owner = pods["workload"].astype("object").map(named.astype("object"))

@@ -81,7 +81,7 @@ def _share(by: str) -> Metric:
 def jain_index(run: RunTables) -> Mapping[str, float]:
     """How evenly users (tenants, queues) were served: 1 if all alike, 1/n if one of n had everything. Compared is the
     part of their pods' time, from creation to end, in which these had a node, weighted by their dominant share."""
-    if not run.run.pending_time_meaningful:
+    if not run.run.pending_time_meaningful or not capacity(run):
         return {}
     total, pods = capacity(run), run.pods
     begins, ends = held(run)
