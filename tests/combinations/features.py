@@ -31,6 +31,7 @@ FEATURES: dict[str, Feature] = {}
 REFUSED_PAIRS = (
     ("queue_order", "fairness"),  # a profile has one QueueSort plugin
     ("topology", "kubernetes_1_35"),  # placements arrived in 1.36
+    ("topology", "autoscaler"),  # autoscalers do not plan for placements
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue")),
 )

@@ -6,6 +6,7 @@ import math
 
 from .reference import (
     INTERRUPTED,
+    LOST,
     RESOURCES,
     Observed,
     accepted,
@@ -41,11 +42,14 @@ def _surely_holds(run: Observed, pod: dict, time: int) -> bool:
 def work(run: Observed):
     """A completed replica received its work once, and each pod's work matches its time on the node."""
     slowest, fastest = run.scenario.speeds
+    removed = {node["node"]: node["t_remove_us"] for node in run.tables["nodes"]}
     for job in run.submitted:
         for pod in run.pods(job):
             held = (min(end_of(pod), run.end_us) - pod["t_scheduled_us"]) / US if accepted(pod) else 0
             done = pod["useful_s"] + pod["wasted_s"]
-            least, most = (held - run.scenario.lag) * slowest, held * fastest
+            # A binding may race with the removal of its node; the pod then stays until it is garbage-collected.
+            orphaned = max(min(end_of(pod), run.end_us) - (removed.get(pod["node"]) or math.inf), 0) / US
+            least, most = (held - orphaned - run.scenario.lag) * slowest, held * fastest
             if min(pod["useful_s"], pod["wasted_s"]) < 0 or not least - TOLERANCE_S <= done <= most + TOLERANCE_S:
                 yield f"{pod['pod']} did {pod['useful_s']} + {pod['wasted_s']} s of work in {held} s"
             if pod["t_finished_us"] is not None and (job.is_service or pod["outcome"] in INTERRUPTED):
@@ -119,6 +123,9 @@ def completion(run: Observed):
 
 def _feasible(run: Observed, job: Job) -> bool:
     refused = run.policy == "rival" and run.scenario.has("rival_refusing_work") and job.cpu >= 3
+    if job.gang_min > 1 and run.scenario.has("no_gang_plugin") and run.scenario.has("kueue"):
+        # Nothing stops the remaining members of a lost gang, and Kueue admits only a quorum.
+        refused |= run.jobs.get(job.name, {}).get("state") in LOST
     needed = (other for other in run.scenario.jobs if other.name in job.after)
     return job.feasible and not refused and all(_feasible(run, other) for other in needed)
 

@@ -31,6 +31,33 @@ def test_a_combination_satisfies_every_invariant(seed):
     assert check(scenario).violations == {}, scenario.features
 
 
+REGRESSIONS = {
+    "nodes join after an api-server outage": (632, "replicas karpenter apiserver_restart"),
+    "no scale-up from zero for pods without quota": (
+        786,
+        "infeasible_job priorities bare_pods kubernetes_1_35 kueue reclaim karpenter checkpoints",
+    ),
+    "a victim was replaced before its binding": (1251, "priorities bare_pods schedulers checkpoints node_loss"),
+    "a reboot clears memory pressure": (
+        1158,
+        "replicas gangs gpu_sharing priorities coscheduling sjf packing reclaim etcd_latency memory_pressure "
+        "slow_registry fault_rates",
+    ),
+}
+
+
+@pytest.mark.parametrize(("seed", "features"), REGRESSIONS.values(), ids=REGRESSIONS)
+def test_a_rare_combination_satisfies_every_invariant(seed, features):
+    assert check(draw_scenario(seed, features.split())) == Outcome()
+
+
+def test_metrics_are_computed_for_a_run_that_never_had_a_node():
+    scenario = draw_scenario(0, ["karpenter", "all_metrics"])
+    scenario.configure(autoscaling={"trace_nodes": False, "groups": {"large": {"start": 0}}})
+    scenario.replay["horizon"] = "10s"
+    assert check(scenario) == Outcome()
+
+
 @pytest.mark.parametrize("features", ["fifo drf", "topology kubernetes_1_35", "schedulers kueue"])
 def test_an_unsupported_pair_is_refused_before_the_run(features):
     assert check(draw_scenario(0, features.split())) == Outcome(refused=True)
