@@ -113,6 +113,7 @@ MOVED_NAMES = {
     },
     "testing.conformance_run": {"experiments.executors": "default_jobs"},
     "testing.etcd_swarm": {"testing.swarm": "parse_seeds"},
+    "traces.nodes": {"objects.node_labels": "RACK_LABEL PARTITION_LABEL PLATFORM_LABEL GPU_MEMORY_LABEL"},
     "traces.replay": {"traces.released": "replay"},
     "traces.specs": {"traces.released": "initial_nodes"},
 }

@@ -15,6 +15,7 @@ from typing import NamedTuple
 import numpy as np
 from pydantic import Field, model_validator
 
+from ksched._compat import renamed_argument
 from ksched.framework import (
     DEFAULT_FEATURES,
     Code,
@@ -227,6 +228,7 @@ class DefaultPreemption:
         """None: the filters that rejected the pod say what helps it."""
         return ()
 
+    @renamed_argument("rejected", "helper")
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult:
         """The best node with its victims; failing that, an earlier nomination is withdrawn unless it still counts."""
         ineligible = _ineligible(pod, helper)
@@ -250,6 +252,7 @@ class DefaultPreemption:
             return result
         return replace(result, message=self._said.format(node=result.nominated_node, victims=len(result.victims)))
 
+    @renamed_argument("rejected", "helper")
     def analyse(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> Analysis:
         """Everything :meth:`post_filter` looks at for ``pod``, and the best candidates."""
         ineligible = _ineligible(pod, helper)
