@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ksched.objects import read_manifests as read_manifests
     from ksched.report import compare as compare
     from ksched.report import open_results as open_results
-    from ksched.report.runs import results as results
+    from ksched.report.data.runs import results as results
     from ksched.tables import NodeTable as NodeTable
     from ksched.testing import check_plugin as check_plugin
     from ksched.traces import load_trace as load_trace
@@ -60,7 +60,7 @@ _PUBLIC = {
     "open_results": "ksched.report:open_results",
     "open_run": "ksched.inspection.session:open_run",
     "read_manifests": "ksched.objects:read_manifests",
-    "results": "ksched.report.runs:results",
+    "results": "ksched.report.data.runs:results",
     "run_experiment": "ksched.experiments:run_experiment",
     "start_run": "ksched.inspection.session:start_run",
     "start_trace": "ksched.inspection.session:start_trace",

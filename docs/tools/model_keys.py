@@ -16,7 +16,7 @@ from pydantic import BaseModel, BeforeValidator
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
-from ksched.objects.base import KubeModel
+from ksched.objects.machinery.base import KubeModel
 from ksched.sim.delays import Constant, typed_duration
 
 _DELAY = "[delay](delays.md)"

@@ -29,8 +29,8 @@ from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, fin
 from ksched.framework.pod_groups import PlacementProgress, PodGroupAssignments, PodGroupInfo
 from ksched.framework.queue_view import QueuedPods, RunningPods
 from ksched.play.keys import PlayKeys, StepKeys
+from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics import registry as metrics
-from ksched.report.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
 from ksched.sim import delays

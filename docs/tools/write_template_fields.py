@@ -1,4 +1,4 @@
-"""Writes ksched/cluster/controllers/template_fields.json: the fields of Go's PodTemplateSpec, which its hash goes over.
+"""Writes ksched/cluster/controllers/apps/template_fields.json: the fields of Go's PodTemplateSpec, which its hash goes over.
 
     python docs/tools/write_template_fields.py
 
@@ -16,7 +16,7 @@ from typing import Any
 
 ROOT = Path(__file__).parents[2]
 SOURCE = ROOT / "ksched/serve/schema/types.json.gz"
-TARGET = ROOT / "ksched/cluster/controllers/template_fields.json"
+TARGET = ROOT / "ksched/cluster/controllers/apps/template_fields.json"
 
 IN_CAPITALS = re.compile(
     r"(api|aws|csi|dns|fc|fs|gce|gmsa|grpc|http|ip|iqn|iscsi|nfs|os|pd(?=Name)|rbd|se(?=Linux)|ssl|tcp|tty|uid|wwid)"

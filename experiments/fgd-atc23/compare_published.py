@@ -22,8 +22,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from ksched.errors import InputError
-from ksched.report.load_curves import FILES, KEYS
-from ksched.report.published import read, same
+from ksched.report.export.load_curves import FILES, KEYS
+from ksched.report.export.published import read, same
 from ksched.report.statistics.intervals import t_interval
 
 RANDOM = "01-Random"

@@ -24,8 +24,8 @@ import pandas as pd
 
 from ksched.errors import InputError
 from ksched.report.charts.figure import PALETTE, Figure, theme
-from ksched.report.load_curves import FILES, KEYS
-from ksched.report.published import read
+from ksched.report.export.load_curves import FILES, KEYS
+from ksched.report.export.published import read
 
 if TYPE_CHECKING:
     import altair as alt

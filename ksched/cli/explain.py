@@ -122,7 +122,7 @@ def _of_manifests(
 def _read(path: Path) -> list[KubeObject]:
     from ksched.documents import decoded
     from ksched.objects import read_manifests
-    from ksched.objects.limits import OF_ADMISSION
+    from ksched.objects.core.limits import OF_ADMISSION
 
     if str(path) != "-":
         if path.suffix in (".yaml", ".yml") and path.is_file() and path.stat().st_size > _MUCH_YAML:

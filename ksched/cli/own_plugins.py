@@ -21,8 +21,8 @@ def warn_of_own_plugins(plan: Plan, directory: ResultDirectory, console: Console
 
     The experiment goes on: a rule may be broken on purpose. Only a plugin that never answers ends it, as an error.
     """
-    from ksched.testing.check import PluginContractError, plugin_checks, plugin_warnings, raise_violations
-    from ksched.testing.doubts import printing
+    from ksched.contract.check import PluginContractError, plugin_checks, plugin_warnings, raise_violations
+    from ksched.contract.warnings import printing
 
     for plugin, args in _own_plugins(plan, directory):
         try:

@@ -32,9 +32,9 @@ def check(
     args: Annotated[str, typer.Option(metavar="JSON", help="The plugin's arguments, as in pluginConfig.")] = "{}",
 ) -> None:
     """Test a plugin against the contract; exit code 2 lists every clause it breaks."""
+    from ksched.contract.check import plugin_checks, plugin_warnings, raise_violations
+    from ksched.contract.warnings import printing
     from ksched.framework.configure import registry
-    from ksched.testing.check import plugin_checks, plugin_warnings, raise_violations
-    from ksched.testing.doubts import printing
 
     found = registry.find(plugin, base=Path.cwd())
     arguments = _arguments(args)

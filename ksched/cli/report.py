@@ -40,8 +40,8 @@ def report(
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
     from ksched.inspection.policy_ideas import write_policy_ideas
     from ksched.report import compare, find_metric, open_results, write_report
+    from ksched.report.export.published import compare_with
     from ksched.report.kept import keep, may_be_kept
-    from ksched.report.published import compare_with
 
     own = [find_metric(reference, where="--metric") for reference in metric or ()]
     with Console(stderr=True).status("reading results"):

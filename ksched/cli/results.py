@@ -59,7 +59,7 @@ def list_(
     ] = None,
 ) -> None:
     """List the runs of a directory, or join several directories on the axes they share."""
-    from ksched.report.runs import results, side_by_side
+    from ksched.report.data.runs import results, side_by_side
 
     out = Console()
     if len(directories) > 1 and status is None:
@@ -86,7 +86,7 @@ def diff(
     other: Annotated[str, typer.Argument(metavar="RUN", help="The run to compare it with.")],
 ) -> None:
     """Show what makes two runs different runs: configuration, trace, plugin sources, ksched, seed."""
-    from ksched.report.run_differences import run_differences
+    from ksched.report.data.runs import run_differences
 
     out = Console()
     frame = run_differences(one, other)

@@ -19,8 +19,8 @@ from ksched.errors import InputError
 if TYPE_CHECKING:
     from ksched.experiments.plan import Plan
     from ksched.experiments.sweep import Sweep
+    from ksched.report.analysis.precision import Target
     from ksched.report.metrics.registry import Metric
-    from ksched.report.precision import Target
 
 console = Console(stderr=True)
 out = Console()
@@ -105,7 +105,7 @@ def compare(
 ) -> None:
     """Run an experiment and report: a table here, and one HTML file that opens offline."""
     from ksched.cli.report import report_if_changed
-    from ksched.report.precision import parse_target
+    from ksched.report.analysis.precision import parse_target
 
     plan = _plan(experiment, only, data, yes)
     known = _checked_metrics(plan)
@@ -125,8 +125,8 @@ def compare(
 
 def _checked_metrics(plan: Plan) -> dict[str, Metric]:
     """Every metric the report will have. What the file names wrongly is said before the first run."""
+    from ksched.report.analysis.primary import find_name
     from ksched.report.metrics.registry import all_metrics, find_metric
-    from ksched.report.primary import find_name
 
     written = plan.experiment.document
     where = written.where(("metrics",))
@@ -140,7 +140,7 @@ def _checked_metrics(plan: Plan) -> dict[str, Metric]:
 def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
     """Batches of seeds until the intervals are narrow enough; the report says what was decided."""
     from ksched.experiments.batches import run_in_batches
-    from ksched.report.precision import judge
+    from ksched.report.analysis.precision import judge
 
     total = len({spec.seed for spec in plan.selected})
     return run_in_batches(plan, run_one, lambda directory, seeds: judge(directory, target, seeds, total).enough)
@@ -187,7 +187,7 @@ def _announced(run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
     sweep = run_one(plan)
     result = sweep.result
     if plan.experiment.exports and (result.done or result.kept):
-        from ksched.report.exports import write_exports
+        from ksched.report.export.exports import write_exports
 
         write_exports(sweep.directory)
     console.print(

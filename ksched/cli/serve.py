@@ -13,7 +13,7 @@ from ksched.cli.options import DataFolder
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
-    from ksched.serve.pace import RealTime, WhileWaiting
+    from ksched.serve.backend import RealTime, WhileWaiting
 
 _WAIT = "wait"
 _KUBECONFIG = Path("ksched-kubeconfig.yaml")
@@ -55,7 +55,7 @@ def serve(
         ) from None
     from ksched.framework import load_configuration
     from ksched.serve.backend import Backend
-    from ksched.serve.door import Door
+    from ksched.serve.handlers.router import Door
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster
 
     if controllers not in ("all", "none"):
@@ -94,7 +94,7 @@ def serve(
 
 
 def _pace(kernel: Any, speed: str) -> RealTime | WhileWaiting:
-    from ksched.serve.pace import RealTime, WhileWaiting
+    from ksched.serve.backend import RealTime, WhileWaiting
 
     if speed == _WAIT:
         return WhileWaiting(kernel)

@@ -38,8 +38,8 @@ def snapshot(
 
     Asks the cluster with kubectl get, and changes nothing. Secrets and ConfigMaps are never fetched.
     """
+    from ksched.objects.core.limits import OF_ADMISSION
     from ksched.objects.kinds import KINDS
-    from ksched.objects.limits import OF_ADMISSION
     from ksched.objects.manifests import written_whole
 
     kubectl = shutil.which("kubectl")
@@ -71,9 +71,9 @@ def _kubeconfig(path: Path | None) -> list[str]:
 def _others() -> list[str]:
     """Beside nodes and pods, all that plugins look up, and what pods are made by: ``deployments.apps``."""
     from ksched.objects import CronJob, DaemonSet, Deployment, Job, KubeObject, Namespace, Node, Pod, PriorityClass
-    from ksched.objects.devices import ResourceClaimTemplate
+    from ksched.objects.apis.devices import ResourceClaimTemplate
+    from ksched.objects.core.limits import OF_ADMISSION
     from ksched.objects.kinds import DECLARED
-    from ksched.objects.limits import OF_ADMISSION
 
     kinds: list[type[KubeObject]] = [Namespace, PriorityClass, Deployment, DaemonSet, Job, CronJob, *OF_ADMISSION]
     kinds += [ResourceClaimTemplate, *(model for model, kind in DECLARED.items() if kind.scheduler_event is not None)]

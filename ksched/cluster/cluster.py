@@ -11,16 +11,14 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.load import Load
 from ksched.cluster.apiserver.server import ApiServer
-from ksched.cluster.autoscaling.autoscaling import Autoscaling
 from ksched.cluster.clock import EPOCH, Clock
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.manager import ControllerManager
 from ksched.cluster.etcd.server import Etcd, EtcdConfig
 from ksched.cluster.kubelet.config import KubeletConfig, RuntimeConfig
+from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.cluster.kubelet.fleet import Kubelets
-from ksched.cluster.kubelet.images import ImagesConfig
-from ksched.cluster.kubelet.processes import Processes
-from ksched.cluster.kubelet.registry import Registry
+from ksched.cluster.kubelet.runtime.registry import ImagesConfig, Registry
 from ksched.cluster.proxy.config import ProxyConfig
 from ksched.cluster.proxy.connections import Caller, Connection, Connections, is_listening
 from ksched.cluster.proxy.proxies import KubeProxies
@@ -108,7 +106,7 @@ class Cluster:
             self.proxies = KubeProxies(self.kernel, self.streams, client, self.config.proxy)
             self._connections = Connections(self.kernel, self.streams, self.proxies, self._answers)
         self.scheduler: Any = scheduler_factory(self) if scheduler_factory is not None else None
-        self.autoscaling: Autoscaling | None = None
+        self.autoscaling: Any = None
         """Node groups and their autoscaler, once attached."""
 
     @property

@@ -11,13 +11,13 @@ from typing import Final
 from ksched.cluster.apiserver.admission.pod_resources import Amounts, pod_limits, pod_requests
 from ksched.cluster.apiserver.pod_status import qos_class
 from ksched.cluster.apiserver.registry import resource_name
-from ksched.objects.limits import ResourceQuota, ScopeRequirement
-from ksched.objects.meta import KubeObject
-from ksched.objects.networking import Service
-from ksched.objects.pod import Pod
-from ksched.objects.quantity import Quantity
-from ksched.objects.storage import PersistentVolumeClaim
-from ksched.objects.volume_claims import class_of, requested
+from ksched.objects.core.limits import ResourceQuota, ScopeRequirement
+from ksched.objects.core.networking import Service
+from ksched.objects.core.pod import Pod
+from ksched.objects.core.storage import PersistentVolumeClaim
+from ksched.objects.core.volume_claims import class_of, requested
+from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.wellknown import FINISHED
 
 _ONE: Final = Quantity.of(1)

@@ -23,7 +23,7 @@ from ksched.framework.explain.explain import Explanation, explain
 from ksched.framework.listers import Listers
 from ksched.framework.status import Code, Status
 from ksched.objects import KINDS, Namespace, Node, Pod, default, parse
-from ksched.objects.label_keys import merge_label_keys
+from ksched.objects.core.label_keys import merge_label_keys
 from ksched.objects.wellknown import FINISHED
 from ksched.tables import PodView
 

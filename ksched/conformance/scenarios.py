@@ -23,15 +23,15 @@ from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.clock import EPOCH
 from ksched.cluster.cluster import Cluster, ClusterConfig
 from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.controllers.serviceaccount import ROOT_CERTIFICATE
+from ksched.cluster.controllers.lifecycle.namespace import ROOT_CERTIFICATE
 from ksched.cluster.etcd.ops import WatchBatch
 from ksched.cluster.kubelet import KubeletConfig
 from ksched.conformance.histories import Compared, Histories, Write, compare, histories
 from ksched.conformance.recordings import read_runs
 from ksched.conformance.stand_ins import StandInKubelets, StandInScheduler
-from ksched.objects.meta import KubeObject
+from ksched.objects.machinery.meta import KubeObject
 from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request
 from ksched.sim.delays import Constant
 from ksched.sim.kernel import MILLISECOND, SECOND

@@ -19,7 +19,7 @@ from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.kubelet import KubeletConfig
 from ksched.conformance.placeholders import Placeholders
 from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import JSON, Request, Response
 
 RECORDED = "2026-12-17T12:00:00Z"

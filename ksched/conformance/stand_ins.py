@@ -16,14 +16,14 @@ from collections.abc import Callable
 from typing import Any
 
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.controllers.pods import is_finished
+from ksched.cluster.controllers.common.pods import is_finished
 from ksched.objects import default
-from ksched.objects.meta import KubeObject, ObjectMeta
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
-from ksched.objects.scheduling import Lease, LeaseSpec
-from ksched.objects.selectors import node_selector_matches
-from ksched.objects.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.apis.scheduling import Lease, LeaseSpec
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.machinery.meta import KubeObject, ObjectMeta
+from ksched.objects.machinery.selectors import node_selector_matches
 from ksched.objects.wellknown import COMPLETION_INDEX, FAILED, NODE_LEASES, PENDING, RUNNING, SUCCEEDED
 from ksched.sim.kernel import MILLISECOND, SECOND
 

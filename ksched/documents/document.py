@@ -10,13 +10,12 @@ from typing import Any, Final
 
 import yaml
 
+from ksched.documents import json_text, yaml_dialect
+from ksched.documents.json_text import JsonPlaces
+from ksched.documents.paths import KeyPath, dotted
+from ksched.documents.text import odd_space, read_text
+from ksched.documents.yaml_dialect import YamlPlaces
 from ksched.errors import InputError
-
-from . import json_text, yaml_dialect
-from .json_text import JsonPlaces
-from .paths import KeyPath, dotted
-from .text import odd_space, read_text
-from .yaml_dialect import YamlPlaces
 
 _JSON_FILES: Final = (".json", ".jsonl", ".ndjson")
 

@@ -13,11 +13,10 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
+from ksched.documents import json_text
+from ksched.documents.document import Document, load_documents, read_documents
+from ksched.documents.text import BYTE_ORDER_MARK, read_text, text_blocks
 from ksched.errors import InputError
-
-from . import json_text
-from .document import Document, load_documents, read_documents
-from .text import BYTE_ORDER_MARK, read_text, text_blocks
 
 LONG: Final = 4_000_000
 """Bytes from which on a list is read in pieces."""

@@ -8,11 +8,10 @@ from typing import Any, Final, Protocol, TypeVar, get_args
 
 from pydantic import BaseModel, ValidationError
 
+from ksched.documents.document import member
+from ksched.documents.paths import KeyPath
+from ksched.documents.text import odd_space
 from ksched.errors import InputError, nearest
-
-from .document import member
-from .paths import KeyPath
-from .text import odd_space
 
 _Model = TypeVar("_Model", bound=BaseModel)
 _LEADING_ZERO: Final = re.compile(r"[-+]?0[0-9_]")

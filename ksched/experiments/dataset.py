@@ -24,7 +24,7 @@ import pyarrow as pa
 from ksched.experiments.store import ResultStore, writing
 from ksched.result_directory.axes import axis_columns, result_columns
 from ksched.result_directory.layout import TABLES
-from ksched.runs.table_file import write_table
+from ksched.runs.recording.columns import write_table
 
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
 _PART = "part-0.parquet"

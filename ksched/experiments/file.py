@@ -19,7 +19,7 @@ top level as one value. Any other axis is either used by a placeholder ``${axis}
 inside a fragment or carries ``target:`` and ``values:``, fragments that are merged into every policy, trace, cluster or
 replay, or versions of Kubernetes. ``metrics:`` lists metrics of one's
 own for the report, each ``module:function`` or ``path/to/file.py:function``. ``probes`` names further measures to
-record (:mod:`ksched.runs.probes`), ``exports`` files that ``ksched run`` writes beside the results.
+record (:mod:`ksched.runs.recording.probes`), ``exports`` files that ``ksched run`` writes beside the results.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
 from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.runs.probes import PROBES
+from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 
 Target = Literal[

@@ -17,18 +17,18 @@ import numpy as np
 import pyarrow.compute as pc
 from pydantic import BaseModel, ConfigDict, Field
 
-from ksched.cluster.autoscaling.options import AutoscalingOptions
-from ksched.cluster.kubelet.runtimes import runtime_source
+from ksched.cluster.kubelet.runtime.high_level import runtime_source
 from ksched.documents import validated
 from ksched.errors import InputError
-from ksched.experiments.checkpoint_rules import check_checkpoints
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
-from ksched.experiments.fault_targets import check_faults
 from ksched.experiments.file import Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
-from ksched.experiments.node_groups import check_node_groups
 from ksched.experiments.policy import PolicyFragment, canonical_policy, keeping_gangs_whole, scheduler_source
 from ksched.experiments.policy_checks import check_autoscaler, check_group_placement, declaring_plugins, node_label_keys
+from ksched.features.autoscaling.feature import check_node_groups, find_strategies, place_of, source_hashes, with_names
+from ksched.features.autoscaling.options import AutoscalingOptions
+from ksched.features.faults.feature import check_checkpoints, check_faults
+from ksched.features.run_time.feature import run_time_source
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.requirements import check_node_labels, check_scheduler_count
 from ksched.objects import Node
@@ -38,8 +38,6 @@ from ksched.result_directory.layout import SCHEMA_VERSION
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import Mode, ReplayOptions, claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
-from ksched.runs.run_time.start import run_time_source
-from ksched.runs.strategies import find_strategies, place_of, source_hashes, with_names
 from ksched.traces import Trace, load_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.load import requests

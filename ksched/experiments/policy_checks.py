@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from ksched.cluster.autoscaling.cloud import GROUP_LABEL
-from ksched.cluster.autoscaling.options import AutoscalingOptions
 from ksched.errors import InputError
+from ksched.features.autoscaling.cloud import GROUP_LABEL
+from ksched.features.autoscaling.feature import shape_of
+from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.framework.configure.profile import Profile
 from ksched.framework.protocols import has_method
 from ksched.objects import Node
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.runs.node_groups import shape_of
 
 
 def declaring_plugins(profiles: Sequence[Profile]) -> list[Any]:

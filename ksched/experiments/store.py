@@ -21,7 +21,7 @@ import pyarrow as pa
 
 from ksched.errors import InputError
 from ksched.result_directory.layout import SCHEMA_VERSION, ResultDirectory, read_json
-from ksched.runs.table_file import TableFile, write_table
+from ksched.runs.recording.columns import TableFile, write_table
 
 try:
     import fcntl

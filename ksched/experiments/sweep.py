@@ -24,7 +24,7 @@ from ksched.runs.simulation import simulate
 if TYPE_CHECKING:
     import pandas as pd
 
-    from ksched.report.results import Results
+    from ksched.report.data.results import Results
 
 
 @dataclass(frozen=True, repr=False)

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from ksched.framework.listers import Key, Listers, key_of
-from ksched.objects.devices import DeviceRequestAllocationResult, ResourceClaim
+from ksched.objects.apis.devices import DeviceRequestAllocationResult, ResourceClaim
 
 
 class DeviceId(NamedTuple):

@@ -49,7 +49,7 @@ from ksched.framework.released import ReleasedDryRuns, ReleasedFramework
 from ksched.framework.served_resources import ServedResources
 from ksched.framework.status import Code, Status
 from ksched.objects import Node
-from ksched.objects.meta import condition_of
+from ksched.objects.machinery.meta import condition_of
 from ksched.tables import ExpectedPod, Memo, NodeTable, PodView
 from ksched.tables.arrays import Int32Array, Int64Array, IntArray
 

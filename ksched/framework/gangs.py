@@ -10,7 +10,7 @@ from collections.abc import Collection, Set
 from dataclasses import dataclass, field
 
 from ksched.objects import Pod
-from ksched.objects.meta import condition_of
+from ksched.objects.machinery.meta import condition_of
 from ksched.objects.wellknown import DISRUPTION_TARGET, GANG, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
 

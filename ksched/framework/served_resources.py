@@ -14,8 +14,8 @@ import numpy as np
 
 from ksched.framework.claimed_devices import ClaimedDevices, DeviceId
 from ksched.framework.listers import Listers
-from ksched.objects.device_selectors import SelectorError, selects, shape_of
-from ksched.objects.devices import Device, DeviceClass, ResourceSlice, reaches
+from ksched.objects.apis.device_selectors import SelectorError, selects, shape_of
+from ksched.objects.apis.devices import Device, DeviceClass, ResourceSlice, reaches
 from ksched.tables import NODE, USAGE, NodeTable
 from ksched.tables.arrays import Int64Array
 

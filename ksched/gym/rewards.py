@@ -10,9 +10,9 @@ from typing import Protocol
 
 from ksched.errors import InputError
 from ksched.framework import Decision
+from ksched.report.analysis.primary import find_name
+from ksched.report.data.results import InMemoryRun, Run, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
-from ksched.report.primary import find_name
-from ksched.report.results import InMemoryRun, Run, RunTables
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.tables import NodeView
 

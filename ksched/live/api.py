@@ -22,8 +22,8 @@ from ksched.cluster.apiserver.subresources import Assignment
 from ksched.live.clock import RealClock
 from ksched.live.connection import Connection, Unreachable, refusal
 from ksched.objects import KubeObject
-from ksched.objects.base import KubeModel
-from ksched.objects.meta import Condition, condition_of
+from ksched.objects.machinery.base import KubeModel
+from ksched.objects.machinery.meta import Condition, condition_of
 from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
 

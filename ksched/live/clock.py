@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any
 
 from ksched.sim.kernel import SECOND, Kernel
@@ -52,3 +53,9 @@ class RealClock:
 
     def _now(self) -> int:
         return time.monotonic_ns() - self._began
+
+
+# Times as the api writes them.
+def micro_time(seconds: float) -> str:
+    """A MicroTime: seconds since 1970 with six digits after the point."""
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
+from ksched.live.clock import micro_time
 from ksched.live.connection import Connection
-from ksched.live.times import micro_time
 from ksched.tables import PodView
 
 _LONGEST_NOTE = 1024

@@ -15,8 +15,8 @@ from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.errors import KschedError
+from ksched.live.clock import micro_time
 from ksched.live.connection import Connection, Unreachable
-from ksched.live.times import micro_time
 
 LEASE_S, RENEW_DEADLINE_S, RETRY_S = 15.0, 10.0, 2.0
 """kube-scheduler's defaults."""

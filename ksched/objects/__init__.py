@@ -1,15 +1,24 @@
 """Kubernetes objects: models of the kinds, quantities, selectors, defaults, validation, manifests in and out."""
 
-from .base import IdentityCache, KubeModel
-from .defaulting import default_pod_spec, default_template_spec, image_pull_policy
-from .gpu import GpuRequest, NodeDevices, device_indices, format_indices, gpu_request, node_devices
-from .interning import digest, intern_spec
-from .kinds import *
-from .kinds import KINDS, default, validate
-from .manifests import ManifestWarning, UnknownFieldWarning, parse, read_manifests, write_manifests
-from .meta import *
-from .quantity import Quantity
-from .resources import (
+from ksched.objects.core.defaulting import default_pod_spec, default_template_spec, image_pull_policy
+from ksched.objects.core.tolerations import find_untolerated, tolerates
+from ksched.objects.core.volumes import PersistentVolumeClaimSpec, Volume
+from ksched.objects.gpu import GpuRequest, NodeDevices, device_indices, format_indices, gpu_request, node_devices
+from ksched.objects.interning import digest, intern_spec
+from ksched.objects.kinds import *
+from ksched.objects.kinds import KINDS, default, validate
+from ksched.objects.machinery.base import IdentityCache, KubeModel
+from ksched.objects.machinery.meta import *
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.machinery.selectors import *
+from ksched.objects.machinery.selectors import (
+    LabelSelectorMatcher,
+    node_selector_matches,
+    requirement_matches,
+    term_matches,
+)
+from ksched.objects.manifests import ManifestWarning, UnknownFieldWarning, parse, read_manifests, write_manifests
+from ksched.objects.resources import (
     CPU,
     EPHEMERAL_STORAGE,
     MEMORY,
@@ -22,11 +31,6 @@ from .resources import (
     pod_requests,
     shown,
 )
-from .selectors import *
-from .selectors import LabelSelectorMatcher, node_selector_matches, requirement_matches, term_matches
-from .storage_claims import PersistentVolumeClaimSpec
-from .tolerations import find_untolerated, tolerates
-from .volumes import Volume
 
 __all__ = [
     "CPU",

@@ -15,12 +15,11 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
 from ksched.errors import InputError
-
-from .resources import amount, pod_requests
+from ksched.objects.resources import amount, pod_requests
 
 if TYPE_CHECKING:
-    from .node import Node
-    from .pod import Pod, PodSpec
+    from ksched.objects.core.node import Node
+    from ksched.objects.core.pod import Pod, PodSpec
 
 GPU_MILLI: Final = "alibabacloud.com/gpu-milli"
 WHOLE_GPU_RESOURCES: Final = ("nvidia.com/gpu", "amd.com/gpu")

@@ -6,8 +6,8 @@ import hashlib
 import json
 from typing import Final
 
-from .base import IdentityCache, KubeModel
-from .pod import PodSpec
+from ksched.objects.core.pod import PodSpec
+from ksched.objects.machinery.base import IdentityCache, KubeModel
 
 _MAX_SPECS: Final = 16384
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ksched.objects.pod import Pod
+from ksched.objects.core.pod import Pod
 from ksched.objects.wellknown import GANG, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 
 POD_GROUP_LABEL: Final = "scheduling.x-k8s.io/pod-group"

@@ -7,23 +7,23 @@ from __future__ import annotations
 
 from typing import Any, Final, TypeVar
 
-from .devices import *
-from .groups import *
-from .jobs import *
-from .kind import CHANGE, METADATA, METADATA_CHANGE, RULES, Kind
-from .meta import KubeObject
-from .namespace import *
-from .networking import *
-from .node import *
-from .pod import *
-from .policy import *
-from .scheduling import *
-from .storage import *
-from .validation import names
-from .validation.field_errors import FieldErrors
-from .validation.metadata import IMMUTABLE, check_finalizer_domains, check_metadata, check_metadata_update
-from .wellknown import DEFAULT_NAMESPACE
-from .workloads import *
+from ksched.objects.apis.apps import *
+from ksched.objects.apis.batch import *
+from ksched.objects.apis.devices import *
+from ksched.objects.apis.pod_groups import *
+from ksched.objects.apis.policy import *
+from ksched.objects.apis.scheduling import *
+from ksched.objects.core.namespace import *
+from ksched.objects.core.networking import *
+from ksched.objects.core.node import *
+from ksched.objects.core.pod import *
+from ksched.objects.core.storage import *
+from ksched.objects.machinery.kind import CHANGE, METADATA, METADATA_CHANGE, RULES, Kind
+from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import IMMUTABLE, check_finalizer_domains, check_metadata, check_metadata_update
+from ksched.objects.wellknown import DEFAULT_NAMESPACE
 
 K = TypeVar("K", bound=KubeObject)
 

@@ -30,10 +30,9 @@ from ksched.documents import (
     wrong_value,
 )
 from ksched.errors import InputError, nearest
-
-from .base import KubeModel, camel, json_names, share_fields_set
-from .kinds import KINDS
-from .meta import KubeObject
+from ksched.objects.kinds import KINDS
+from ksched.objects.machinery.base import KubeModel, camel, json_names, share_fields_set
+from ksched.objects.machinery.meta import KubeObject
 
 _SUFFIXES: Final = (".yaml", ".yml", ".json")
 

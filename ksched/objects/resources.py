@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from .base import IdentityCache
-from .quantity import Quantity
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.quantity import Quantity
 
 if TYPE_CHECKING:
-    from .node import NodeStatus
-    from .pod import Container, Pod, PodSpec
+    from ksched.objects.core.node import NodeStatus
+    from ksched.objects.core.pod import Container, Pod, PodSpec
 
 CPU: Final = "cpu"
 MEMORY: Final = "memory"

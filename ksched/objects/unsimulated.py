@@ -4,14 +4,13 @@ An api-server that answers clients from outside keeps them all the same. Runs do
 cache, and its models some milliseconds to import.
 """
 
-from .accounts import SERVICE_ACCOUNT
-from .autoscaling import HORIZONTAL_POD_AUTOSCALER
-from .configuration import CONFIG_MAP, SECRET
-from .definitions import CUSTOM_RESOURCE_DEFINITION
-from .endpoints import ENDPOINTS
-from .events import EVENT
-from .kinds import declare
-from .limits import LIMIT_RANGE, RESOURCE_QUOTA, RUNTIME_CLASS
+from ksched.objects.apis.autoscaling import HORIZONTAL_POD_AUTOSCALER
+from ksched.objects.apis.definitions import CUSTOM_RESOURCE_DEFINITION
+from ksched.objects.core.configuration import CONFIG_MAP, SECRET, SERVICE_ACCOUNT
+from ksched.objects.core.endpoints import ENDPOINTS
+from ksched.objects.core.events import EVENT
+from ksched.objects.core.limits import LIMIT_RANGE, RESOURCE_QUOTA, RUNTIME_CLASS
+from ksched.objects.kinds import declare
 
 UNSIMULATED = (
     CONFIG_MAP,

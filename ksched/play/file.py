@@ -38,7 +38,7 @@ from ksched.objects.kinds import KINDS
 from ksched.objects.manifests import objects_in
 from ksched.objects.unsimulated import UNSIMULATED
 from ksched.play.keys import NodeKeys, PlayKeys, StepKeys
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 
 USUAL_NODES = 3
 _OTHERS = [kind.model for kind in UNSIMULATED]

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import warnings
 
-from ksched.cluster.apiserver.persistent import PersistentClient
+from ksched.cluster.apiserver.client import PersistentClient
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, scheduler_source
+from ksched.features.autoscaling.feature import find_strategies, start_autoscaling
 from ksched.objects import ManifestWarning, Node
 from ksched.play.file import Play, Step
 from ksched.play.observer import Observer
@@ -16,8 +17,6 @@ from ksched.play.record import Record
 from ksched.play.remarks import never_ending, without_effect
 from ksched.play.requests import Requests
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.runs.node_groups import start_autoscaling
-from ksched.runs.strategies import find_strategies
 from ksched.testing.cluster import Cluster
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ksched.cluster.faults.injector import FaultRecord
+from ksched.features.faults.injector import FaultRecord
 
 Spells = list[tuple[int, int | None]]
 """From when until when something was so; the last may last until the end."""

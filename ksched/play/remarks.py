@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ksched.cluster.kubelet.behavior import CONTAINERS, behavior_of
+from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
 from ksched.objects.wellknown import RUNNING
 from ksched.play.record import Record
 from ksched.play.requests import call_name

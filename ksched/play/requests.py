@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ksched.cluster.proxy.connections import Connection
+from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.objects.wellknown import APP_LABEL, RUNNING
 from ksched.play.record import Record, Request
-from ksched.runs.traffic.options import Call, TrafficOptions
 from ksched.sim.kernel import SECOND
 from ksched.testing.cluster import Cluster
 

@@ -16,11 +16,11 @@ import importlib
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from ksched.report.comparison import Comparison, compare
+    from ksched.report.analysis.comparison import Comparison, compare
+    from ksched.report.data.opening import open_results
+    from ksched.report.data.results import Results, Run, RunTables
     from ksched.report.metrics.registry import Metric, all_metrics, find_metric, metric
-    from ksched.report.opening import open_results
     from ksched.report.page.terminal import comparison_table
-    from ksched.report.results import Results, Run, RunTables
     from ksched.report.statistics import PairedDifference, holm, paired_difference
     from ksched.report.write import write_report
 

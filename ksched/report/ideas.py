@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.report.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison
 from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 

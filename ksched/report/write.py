@@ -15,14 +15,14 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from ksched.errors import InputError
-from ksched.report.comparison import Comparison, compare
-from ksched.report.csv_cells import to_csv
-from ksched.report.departures import Departure, departures, departures_table, scores_table
+from ksched.report.analysis.comparison import Comparison, compare
+from ksched.report.analysis.departures import Departure, departures, departures_table, scores_table
+from ksched.report.data.opening import open_results
+from ksched.report.export.load_curves import to_csv
+from ksched.report.export.published import Published
 from ksched.report.metrics.registry import Function, Metric
-from ksched.report.opening import open_results
 from ksched.report.page.section import Section
 from ksched.report.page.sections import all_sections
-from ksched.report.published import Published
 
 MOST_WORKLOADS_AS_FILES = 20
 """Figures of the first so many workloads are written as files; the page has them all."""

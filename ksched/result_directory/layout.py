@@ -45,7 +45,7 @@ TABLES = (
 POLICIES_FILE = "policies.json"
 """What each policy is, in a line (ksched.inspection.policy_ideas)."""
 EXPORTS = ("load-curves",)
-"""Files an experiment may ask for beside its results (ksched.report.exports)."""
+"""Files an experiment may ask for beside its results (ksched.report.export.exports)."""
 RUN_COLUMNS = (
     "run_id",
     "status",

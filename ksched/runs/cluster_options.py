@@ -7,13 +7,13 @@ from typing import Any
 
 from pydantic import BaseModel, Field, SerializerFunctionWrapHandler, model_serializer
 
-from ksched.cluster.autoscaling.options import AutoscalingOptions
 from ksched.cluster.cluster import ClusterConfig
-from ksched.cluster.faults.options import FaultsOptions
 from ksched.cluster.scheduler.scheduler import SchedulerModel
-from ksched.runs.run_time.options import RunTimeOptions
-from ksched.runs.traffic.options import TrafficOptions
-from ksched.runs.usage.options import UsageOptions
+from ksched.features.autoscaling.options import AutoscalingOptions
+from ksched.features.faults.options import FaultsOptions
+from ksched.features.run_time.options import RunTimeOptions
+from ksched.features.traffic.options import TrafficOptions
+from ksched.features.usage.options import UsageOptions
 from ksched.sim.delays import Constant, Exponential, LogNormal, Uniform
 
 

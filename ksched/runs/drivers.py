@@ -13,22 +13,22 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.accounting import derive_accounts
-from ksched.cluster.apiserver.client import Then
-from ksched.cluster.apiserver.persistent import PersistentClient
+from ksched.cluster.apiserver.client import PersistentClient, Then
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.faults import Faults, FaultsOptions
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
 from ksched.errors import InputError
+from ksched.features.faults.feature import fault_table
+from ksched.features.faults.injector import Faults
+from ksched.features.faults.options import FaultsOptions
 from ksched.framework import Decision
 from ksched.objects import KubeObject, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX
-from ksched.runs.fault_log import fault_table
 from ksched.runs.jobs.dependencies import Dependencies
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.jobs.recovery import Recovery
 from ksched.runs.jobs.run_end import RunEnd
 from ksched.runs.node_changes import NodeChanges
-from ksched.runs.recorder import Recorder
+from ksched.runs.recording.recorder import Recorder
 from ksched.runs.run_spec import Progress
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.traces.nodes import NodeChange

@@ -11,8 +11,8 @@ from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from ksched.framework import chance
 from ksched.objects.wellknown import ESTIMATED_RUN
-from ksched.runs.pod_templates import with_pods
 from ksched.traces.pod_metadata import seconds_text
+from ksched.traces.pod_templates import with_pods
 from ksched.traces.replay import Arrival, Replay
 from ksched.traces.run_time_history import predicted_run_times
 from ksched.traces.trace import Trace, column, valid

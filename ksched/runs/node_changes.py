@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ksched.cluster.apiserver.persistent import PersistentClient
+from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.priorities import ADD_NODE
 from ksched.objects import KubeObject, Node, Pod

@@ -12,7 +12,7 @@ from typing import Any, Literal
 import pyarrow as pa
 
 from ksched.framework import SchedulerConfiguration, load_configuration
-from ksched.runs.table_file import TableFile
+from ksched.runs.recording.columns import TableFile
 
 Progress = Callable[[int, int], None]
 """Called now and then with (arrivals handled, arrivals in all)."""

@@ -15,33 +15,28 @@ from typing import Any, NamedTuple
 import pyarrow as pa
 
 from ksched.accounting.audit import audit
-from ksched.cluster.autoscaling.autoscaling import Autoscaling
 from ksched.cluster.cluster import Cluster, kube_scheduler
-from ksched.cluster.kubelet.runtimes import runtime_source
+from ksched.cluster.kubelet.runtime.high_level import runtime_source
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
+from ksched.features.autoscaling.autoscaling import Autoscaling
+from ksched.features.autoscaling.feature import load_strategies, node_costs, source_hashes, start_autoscaling, too_large
+from ksched.features.gangs.feature import GroupLog, with_pod_groups
+from ksched.features.run_time.feature import RunTimeLog, run_time_source, start_run_time
+from ksched.features.traffic.flows import Traffic
+from ksched.features.usage.feature import start_usage
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.metering import Meter
 from ksched.objects import KubeObject, Node
-from ksched.objects.base import forget_results
 from ksched.objects.gpu import allowed_models
+from ksched.objects.machinery.base import forget_results
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.drivers import MODES
-from ksched.runs.group_log import GroupLog
-from ksched.runs.node_groups import node_costs, start_autoscaling, too_large
-from ksched.runs.pod_groups import with_pod_groups
-from ksched.runs.probes import PROBES
-from ksched.runs.recorder import Recorder
+from ksched.runs.recording.probes import PROBES
+from ksched.runs.recording.recorder import Recorder, submitter_table
+from ksched.runs.recording.samples import Shape
 from ksched.runs.replay_options import claims_gpus, make_replay
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
-from ksched.runs.run_time.log import RunTimeLog
-from ksched.runs.run_time.start import run_time_source, start_run_time
-from ksched.runs.samples import Shape
-from ksched.runs.strategies import load_strategies, source_hashes
-from ksched.runs.submitters import submitter_table
-from ksched.runs.traffic.flows import Traffic
-from ksched.runs.usage.start import start_usage
-from ksched.runs.workload_images import with_images
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables import ExpectedPod, UnknownName, compile_spec, noting_unknown_names
@@ -50,6 +45,7 @@ from ksched.traces.gpu_claims import claimable, claimable_node
 from ksched.traces.load import missing_requests
 from ksched.traces.nodes import NodeChange, cluster_nodes, later_nodes, node_changes
 from ksched.traces.pod_metadata import gang_count
+from ksched.traces.pod_templates import with_images
 from ksched.traces.remarks import remarks
 from ksched.traces.replay import Replay
 from ksched.traces.specs import priority_classes, shapes_of

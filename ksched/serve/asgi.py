@@ -15,9 +15,9 @@ from starlette.requests import Request as HttpRequest
 from starlette.routing import Route
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.serve.door import Door, check_size
+from ksched.serve.backend import RealTime, WhileWaiting
+from ksched.serve.handlers.router import Door, check_size
 from ksched.serve.messages import JSON, Request, Response, failure, json_line
-from ksched.serve.pace import RealTime, WhileWaiting
 
 _METHODS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]
 _OPEN = ("/healthz", "/livez", "/readyz", "/version")

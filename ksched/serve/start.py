@@ -12,21 +12,69 @@ from typing import TYPE_CHECKING, Any
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.registry import Resource
 from ksched.cluster.cluster import Cluster, ClusterConfig, kube_scheduler
+from ksched.cluster.controllers.common.events import Recorder
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.etcd.ops import PutIf
 from ksched.cluster.kubelet import Containerd, KubeletConfig
+from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
 from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration
-from ksched.objects import KubeObject, Node, default, read_manifests
+from ksched.objects import KubeObject, Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
 from ksched.objects.unsimulated import UNSIMULATED
-from ksched.serve.kubelet_events import write_kubelet_events
-from ksched.serve.machines import follow_annotations
-from ksched.serve.scheduler_events import write_events
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 
 if TYPE_CHECKING:
     from ksched.runs.simulation import Simulation
+
+
+# Machines that a client switches off and on: ``kubectl annotate node n1 ksched.dev/machine=off``.
+MACHINE = "ksched.dev/machine"
+OFF = "off"
+
+
+def follow_annotations(cluster: Cluster) -> None:
+    """Let the machine of a node fail while its annotation says so."""
+
+    def changed(old: Node, new: Node) -> None:
+        was, is_off = _is_off(old), _is_off(new)
+        if is_off and not was:
+            cluster.kubelets.fail(new.name)
+        elif was and not is_off:
+            cluster.kubelets.recover(new.name)
+
+    cluster.client.informer(Node, on_update=changed)
+
+
+def _is_off(node: Node) -> bool:
+    return node.metadata.annotations.get(MACHINE) == OFF
+
+
+# The kubelets' events in a served cluster: what ``kubectl describe pod`` shows of a pod on its node.
+def write_kubelet_events(cluster: Cluster) -> None:
+    """Let the kubelets of ``cluster`` write events from now on."""
+    recorder = Recorder(cluster.api.client("kubelets"), cluster.clock, enabled=True)
+
+    def write(pod: Pod, kind: str, reason: str, message: str) -> None:
+        recorder.record("kubelet", pod, reason, message, kind)
+
+    cluster.kubelets.on_event.append(write)
+
+
+# The scheduler's events in a served cluster: those below ``kubectl describe pod``.
+def write_events(cluster: Cluster) -> None:
+    """Let the schedulers of ``cluster`` write events from now on."""
+    for scheduler in cluster.schedulers:
+        scheduler.recorders.append(_Events(cluster))
+
+
+class _Events(EventWriter):
+    def __init__(self, cluster: Cluster) -> None:
+        self._recorder = Recorder(cluster.api.client("kube-scheduler"), cluster.clock, enabled=True)
+
+    def write(self, event: PodEvent) -> None:
+        self._recorder.record(event.scheduler, event.pod.pod, event.reason, event.note, event.kind)
+
 
 SERVED_VERSION = "v1.36.2"
 """Of Kubernetes, as ``/version`` has it."""

@@ -20,11 +20,11 @@ from ksched.objects import (
     pod_nonzero_requests,
     pod_requests,
 )
-from ksched.objects.base import IdentityCache
+from ksched.objects.core.volumes import Volume
 from ksched.objects.gpu import device_indices
 from ksched.objects.job_identity import gang_name, job_name
+from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import held_nonzero_requests, held_nonzero_without_sidecars, is_sidecar, resized_requests
-from ksched.objects.volumes import Volume
 from ksched.objects.wellknown import (
     APP_LABEL,
     COMPLETION_INDEX,

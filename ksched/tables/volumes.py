@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ksched.objects.volumes import Volume
+from ksched.objects.core.volumes import Volume
 from ksched.tables.changes import ChangeLog
 
 CLAIM = "persistentVolumeClaim"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from ksched.testing.check import PluginCheck, PluginContractError, check_plugin, plugin_checks
-from ksched.testing.factories import make_node, make_pod, make_table, node_affinity, term
-from ksched.testing.probe import Answer, ask
+from ksched.contract.check import PluginCheck, PluginContractError, check_plugin, plugin_checks
+from ksched.contract.probe import Answer, ask
+from ksched.tables.factories import make_node, make_pod, make_table, node_affinity, term
 
 if TYPE_CHECKING:
     from ksched.testing.cluster import Cluster

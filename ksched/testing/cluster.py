@@ -10,22 +10,22 @@ from pathlib import Path
 from typing import Any
 
 from ksched import cluster
+from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.apiserver.persistent import PersistentClient
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.cluster import kube_scheduler
-from ksched.cluster.faults import Faults
 from ksched.errors import InputError, nearest
+from ksched.features.faults.injector import Faults
+from ksched.features.run_time.feature import start_run_time
+from ksched.features.usage.feature import start_usage
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.variants import with_plugin
 from ksched.objects import KubeObject, Pod, default, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.runs.run_time.start import start_run_time
-from ksched.runs.usage.start import start_usage
 from ksched.sim.delays import parse_duration
 from ksched.sim.kernel import SECOND
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 
 Manifests = str | os.PathLike[str] | KubeObject | Iterable[KubeObject]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, TypeVar
 
 from ksched.objects import KubeObject, default, parse
-from ksched.objects.storage import (
+from ksched.objects.core.storage import (
     CSIDriver,
     CSINode,
     CSIStorageCapacity,
@@ -14,8 +14,8 @@ from ksched.objects.storage import (
     PersistentVolumeClaim,
     StorageClass,
 )
-from ksched.objects.volume_claims import BIND_COMPLETED, SELECTED_NODE, WAIT_FOR_FIRST_CONSUMER
-from ksched.testing.factories import term
+from ksched.objects.core.volume_claims import BIND_COMPLETED, SELECTED_NODE, WAIT_FOR_FIRST_CONSUMER
+from ksched.tables.factories import term
 
 K = TypeVar("K", bound=KubeObject)
 
@@ -65,7 +65,7 @@ def make_volume(
 ) -> PersistentVolume:
     """A volume of the driver ``DRIVER`` with its name as handle, or of another ``source``.
 
-    ``affinity`` are terms of requirements as :func:`~ksched.testing.factories.term` reads them; ``claim`` in "default"
+    ``affinity`` are terms of requirements as :func:`~ksched.tables.factories.term` reads them; ``claim`` in "default"
     is the one it is bound to.
     """
     terms = [term(*((one,) if isinstance(one, str) else one)) for one in affinity]

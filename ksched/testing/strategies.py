@@ -1,4 +1,4 @@
-"""Hypothesis strategies over the generators of :mod:`ksched.testing.clusters`; needs hypothesis installed."""
+"""Hypothesis strategies over the generators of :mod:`ksched.contract.clusters`; needs hypothesis installed."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import TypeVar
 
 from hypothesis import strategies as st
 
+from ksched.contract import clusters
 from ksched.objects import Pod
-from ksched.testing import clusters
 
 T = TypeVar("T")
 

@@ -13,7 +13,7 @@ from typing import Any
 from zlib import crc32
 
 from ksched.objects import KubeObject, Node, NodeDevices
-from ksched.objects.devices import DeviceClass, ResourceClaimTemplate, ResourceSlice
+from ksched.objects.apis.devices import DeviceClass, ResourceClaimTemplate, ResourceSlice
 from ksched.objects.gpu import CLAIMABLE_GPUS_LABEL, CLAIMED_GPU_MILLI, GPU_MILLI, MILLI_PER_GPU, node_devices
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 

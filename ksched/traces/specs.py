@@ -20,7 +20,7 @@ from pydantic import ValidationError
 
 from ksched.errors import InputError
 from ksched.objects import PodSpec, PriorityClass
-from ksched.objects.devices import ResourceClaimTemplate
+from ksched.objects.apis.devices import ResourceClaimTemplate
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.build import MAX_US

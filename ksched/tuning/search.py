@@ -18,8 +18,8 @@ import optuna
 from optuna.distributions import BaseDistribution, CategoricalDistribution, FloatDistribution, IntDistribution
 
 from ksched.experiments.tune_keys import SearchedArgument, TuneKeys
+from ksched.report.analysis.work import WorkBySeed, shortfall
 from ksched.report.metrics.registry import Metric
-from ksched.report.work import WorkBySeed, shortfall
 
 _DIGITS = 4
 """Significant digits of a value that is searched between two numbers: more would say nothing, and read badly."""

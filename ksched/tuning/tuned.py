@@ -17,10 +17,10 @@ from ksched.experiments.runner import run_all
 from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import Sweep, default_output, run_plan
 from ksched.experiments.tune_keys import TuneKeys
-from ksched.report.comparison import pairs_and_work
+from ksched.report.analysis.comparison import pairs_and_work
+from ksched.report.analysis.primary import Key, find_name
+from ksched.report.data.opening import open_results
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
-from ksched.report.opening import open_results
-from ksched.report.primary import Key, find_name
 from ksched.runs.simulation import simulate
 from ksched.tuning.candidates import Values, check_train, for_search, searched_policy, with_candidates
 

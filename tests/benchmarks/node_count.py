@@ -14,7 +14,7 @@ from statistics import median
 from ksched.framework import Framework, default_configuration
 from ksched.objects import Pod, PodSpec
 from ksched.tables import NodeTable, PodView
-from ksched.testing.factories import make_node, make_pod
+from ksched.tables.factories import make_node, make_pod
 from measuring import cpu_seconds, decide
 
 ONE_TEMPLATE, SIGNATURES, ALL_DISTINCT = "one template", "500 signatures", "all distinct"

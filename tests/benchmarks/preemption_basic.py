@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from ksched.framework import Framework, Outcome, default_configuration
 from ksched.objects import Pod
 from ksched.tables import NodeTable, PodView
-from ksched.testing.factories import make_node, make_pod
+from ksched.tables.factories import make_node, make_pod
 
 LOW = make_pod("low", cpu="900m", memory="500Mi", priority=0)
 HIGH = make_pod("high", cpu=3, memory="500Mi", priority=10)

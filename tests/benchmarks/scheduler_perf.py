@@ -17,13 +17,13 @@ from ksched.framework import Framework, default_configuration
 from ksched.framework.listers import Listers
 from ksched.objects import Pod, default, parse
 from ksched.tables import NodeTable, PodView
-from ksched.testing.factories import make_node, make_pod, node_affinity, term
+from ksched.tables.factories import make_node, make_pod, node_affinity, term
 from ksched.testing.storage_factories import claim_volume, make_claim, make_csi_node, make_volume
 
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 SIZES = (500, 1000, 5000)
 Template = Mapping[str, Any]
-"""What :func:`~ksched.testing.factories.make_pod` is given."""
+"""What :func:`~ksched.tables.factories.make_pod` is given."""
 
 
 def affinity(side: str, key: str, labels: Mapping[str, str], *, weight: int | None = None) -> dict[str, Any]:

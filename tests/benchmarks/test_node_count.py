@@ -12,7 +12,7 @@ import time
 import pytest
 from pytest_benchmark.fixture import BenchmarkFixture
 
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 from measuring import decide
 from node_count import (
     ALL_DISTINCT,

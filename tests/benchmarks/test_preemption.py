@@ -17,7 +17,7 @@ from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import default_configuration
 from ksched.objects import Pod
 from ksched.sim import SECOND
-from ksched.testing.factories import make_node, make_pod
+from ksched.tables.factories import make_node, make_pod
 from preemption_basic import HIGH, LOW, VICTIMS, full_framework, preempt_all
 
 pytestmark = pytest.mark.benchmark(timer=time.process_time)

@@ -20,7 +20,7 @@ from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import default_configuration
 from ksched.objects import Job, Pod, default, parse
 from ksched.sim import SECOND
-from ksched.testing.factories import make_node, make_pod
+from ksched.tables.factories import make_node, make_pod
 
 BATCH = 500
 

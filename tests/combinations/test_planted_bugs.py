@@ -53,10 +53,10 @@ BUGS = {
     "kubelets admit everything": Bug(
         "node_capacity",
         "schedulers replicas apiserver_latency",
-        "ksched.cluster.kubelet.admission.Capacity.refusal",
+        "ksched.cluster.kubelet.node.admission.Capacity.refusal",
         do_nothing,
     ),
-    "pods run half their time": Bug("work", "", "ksched.cluster.faults.progress.Progress.start", run_half),
+    "pods run half their time": Bug("work", "", "ksched.cluster.kubelet.execution.progress.Progress.start", run_half),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
     "gangs start pod by pod": Bug("gangs", "gangs", "ksched.traces.pod_metadata.PodMetadata.annotations", ignore_gangs),
     "a broken gang runs on": Bug("gangs", "gangs node_churn", f"{RECOVERY}._restart_gang", do_nothing),
@@ -74,10 +74,12 @@ BUGS = {
     "pairs include unmatched jobs": Bug(
         "paired_differences",
         "rival_refusing_work",
-        "ksched.report.results.RunTables.limited_to",
+        "ksched.report.data.results.RunTables.limited_to",
         lambda original, run, kept: run,
     ),
-    "less work may win": Bug("verdicts", "rival_refusing_work", "ksched.report.comparison.shortfall", do_nothing),
+    "less work may win": Bug(
+        "verdicts", "rival_refusing_work", "ksched.report.analysis.comparison.shortfall", do_nothing
+    ),
 }
 
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from ksched.testing.linearizability import Operation, Register, is_linearizable
+from ksched.verify.linearizability import Operation, Register, is_linearizable
 
 _LINE = re.compile(r"\S+\s+jepsen\.util - (\d+)\s+:(\w+)\s+:(\w+)\s+(.*)")
 _DATA = os.environ.get("KSCHED_DATA")

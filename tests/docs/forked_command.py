@@ -20,7 +20,14 @@ TIMEOUT_S = 300
 FORKS = multiprocessing.get_context("forkserver")
 # Not ksched.cli.app, which asks at its import how wide the terminal is.
 FORKS.set_forkserver_preload(
-    [__name__, "typer", "rich.table", "ksched.experiments.sweep", "ksched.report.charts", "ksched.report.comparison"]
+    [
+        __name__,
+        "typer",
+        "rich.table",
+        "ksched.experiments.sweep",
+        "ksched.report.charts",
+        "ksched.report.analysis.comparison",
+    ]
 )
 
 

@@ -18,10 +18,10 @@ from write_reference import COMMAND, FOLDER, MODELS, pages, shipped_plugins
 
 import ksched
 from ksched.cli.app import app
+from ksched.contract.clauses import CLAUSES
 from ksched.report import write_report
+from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics.registry import all_metrics
-from ksched.report.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
-from ksched.testing.clauses import CLAUSES
 from ksched.traces import schema, write_trace
 from ksched.traces.generate import generate
 from ksched.traces.generator_config import GeneratorConfig

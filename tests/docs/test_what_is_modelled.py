@@ -10,7 +10,8 @@ from typing import get_args
 
 import pytest
 
-from ksched.cluster.controllers import manager, surroundings
+from ksched.cluster.controllers import manager
+from ksched.cluster.controllers import manager as surroundings
 from ksched.objects.kinds import KINDS
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "background" / "what-is-modelled.md").read_text(encoding="utf-8")

@@ -87,7 +87,7 @@ def test_the_same_as_a_data_frame(made):
 
 
 def test_several_directories_are_joined_on_the_axes_they_share(wide, made):
-    from ksched.report.runs import side_by_side
+    from ksched.report.data.runs import side_by_side
 
     frame = side_by_side([made / "one", made / "two"], metrics=["scheduled_pods"], by=["policy"])
     assert list(frame["policy"]) == ["default", "random"]

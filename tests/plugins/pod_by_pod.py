@@ -10,7 +10,7 @@ from collections import defaultdict
 from typing import Any
 
 from ksched.objects import LabelSelectorMatcher, find_untolerated
-from ksched.objects.selectors import node_selector_matches
+from ksched.objects.machinery.selectors import node_selector_matches
 from ksched.tables import AffinityTerm, NodeTable, PodView, terms_of
 
 Verdict = tuple[str, tuple[str, ...]] | None

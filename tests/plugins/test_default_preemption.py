@@ -13,7 +13,7 @@ from ksched.framework import Framework, Outcome, TieBreak, default_configuration
 from ksched.framework.listers import Listers
 from ksched.objects import Pod, PodDisruptionBudget, parse
 from ksched.tables import PodView
-from ksched.testing.factories import make_node, make_pod, make_table
+from ksched.tables.factories import make_node, make_pod, make_table
 
 Placed = dict[str, Any]
 

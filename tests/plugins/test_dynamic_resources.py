@@ -11,8 +11,8 @@ from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.listers import Listers
 from ksched.objects import Pod, default, parse
 from ksched.tables import NodeView, PodView
+from ksched.tables.factories import make_table
 from ksched.testing import ask, make_node, make_pod
-from ksched.testing.factories import make_table
 from ksched_plugins.kubernetes.dynamic_resources import DynamicResources, DynamicResourcesArgs
 
 DRIVER = "gpu.example.com"

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from ksched.objects import Pod, PodGroup, PodSchedulingGroup, Workload, WorkloadReference, parse
-from ksched.objects.groups import gang_of
+from ksched.objects.apis.pod_groups import gang_of
 from ksched.sim import MINUTE, SECOND
 from ksched.testing import Cluster, make_node, make_pod
 from ksched_plugins.groups.gang_scheduling import GangScheduling

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ksched.contract.clusters import World
 from ksched.errors import PluginError
 from ksched.framework import Framework, Profile, TieBreak, default_configuration, load_configuration
 from ksched.framework.configure.registry import find, registered
@@ -18,7 +19,6 @@ from ksched.framework.kubernetes.version import DEFAULT
 from ksched.framework.protocols import implements
 from ksched.objects import Pod
 from ksched.tables import PodView
-from ksched.testing.clusters import World
 from ksched.testing.strategies import Drawn, choosers, pods, worlds
 
 EVENTS = 6

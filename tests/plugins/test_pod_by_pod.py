@@ -6,10 +6,11 @@ import numpy as np
 from hypothesis import HealthCheck, given, settings
 from pod_by_pod import affinity_scores, affinity_verdicts, spread_scores, spread_verdicts
 
+from ksched.contract import clusters
+from ksched.contract.pod_rules import pod_affinity, spread_constraints
+from ksched.contract.probe import Probe
 from ksched.tables import NodeTable, NodeView, PodView
-from ksched.testing import clusters, make_node, make_pod, node_affinity, term
-from ksched.testing.pod_rules import pod_affinity, spread_constraints
-from ksched.testing.probe import Probe
+from ksched.testing import make_node, make_pod, node_affinity, term
 from ksched.testing.strategies import Drawn, choosers
 from ksched_plugins.kubernetes.inter_pod_affinity import InterPodAffinity, InterPodAffinityArgs
 from ksched_plugins.kubernetes.pod_topology_spread import PodTopologySpread, PodTopologySpreadArgs

@@ -26,7 +26,7 @@ from ksched.framework.events import (
 )
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.tables import PodView
-from ksched.testing.factories import make_node, make_pod, node_affinity, term
+from ksched.tables.factories import make_node, make_pod, node_affinity, term
 
 ADD, DELETE, UPDATE, LABEL = Action.ADD, Action.DELETE, Action.UPDATE, Action.UPDATE_NODE_LABEL
 POD_LABEL, TOLERATION = Action.UPDATE_POD_LABEL, Action.UPDATE_POD_TOLERATION

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 import yaml
 
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
 from ksched_plugins.shares.admission import Admission

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ksched.tables import PodView
-from ksched.testing.factories import make_pod
+from ksched.tables.factories import make_pod
 from ksched_plugins.kubernetes.scheduling_gates import SchedulingGates
 
 

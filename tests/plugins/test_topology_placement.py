@@ -11,7 +11,7 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.listers import Listers
 from ksched.framework.pod_groups import GroupName, PodGroupInfo
 from ksched.framework.status import Code
-from ksched.objects.groups import gang_of
+from ksched.objects.apis.pod_groups import gang_of
 from ksched.tables import NodeTable, PodView
 from ksched.testing import make_node, make_pod
 from ksched_plugins.groups.topology_placement import TopologyPlacementArgs, TopologyPlacementGenerator

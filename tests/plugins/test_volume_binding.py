@@ -13,11 +13,11 @@ from ksched.framework.explain.manifests import explain_objects
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.listers import Listers
 from ksched.objects import Pod
-from ksched.objects.storage import PersistentVolume
-from ksched.objects.volume_claims import BIND_COMPLETED, SELECTED_NODE
+from ksched.objects.core.storage import PersistentVolume
+from ksched.objects.core.volume_claims import BIND_COMPLETED, SELECTED_NODE
 from ksched.tables import NodeView, PodView
+from ksched.tables.factories import make_table
 from ksched.testing import Answer, ask, make_node, make_pod
-from ksched.testing.factories import make_table
 from ksched.testing.storage_factories import (
     claim_volume,
     make_capacity,

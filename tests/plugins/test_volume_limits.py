@@ -11,8 +11,8 @@ from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.listers import Listers
 from ksched.objects import Pod
 from ksched.tables import NodeTable, NodeView, PodView
+from ksched.tables.factories import make_table
 from ksched.testing import ask, make_node, make_pod
-from ksched.testing.factories import make_table
 from ksched.testing.storage_factories import (
     DRIVER,
     claim_volume,

@@ -1,19 +1,18 @@
 """What Kubernetes promises holds in random clusters under random faults, and mistakes made on purpose are noticed.
 
-Ten thousand seeds: ``python -m ksched.testing.cluster_swarm --seeds 0:10000``.
+Ten thousand seeds: ``python -m ksched.verify.cluster_swarm --seeds 0:10000``.
 """
 
 from __future__ import annotations
 
 import pytest
 
-from ksched.cluster.faults.options import What
+from ksched.features.faults.options import What
 from ksched.sim.kernel import MINUTE
 from ksched.sim.streams import Streams
-from ksched.testing.cluster_faults import draw_faults
-from ksched.testing.cluster_invariants import INVARIANTS
-from ksched.testing.cluster_mutations import MUTATIONS, Mutation, hunt
-from ksched.testing.cluster_swarm import run
+from ksched.verify.cluster_invariants import INVARIANTS
+from ksched.verify.cluster_mutations import MUTATIONS, Mutation, hunt
+from ksched.verify.cluster_swarm import draw_faults, run
 
 SEEDS_PER_TEST = 25
 

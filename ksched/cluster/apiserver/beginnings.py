@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from ksched.objects.meta import ObjectMeta
-from ksched.objects.namespace import Namespace
-from ksched.objects.scheduling import SYSTEM_CLASSES, PriorityClass
+from ksched.objects.apis.scheduling import SYSTEM_CLASSES, PriorityClass
+from ksched.objects.core.namespace import Namespace
+from ksched.objects.machinery.meta import ObjectMeta
 
 if TYPE_CHECKING:
     from ksched.cluster.apiserver.server import ApiServer

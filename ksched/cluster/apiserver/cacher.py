@@ -14,7 +14,7 @@ from typing import Any
 from ksched.cluster.apiserver.errors import ApiError, gone
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.etcd.ops import KeyValue, WatchBatch
-from ksched.objects.kind import FieldGetter, Kind
+from ksched.objects.machinery.kind import FieldGetter, Kind
 from ksched.sim.kernel import SECOND, Kernel
 
 ADDED = "ADDED"

@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.errors import bad_request, conflict
 from ksched.cluster.clock import Clock
-from ksched.objects.kind import Kind
-from ksched.objects.meta import ObjectMeta
-from ksched.objects.namespace import NAMESPACE, Namespace
+from ksched.objects.core.namespace import NAMESPACE, Namespace
+from ksched.objects.machinery.kind import Kind
+from ksched.objects.machinery.meta import ObjectMeta
 from ksched.sim.kernel import SECOND
 
 BACKGROUND = "Background"

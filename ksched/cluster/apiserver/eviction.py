@@ -9,10 +9,10 @@ from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.deletion import DeleteOptions, check_delete_preconditions
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.clock import Clock
-from ksched.objects.meta import Condition, condition_of
-from ksched.objects.pod import POD, Pod
-from ksched.objects.policy import PodDisruptionBudget
-from ksched.objects.selectors import LabelSelectorMatcher
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects.core.pod import POD, Pod
+from ksched.objects.machinery.meta import Condition, condition_of
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, PENDING
 
 if TYPE_CHECKING:

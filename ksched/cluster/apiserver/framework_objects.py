@@ -13,8 +13,8 @@ from ksched.cluster.apiserver.client import Client
 from ksched.framework import Action, ClusterEvent
 from ksched.framework.listers import Listers
 from ksched.objects import KubeObject, Namespace
-from ksched.objects.kind import Kind
 from ksched.objects.kinds import DECLARED
+from ksched.objects.machinery.kind import Kind
 from ksched.tables import Namespaces
 
 Moved = Callable[[ClusterEvent, Any, Any], object]

@@ -9,7 +9,7 @@ from ksched.cluster.apiserver.cacher import DELETED, ERROR, WatchEvent
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.outages import Unreachable
 from ksched.cluster.apiserver.selection import Selection
-from ksched.objects.meta import KubeObject
+from ksched.objects.machinery.meta import KubeObject
 from ksched.sim.kernel import MILLISECOND, MINUTE, SECOND
 
 if TYPE_CHECKING:

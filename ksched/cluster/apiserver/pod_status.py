@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import cache, lru_cache
 
-from ksched.objects.base import IdentityCache
-from ksched.objects.meta import Condition
-from ksched.objects.pod import PodSpec, PodStatus
+from ksched.objects.core.pod import PodSpec, PodStatus
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.meta import Condition
 from ksched.objects.wellknown import PENDING
 
 _QOS_RESOURCES = ("cpu", "memory")

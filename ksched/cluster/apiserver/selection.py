@@ -8,10 +8,10 @@ from operator import attrgetter
 from typing import Any
 
 from ksched.cluster.apiserver.errors import bad_request
-from ksched.objects.kind import FieldGetter
 from ksched.objects.kinds import DECLARED
-from ksched.objects.meta import KubeObject, LabelSelector
-from ksched.objects.selectors import LabelSelectorMatcher
+from ksched.objects.machinery.kind import FieldGetter
+from ksched.objects.machinery.meta import KubeObject, LabelSelector
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
 
 Predicate = Callable[[Any], bool]
 LabelTest = Callable[[Mapping[str, str]], bool]

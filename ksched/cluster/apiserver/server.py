@@ -30,10 +30,9 @@ from ksched.cluster.apiserver.dry_run import DryRun
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.eviction import Eviction
 from ksched.cluster.apiserver.load import Load
-from ksched.cluster.apiserver.lookup import Lookup
 from ksched.cluster.apiserver.names import Names
 from ksched.cluster.apiserver.outages import Outages
-from ksched.cluster.apiserver.registry import RESOURCES, Resource, Resources
+from ksched.cluster.apiserver.registry import RESOURCES, Lookup, Resource, Resources
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.service_allocation import ServiceAllocator
 from ksched.cluster.apiserver.sizes import Sizes
@@ -43,10 +42,10 @@ from ksched.cluster.etcd.errors import EtcdError
 from ksched.cluster.etcd.ops import DeleteIf, IfResponse, KeyValue, PutIf, Range, RangeResponse, prefix_end
 from ksched.cluster.etcd.server import Etcd
 from ksched.framework.kubernetes.version import DEFAULT_FEATURES, Features
-from ksched.objects.kind import SCALE, STATUS, Kind
-from ksched.objects.meta import KubeObject
-from ksched.objects.networking import Service
-from ksched.objects.pod import Pod
+from ksched.objects.core.networking import Service
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.kind import SCALE, STATUS, Kind
+from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.sim.kernel import SECOND, Kernel

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ksched.cluster.apiserver import errors
-from ksched.objects.networking import SERVICE, Service, ServicePort, ServiceSpec
-from ksched.objects.service_updates import EXTERNAL_NAME, LOAD_BALANCER, has_health_check, has_node_ports
+from ksched.objects.core.networking import SERVICE, Service, ServicePort, ServiceSpec
+from ksched.objects.core.service_updates import EXTERNAL_NAME, LOAD_BALANCER, has_health_check, has_node_ports
 from ksched.objects.validation.field_errors import FieldErrors
 
 ADDRESSES = ipaddress.IPv4Network("10.96.0.0/12")

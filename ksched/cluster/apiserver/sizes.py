@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from ksched.objects.base import IdentityCache, jsonable
+from ksched.objects.machinery.base import IdentityCache, jsonable
 
 _WITHOUT_TEXTS = 250 + 900
 """Metadata without labels and annotations, and a status."""

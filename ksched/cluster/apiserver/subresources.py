@@ -10,9 +10,9 @@ from ksched.cluster.apiserver.registry import RESOURCES
 from ksched.cluster.apiserver.sizes import Sizes
 from ksched.cluster.apiserver.updates import other_uid
 from ksched.cluster.clock import Clock
-from ksched.objects.base import IdentityCache
-from ksched.objects.meta import Condition, with_condition
-from ksched.objects.pod import Pod, PodSpec, PodStatus
+from ksched.objects.core.pod import Pod, PodSpec, PodStatus
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.meta import Condition, with_condition
 
 _MOST_KEPT = 1 << 14
 _NODE_NAME_KEY = len(',"nodeName":""')

@@ -6,14 +6,20 @@ from collections.abc import Callable
 from typing import Any
 
 from ksched.cluster.apiserver import errors, pod_parts
-from ksched.cluster.apiserver.checks import check
 from ksched.cluster.apiserver.deletion import Remove, ready_to_remove
 from ksched.cluster.apiserver.registry import Resource
-from ksched.objects.kind import STATUS, Kind
-from ksched.objects.kinds import default, violations
-from ksched.objects.meta import KubeObject
+from ksched.objects.kinds import DECLARED, default, violations
+from ksched.objects.machinery.kind import STATUS, Kind
+from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.pod_parts import check_ephemeral_update
+
+
+# Validation of what is to be stored.
+def check(obj: KubeObject, old: KubeObject | None = None) -> None:
+    """Validate a new object, or one that is to replace ``old``. Raises ApiError 422."""
+    if violated := violations(obj, old):
+        raise errors.invalid(DECLARED[type(obj)].qualified_name, obj.name, violated)
 
 
 def check_preconditions(resource: Resource, wanted: KubeObject, current: KubeObject) -> None:

@@ -2,36 +2,78 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
+from ksched.cluster.controllers.apps.daemonset import DaemonSetController
+from ksched.cluster.controllers.apps.deployment import DeploymentController
+from ksched.cluster.controllers.apps.horizontal import HorizontalPodAutoscalerController
+from ksched.cluster.controllers.apps.replicaset import ReplicaSetController, ReplicationManager
+from ksched.cluster.controllers.apps.statefulset import StatefulSetController
+from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.controllers.context import Context
-from ksched.cluster.controllers.cronjob import CronJobController
-from ksched.cluster.controllers.daemonset import DaemonSetController
-from ksched.cluster.controllers.deployment import DeploymentController
-from ksched.cluster.controllers.disruption import DisruptionController
-from ksched.cluster.controllers.endpointslice import EndpointSliceController
-from ksched.cluster.controllers.ephemeral_volume import EphemeralVolumeController
-from ksched.cluster.controllers.garbagecollector import GarbageCollector
-from ksched.cluster.controllers.job import JobController
-from ksched.cluster.controllers.nodelifecycle import NodeLifecycleController
-from ksched.cluster.controllers.on_demand import OnDemand
-from ksched.cluster.controllers.persistentvolume import PersistentVolumeController
-from ksched.cluster.controllers.podgc import PodGarbageCollector
-from ksched.cluster.controllers.replicaset import ReplicaSetController
-from ksched.cluster.controllers.replicationcontroller import ReplicationManager
-from ksched.cluster.controllers.resourceclaim import ResourceClaimController
-from ksched.cluster.controllers.statefulset import StatefulSetController
-from ksched.cluster.controllers.tainteviction import TaintEvictionController
-from ksched.cluster.controllers.ttl import TTLController
-from ksched.cluster.controllers.ttl_after_finished import TTLAfterFinishedController
-from ksched.objects.jobs import CronJob
-from ksched.objects.networking import Service
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
-from ksched.objects.storage import PersistentVolumeClaim
-from ksched.objects.workloads import ControllerRevision, DaemonSet, ReplicationController, StatefulSet
-from ksched.sim.kernel import Kernel
+from ksched.cluster.controllers.jobs.cronjob import CronJobController
+from ksched.cluster.controllers.jobs.job import JobController
+from ksched.cluster.controllers.jobs.ttl_after_finished import TTLAfterFinishedController
+from ksched.cluster.controllers.lifecycle.disruption import DisruptionController
+from ksched.cluster.controllers.lifecycle.garbagecollector import GarbageCollector
+from ksched.cluster.controllers.lifecycle.namespace import NamespaceController, ServiceAccountController
+from ksched.cluster.controllers.lifecycle.podgc import PodGarbageCollector
+from ksched.cluster.controllers.lifecycle.resourcequota import ResourceQuotaController
+from ksched.cluster.controllers.nodes.lifecycle import NodeLifecycleController
+from ksched.cluster.controllers.nodes.taints import TaintEvictionController
+from ksched.cluster.controllers.nodes.ttl import TTLController
+from ksched.cluster.controllers.services.endpoints import EndpointsController
+from ksched.cluster.controllers.services.endpointslice import EndpointSliceController
+from ksched.cluster.controllers.services.mirroring import EndpointSliceMirroringController
+from ksched.cluster.controllers.storage.claims import EphemeralVolumeController, VolumeProtectionController
+from ksched.cluster.controllers.storage.persistentvolume import PersistentVolumeController
+from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimController
+from ksched.objects.apis.apps import ControllerRevision, DaemonSet, ReplicationController, StatefulSet
+from ksched.objects.apis.batch import CronJob
+from ksched.objects.core.networking import Service
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.core.storage import PersistentVolumeClaim
+from ksched.objects.machinery.meta import KubeObject
+from ksched.sim.kernel import MILLISECOND, Kernel
+
+# Controllers that exist from the first object of their kind on.
+_POLL = MILLISECOND
+
+
+class OnDemand:
+    """Makes a controller when it gets something to do. Until then no event of a pod has to pass it.
+
+    It starts when the informers know the objects of ``kinds``, as upstream's controllers wait for all of theirs.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        cls: type[KubeObject],
+        make: Callable[[Context], object],
+        *kinds: type[KubeObject],
+    ) -> None:
+        self.controller: object | None = None
+        self._context = context
+        self._make = make
+        self._kinds = kinds
+        self._is_needed = False
+        context.informer(cls).add_handler(on_add=self._needed)
+
+    def _needed(self, obj: KubeObject) -> None:
+        if not self._is_needed:
+            self._is_needed = True
+            self._start()
+
+    def _start(self) -> None:
+        informers = [self._context.informer(cls) for cls in self._kinds]
+        if all(informer.synced for informer in informers):
+            self.controller = self._make(self._context)
+        else:
+            self._context.kernel.call_later(_POLL, self._start)
 
 
 class ControllerManager:
@@ -64,8 +106,25 @@ class ControllerManager:
         self.node_lifecycle = NodeLifecycleController(context)
         self.taint_eviction = TaintEvictionController(context)
         if context.is_whole:
-            from ksched.cluster.controllers.surroundings import start_surroundings  # imports models runs do without
+            from ksched.cluster.controllers.manager import start_surroundings  # imports models runs do without
 
             self.surroundings = start_surroundings(context)
         elif endpoints:
             self.endpoint_slice = OnDemand(context, Service, EndpointSliceController, Node, Pod)
+
+
+# The controllers of what surrounds workloads in a whole cluster.
+#
+# Runs do without them, and without the models of their kinds (:mod:`ksched.objects.unsimulated`).
+def start_surroundings(context: Context) -> tuple[object, ...]:
+    """Start them, and give them back."""
+    return (
+        EndpointsController(context),
+        EndpointSliceController(context),
+        EndpointSliceMirroringController(context),
+        HorizontalPodAutoscalerController(context),
+        NamespaceController(context),
+        ResourceQuotaController(context),
+        ServiceAccountController(context),
+        VolumeProtectionController(context),
+    )

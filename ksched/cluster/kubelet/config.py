@@ -9,8 +9,8 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_valida
 
 from ksched.errors import InputError
 from ksched.objects.kinds import default, violations
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.manifests import parse
-from ksched.objects.quantity import Quantity
 from ksched.sim.delays import Constant, Delay, Duration, LogNormal
 from ksched.sim.kernel import MILLISECOND, MINUTE, SECOND
 

@@ -6,21 +6,19 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from itertools import product
 
-from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.persistent import PersistentClient
+from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig, RuntimeConfig
-from ksched.cluster.kubelet.heartbeats import Heartbeats
-from ksched.cluster.kubelet.host import Host
+from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.cluster.kubelet.kubelet import Kubelet, Listeners
-from ksched.cluster.kubelet.node_status import is_given_up, report_ready
-from ksched.cluster.kubelet.pod_worker import StartUp
-from ksched.cluster.kubelet.processes import Processes
-from ksched.cluster.kubelet.registry import Registry
-from ksched.cluster.kubelet.runtimes import runtime_factory
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
+from ksched.cluster.kubelet.node.status import Heartbeats, is_given_up, report_ready
+from ksched.cluster.kubelet.pods.worker import StartUp
+from ksched.cluster.kubelet.runtime.high_level import runtime_factory
+from ksched.cluster.kubelet.runtime.host import Host
+from ksched.cluster.kubelet.runtime.registry import Registry
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
 

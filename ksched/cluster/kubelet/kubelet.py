@@ -9,24 +9,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
-from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.persistent import PersistentClient
+from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.clock import Clock
-from ksched.cluster.kubelet.admission import Capacity, needs_of
 from ksched.cluster.kubelet.awake import awake
 from ksched.cluster.kubelet.config import KubeletConfig
-from ksched.cluster.kubelet.cri import EXITED, ContainerRuntime, PodSandbox, RuntimeContainer
-from ksched.cluster.kubelet.eviction import EvictionManager
-from ksched.cluster.kubelet.image_manager import ImageManager
-from ksched.cluster.kubelet.node_status import NodeStatusManager
-from ksched.cluster.kubelet.pod_worker import PodWorker, StartUp
-from ksched.cluster.kubelet.runc import KILLED
-from ksched.cluster.kubelet.static_pods import StaticPods
-from ksched.cluster.kubelet.status_manager import StatusManager
-from ksched.cluster.kubelet.use import Used
+from ksched.cluster.kubelet.execution.behavior import Used
+from ksched.cluster.kubelet.node.admission import Capacity, needs_of
+from ksched.cluster.kubelet.node.eviction import EvictionManager
+from ksched.cluster.kubelet.node.image_manager import ImageManager
+from ksched.cluster.kubelet.node.status import NodeStatusManager
+from ksched.cluster.kubelet.pods.static_pods import StaticPods
+from ksched.cluster.kubelet.pods.status_manager import StatusManager
+from ksched.cluster.kubelet.pods.worker import PodWorker, StartUp
+from ksched.cluster.kubelet.runtime.cri import EXITED, ContainerRuntime, PodSandbox, RuntimeContainer
+from ksched.cluster.kubelet.runtime.runc import KILLED
 from ksched.cluster.priorities import KUBELET
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
 from ksched.objects.wellknown import FINISHED, MIRROR_POD, RUNNING
 from ksched.sim.kernel import SECOND, Kernel
 

@@ -9,7 +9,7 @@ from ksched.cluster.proxy.balancers import Balancer, balancer
 from ksched.cluster.proxy.proxies import KubeProxies
 from ksched.cluster.proxy.service_port import Backend, Backends, Reach, ServicePort
 from ksched.errors import InputError
-from ksched.objects.pod import Pod
+from ksched.objects.core.pod import Pod
 from ksched.objects.wellknown import RUNNING
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams

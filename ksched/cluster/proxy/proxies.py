@@ -12,8 +12,8 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.priorities import PROXY
 from ksched.cluster.proxy.config import ProxyConfig
 from ksched.cluster.proxy.service_port import Reach, ServicePort, service_ports
-from ksched.objects.networking import EndpointSlice, Service
-from ksched.objects.node import Node
+from ksched.objects.core.networking import EndpointSlice, Service
+from ksched.objects.core.node import Node
 from ksched.objects.wellknown import SERVICE_NAME, ZONE_LABEL
 from ksched.sim.delays import Sampler
 from ksched.sim.kernel import Kernel

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from ksched.objects.networking import Endpoint, EndpointPort, EndpointSlice, Service
+from ksched.objects.core.networking import Endpoint, EndpointPort, EndpointSlice, Service
 from ksched.sim.kernel import SECOND
 
 HEADLESS = "None"

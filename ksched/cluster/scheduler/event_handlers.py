@@ -4,11 +4,11 @@ pkg/scheduler/eventhandlers.go).
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from ksched.cluster.scheduler.changes import changed, counts_differently, node_change, pod_change, preemption_looks_at
+from ksched.cluster.apiserver.client import Client
 from ksched.cluster.scheduler.gang_members import GangMembers
 from ksched.framework import Action, ClusterEvent
 from ksched.framework.admission import admits
@@ -20,17 +20,86 @@ from ksched.framework.events import (
     NODE,
     NODE_ADD,
     TARGET_POD,
+    UNSCHEDULED_POD_ADD,
     UNSCHEDULED_POD_DELETE,
 )
+from ksched.framework.framework import Framework
+from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.protocols import has_method
-from ksched.objects import Node, Pod
-from ksched.objects.wellknown import GANG
+from ksched.objects import Node, Pod, pod_requests
+from ksched.objects.machinery.meta import condition_of
+from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, GANG
 from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
 from ksched.tables.affinity_terms import terms_of
 
 if TYPE_CHECKING:
     from ksched.cluster.scheduler.scheduler import Scheduler
+
+
+# What changed between two versions of a pod or node, as far as scheduling is concerned.
+def changed(old: Pod, new: Pod) -> bool:
+    """Whether anything but a pending pod's status changed (upstream: isPodUpdated), or its claims have been made."""
+    before, after = old.metadata, new.metadata
+    return (
+        old.spec is not new.spec
+        or before.labels != after.labels
+        or before.annotations != after.annotations
+        or before.deletion_timestamp != after.deletion_timestamp
+        or old.status.resource_claim_statuses is not new.status.resource_claim_statuses
+    )
+
+
+def pod_change(old: Pod, new: Pod) -> Action:
+    """What changed of a pending pod that can matter to its scheduling (upstream: PodSchedulingPropertiesChange)."""
+    action = Action(0)
+    if old.metadata.labels != new.metadata.labels:
+        action |= Action.UPDATE_POD_LABEL
+    if old.status.resource_claim_statuses != new.status.resource_claim_statuses:
+        action |= Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM
+    if old.spec is not new.spec:
+        if len(old.spec.tolerations) != len(new.spec.tolerations):
+            action |= Action.UPDATE_POD_TOLERATION
+        if old.spec.scheduling_gates and not new.spec.scheduling_gates:
+            action |= Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED
+        before, after = pod_requests(old.spec), pod_requests(new.spec)
+        if any(after.get(resource, 0) < amount for resource, amount in before.items()):
+            action |= Action.UPDATE_POD_SCALE_DOWN
+    return action or Action.UPDATE_OTHER
+
+
+def preemption_looks_at(old: Pod, new: Pod) -> bool:
+    """Whether a bound pod's start time or DisruptionTarget changed: the order of eviction depends on both."""
+    before, after = old.status, new.status
+    return before.start_time != after.start_time or (
+        before.conditions is not after.conditions
+        and condition_of(before.conditions, DISRUPTION_TARGET) != condition_of(after.conditions, DISRUPTION_TARGET)
+    )
+
+
+def counts_differently(old: Pod, new: Pod) -> bool:
+    """Whether the table must look at a bound pod again: its spec, labels or deletion changed, not its status."""
+    before, after = old.metadata, new.metadata
+    return (
+        old.spec is not new.spec
+        or before.labels != after.labels
+        or (before.deletion_timestamp is None) != (after.deletion_timestamp is None)
+    )
+
+
+def node_change(old: Node, new: Node) -> Action:
+    """What changed that can matter to scheduling (upstream: nodeSchedulingPropertiesChange)."""
+    action = Action(0)
+    if old.status.allocatable != new.status.allocatable:
+        action |= Action.UPDATE_NODE_ALLOCATABLE
+    if old.metadata.labels != new.metadata.labels:
+        action |= Action.UPDATE_NODE_LABEL
+    if old.spec.taints != new.spec.taints or old.spec.unschedulable != new.spec.unschedulable:
+        action |= Action.UPDATE_NODE_TAINT
+    if old.status.conditions != new.status.conditions:
+        action |= Action.UPDATE_NODE_CONDITION
+    return action
+
 
 _NODE_UPDATES: dict[Action, ClusterEvent] = {}
 
@@ -167,3 +236,58 @@ class EventHandlers:
         """Shard the pods so that those which start together have the same scheduler."""
         _, unit = PodView(pod).start_unit
         return crc32(unit.encode()) % self._instances == self._instance
+
+
+# Telling plugins which pods are over, on which node and how: for policies that learn from what became of pods.
+def tell_of_ended_pods(client: Client, frameworks: Iterable[Framework]) -> None:
+    """Call ``pod_ended`` of those plugins that have it. Without any, nothing is watched.
+
+    The scheduler's own watch leaves out finished pods, as upstream's does, and so never learns how they ended.
+    """
+    plugins = [plugin for framework in frameworks for plugin in framework.plugins.values()]
+    asking = [plugin for plugin in plugins if has_method(plugin, "pod_ended")]
+
+    def tell(pod: Pod) -> None:
+        if pod.spec.node_name:
+            for plugin in asking:
+                call_plugin(plugin, "pod_ended", PodView(pod), pod.spec.node_name, pod.status.phase)
+
+    def updated(old: Pod, new: Pod) -> None:
+        if new.status.phase in FINISHED and old.status.phase not in FINISHED:
+            tell(new)
+
+    def deleted(pod: Pod) -> None:
+        if pod.status.phase not in FINISHED:
+            tell(pod)
+
+    if asking:
+        client.informer(Pod, on_update=updated, on_delete=deleted)
+
+
+# Which pods there are of each group, for schedulers with a plugin that asks for them.
+Told = Callable[[Pod], None]
+Changed = Callable[[Pod, Pod], None]
+PodHandlers = tuple[Told, Changed, Told]
+
+
+def following(groups: PodGroups, moved: Callable[..., None], added: Told, updated: Changed, gone: Told) -> PodHandlers:
+    """The scheduler's event handlers for pods, after which ``groups`` is up to date.
+
+    A pod without a node that comes is an event for those that wait for it (upstream: addPodToSchedulingQueue).
+    """
+
+    def on_add(pod: Pod) -> None:
+        groups.put(pod)
+        added(pod)
+        if not pod.spec.node_name and GroupName.of(pod) is not None:
+            moved(UNSCHEDULED_POD_ADD, None, pod)
+
+    def on_update(old: Pod, new: Pod) -> None:
+        groups.put(new)
+        updated(old, new)
+
+    def on_delete(pod: Pod) -> None:
+        groups.remove(pod)
+        gone(pod)
+
+    return on_add, on_update, on_delete

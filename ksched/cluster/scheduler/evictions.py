@@ -13,7 +13,7 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.scheduler.event_recorder import EventRecorder
 from ksched.framework.preempt.nominator import Nominator
 from ksched.objects import Condition, Pod
-from ksched.objects.meta import with_condition
+from ksched.objects.machinery.meta import with_condition
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER
 from ksched.tables import PodView
 

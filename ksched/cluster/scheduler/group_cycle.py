@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
-from ksched.cluster.scheduler.other_pods import DeferredActivations, OtherPods
+from ksched.cluster.scheduler.held_pods import DeferredActivations, OtherPods
 from ksched.framework import Decision, Framework, Outcome, PostFilterResult, QueuedPod, Rejection, Status
 from ksched.framework.binding_cycle import failure
 from ksched.framework.decide.invoke import call_plugin
@@ -31,7 +31,7 @@ from ksched.framework.protocols import has_method
 from ksched.framework.signing import sign_pod
 from ksched.framework.status import Code
 from ksched.objects import Condition, PodGroup
-from ksched.objects.meta import condition_of, with_condition
+from ksched.objects.machinery.meta import condition_of, with_condition
 from ksched.sim.delays import Sampler
 from ksched.sim.kernel import Kernel
 from ksched.tables import NodeView

@@ -18,16 +18,12 @@ from ksched.cluster.apiserver.framework_objects import start_informers
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
-from ksched.cluster.scheduler.binding import BindingCycles
-from ksched.cluster.scheduler.ended_pods import tell_of_ended_pods
-from ksched.cluster.scheduler.event_handlers import EventHandlers
+from ksched.cluster.scheduler.binding import BindingCycles, PluginApi
+from ksched.cluster.scheduler.event_handlers import EventHandlers, PodHandlers, following, tell_of_ended_pods
 from ksched.cluster.scheduler.event_recorder import EventRecorder
 from ksched.cluster.scheduler.evictions import Evictions
 from ksched.cluster.scheduler.group_cycle import GroupCycles, Steps, judges_of
-from ksched.cluster.scheduler.group_pods import PodHandlers, following
-from ksched.cluster.scheduler.held_pods import HeldPods
-from ksched.cluster.scheduler.other_pods import OtherPods
-from ksched.cluster.scheduler.plugin_api import PluginApi
+from ksched.cluster.scheduler.held_pods import HeldPods, OtherPods
 from ksched.cluster.scheduler.progress import Progress, StallDetector
 from ksched.framework import (
     Action,
@@ -57,7 +53,7 @@ from ksched.framework.queue import Place
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.requirements import check_scheduler_count
 from ksched.objects import Condition, Node, Pod
-from ksched.objects.meta import condition_of, with_condition
+from ksched.objects.machinery.meta import condition_of, with_condition
 from ksched.sim.delays import Constant, Delay, Sampler
 from ksched.sim.kernel import Kernel, Timer
 from ksched.sim.streams import Streams

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from ksched.errors import nearest
 from ksched.framework.explain.given import Given
 from ksched.objects import KubeObject, Pod, amount, pod_requests, shown
-from ksched.objects.limits import LimitRange, LimitRangeItem, ResourceQuota, RuntimeClass
-from ksched.objects.pod import Container, PodSpec
-from ksched.objects.scheduling import PriorityClass, priority_class
+from ksched.objects.apis.scheduling import PriorityClass, priority_class
+from ksched.objects.core.limits import LimitRange, LimitRangeItem, ResourceQuota, RuntimeClass
+from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.validation.quantities import overcommit_allowed
 from ksched.objects.wellknown import FINISHED
 

@@ -8,7 +8,7 @@ from ksched.framework.explain.explain import explain
 from ksched.framework.explain.obstacles import Obstacle
 from ksched.framework.framework import Framework
 from ksched.objects import Node, Pod
-from ksched.objects.storage import CSINode
+from ksched.objects.core.storage import CSINode
 from ksched.objects.wellknown import HOSTNAME_LABEL, MIRROR_POD
 from ksched.tables import PodView
 

@@ -13,11 +13,7 @@ from ksched.errors import InputError, nearest
 from ksched.framework.explain.given import Given
 from ksched.framework.explain.settled import default_class
 from ksched.objects import KubeObject, ObjectMeta, OwnerReference, Pod, PodTemplateSpec, Toleration, default
-from ksched.objects.jobs import JOB_NAME_LABEL, CronJob, Job
-from ksched.objects.storage import PersistentVolumeClaim, StorageClass
-from ksched.objects.volume_claims import WAIT_FOR_FIRST_CONSUMER
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, REVISION_ANNOTATION, TEMPLATE_HASH_LABEL
-from ksched.objects.workloads import (
+from ksched.objects.apis.apps import (
     DaemonSet,
     Deployment,
     ReplicaSet,
@@ -25,6 +21,10 @@ from ksched.objects.workloads import (
     StatefulSet,
     with_claims,
 )
+from ksched.objects.apis.batch import JOB_NAME_LABEL, CronJob, Job
+from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
+from ksched.objects.core.volume_claims import WAIT_FOR_FIRST_CONSUMER
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, REVISION_ANNOTATION, TEMPLATE_HASH_LABEL
 
 _NEW_HASH: Final = "new"
 

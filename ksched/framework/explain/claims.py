@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from ksched.errors import nearest
 from ksched.framework.explain.given import Given
 from ksched.objects import Pod
-from ksched.objects.storage import CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
-from ksched.objects.volume_claims import (
+from ksched.objects.core.storage import CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
+from ksched.objects.core.volume_claims import (
     AVAILABLE,
     NO_PROVISIONER,
     WAIT_FOR_FIRST_CONSUMER,

@@ -16,11 +16,11 @@ from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import Features, known_versions
 from ksched.framework.listers import Listers
 from ksched.objects import KubeObject, Namespace, Node, Pod, PriorityClass, default, validate
+from ksched.objects.apis.scheduling import priority_class
+from ksched.objects.core.label_keys import merge_label_keys
+from ksched.objects.core.limits import OF_ADMISSION
+from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.kinds import violations
-from ksched.objects.label_keys import merge_label_keys
-from ksched.objects.limits import OF_ADMISSION
-from ksched.objects.scheduling import priority_class
-from ksched.objects.storage import PersistentVolumeClaim
 from ksched.objects.validation.quantities import LIMIT_WANTED, MAX_AMOUNT
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED
 from ksched.tables import NodeTable, PodView

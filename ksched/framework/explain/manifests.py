@@ -21,8 +21,8 @@ from ksched.framework.explain.replicas import find_replicas
 from ksched.framework.explain.settled import settle, settle_ephemeral
 from ksched.framework.framework import Framework
 from ksched.objects import KubeObject, Node, Pod
+from ksched.objects.apis.apps import DaemonSet, StatefulSet
 from ksched.objects.wellknown import FINISHED
-from ksched.objects.workloads import DaemonSet, StatefulSet
 from ksched.tables import PodView
 
 

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from ksched.framework.decisions import Decision
 from ksched.framework.explain.given import Given
 from ksched.objects import KubeObject, Namespace, Pod, PodAffinityTerm
-from ksched.objects.devices import ResourceClaim
-from ksched.objects.limits import RuntimeClass
-from ksched.objects.policy import PodDisruptionBudget
-from ksched.objects.scheduling import PriorityClass, priority_class
-from ksched.objects.storage import CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass
-from ksched.objects.volume_claims import NO_PROVISIONER, class_of
-from ksched.objects.workloads import ReplicaSet, ReplicationController, StatefulSet
+from ksched.objects.apis.apps import ReplicaSet, ReplicationController, StatefulSet
+from ksched.objects.apis.devices import ResourceClaim
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects.apis.scheduling import PriorityClass, priority_class
+from ksched.objects.core.limits import RuntimeClass
+from ksched.objects.core.storage import CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass
+from ksched.objects.core.volume_claims import NO_PROVISIONER, class_of
 from ksched.tables import PodView
 from ksched.tables.volumes import claim_name
 

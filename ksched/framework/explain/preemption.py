@@ -10,7 +10,7 @@ from ksched.framework.decisions import Decision
 from ksched.framework.explain.given import Given, first
 from ksched.framework.framework import Framework
 from ksched.objects import LabelSelectorMatcher, Pod
-from ksched.objects.policy import PodDisruptionBudget
+from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.tables import PodView
 
 _CRITERIA = (

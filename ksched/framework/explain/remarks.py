@@ -13,8 +13,8 @@ from ksched.framework.explain.given import Given, first
 from ksched.framework.explain.preemption import find_broken
 from ksched.framework.framework import Framework
 from ksched.objects import CPU, MEMORY, shown
-from ksched.objects.devices import ResourceSlice
-from ksched.objects.selectors import IN
+from ksched.objects.apis.devices import ResourceSlice
+from ksched.objects.machinery.selectors import IN
 from ksched.tables import NodeTable, NodeView, PodView
 
 

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from ksched.framework.explain.given import Given, count, first
 from ksched.framework.framework import Framework
 from ksched.objects import KubeObject, LabelSelectorMatcher, Pod
-from ksched.objects.jobs import JOB_NAME_LABEL, CronJob, Job
+from ksched.objects.apis.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
+from ksched.objects.apis.batch import JOB_NAME_LABEL, CronJob, Job
 from ksched.objects.wellknown import FINISHED
-from ksched.objects.workloads import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from ksched.tables import PodView
 
 _MOST = 500

@@ -10,14 +10,14 @@ from collections.abc import Iterator
 
 from ksched.framework.explain.given import Given
 from ksched.objects import LabelSelectorMatcher, ObjectMeta, OwnerReference, Pod, default
-from ksched.objects.policy import PodDisruptionBudget
-from ksched.objects.storage import (
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects.core.storage import (
     CSIPersistentVolumeSource,
     PersistentVolume,
     PersistentVolumeClaim,
     StorageClass,
 )
-from ksched.objects.volume_claims import (
+from ksched.objects.core.volume_claims import (
     AVAILABLE,
     BETA_CLASS,
     BIND_COMPLETED,

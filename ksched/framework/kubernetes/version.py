@@ -84,7 +84,7 @@ class Features(_Data):
 
     @property
     def merged_label_keys(self) -> dict[str, bool]:
-        """In whose selectors the api-server merges label keys: arguments of :mod:`ksched.objects.label_keys`."""
+        """In whose selectors the api-server merges label keys: arguments of :mod:`ksched.objects.core.label_keys`."""
         return {
             "affinity": self.match_label_keys_in_pod_affinity,
             "spread": self.match_label_keys_in_spread_selector,

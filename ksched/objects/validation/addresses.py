@@ -5,8 +5,8 @@ from __future__ import annotations
 import functools
 import ipaddress
 
-from . import names
-from .field_errors import FieldErrors
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
 
 
 def check_endpoint_ip(errors: FieldErrors, path: str, text: str) -> None:

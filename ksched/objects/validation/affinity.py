@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from ksched.objects.selectors import (
+from ksched.objects.core.tolerations import NO_EXECUTE, TAINT_EFFECTS
+from ksched.objects.machinery.selectors import (
     GT,
     IN,
     LABEL_OPERATORS,
@@ -15,16 +16,13 @@ from ksched.objects.selectors import (
     NodeSelectorRequirement,
     NodeSelectorTerm,
 )
-from ksched.objects.tolerations import NO_EXECUTE, TAINT_EFFECTS
-
-from . import names
-from .field_errors import FieldErrors
-from .metadata import check_label_selector, check_value_count
-from .values import check
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import check_label_selector, check_value_count
+from ksched.objects.validation.values import check
 
 if TYPE_CHECKING:
-    from ksched.objects.meta import LabelSelector
-    from ksched.objects.pod import (
+    from ksched.objects.core.pod import (
         Affinity,
         NodeAffinity,
         PodAffinity,
@@ -33,6 +31,7 @@ if TYPE_CHECKING:
         Toleration,
         TopologySpreadConstraint,
     )
+    from ksched.objects.machinery.meta import LabelSelector
 
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from . import names
-from .field_errors import FieldErrors
-from .values import check
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check
 
 if TYPE_CHECKING:
-    from ksched.objects.autoscaling import (
+    from ksched.objects.apis.autoscaling import (
         CrossVersionObjectReference,
         HorizontalPodAutoscaler,
         MetricIdentifier,

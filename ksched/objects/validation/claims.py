@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from . import names
-from .field_errors import FieldErrors
-from .metadata import check_label_selector, check_labels
-from .values import check
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import check_label_selector, check_labels
+from ksched.objects.validation.values import check
 
 if TYPE_CHECKING:
-    from ksched.objects.storage_claims import PersistentVolumeClaimSpec
-    from ksched.objects.volumes import PersistentVolumeClaimTemplate
+    from ksched.objects.core.volumes import PersistentVolumeClaimSpec, PersistentVolumeClaimTemplate
 
 _ACCESS_MODES: Final = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 VOLUME_MODES: Final = ("Block", "Filesystem")

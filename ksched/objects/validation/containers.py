@@ -5,21 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from ksched.objects.core.settings import ContainerResizePolicy, ContainerRestartRuleOnExitCodes
 from ksched.objects.resources import is_sidecar
-from ksched.objects.settings import ContainerResizePolicy, ContainerRestartRuleOnExitCodes
-
-from . import names
-from .environment import check_variable_sources, check_variables
-from .field_errors import FieldErrors
-from .mounts import check_devices, check_mounts
-from .probes import check_lifecycle, check_probes
-from .quantities import check_requirements
-from .security import check_container_security
-from .values import PROTOCOLS, check, read
+from ksched.objects.validation import names
+from ksched.objects.validation.environment import check_variable_sources, check_variables
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.mounts import check_devices, check_mounts
+from ksched.objects.validation.probes import check_lifecycle, check_probes
+from ksched.objects.validation.quantities import check_requirements
+from ksched.objects.validation.security import check_container_security
+from ksched.objects.validation.values import PROTOCOLS, check, read
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import Container, ContainerPort, EphemeralContainer, PodSpec
-    from ksched.objects.volumes import Volume
+    from ksched.objects.core.pod import Container, ContainerPort, EphemeralContainer, PodSpec
+    from ksched.objects.core.volumes import Volume
 
 _PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")
 

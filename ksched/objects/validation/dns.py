@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.settings import PodDNSConfig
-
-from . import names
-from .field_errors import FieldErrors
-from .values import check, read, search_domain
+from ksched.objects.core.settings import PodDNSConfig
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check, read, search_domain
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import HostAlias, PodSpec
+    from ksched.objects.core.pod import HostAlias, PodSpec
 
 _MOST_NAMESERVERS: Final = 3
 _MOST_SEARCHES: Final = 32

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from . import names
-from .addresses import check_endpoint_ip
-from .field_errors import FieldErrors
-from .metadata import check_labels
-from .values import PROTOCOLS, check
+from ksched.objects.validation import names
+from ksched.objects.validation.addresses import check_endpoint_ip
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import check_labels
+from ksched.objects.validation.values import PROTOCOLS, check
 
 if TYPE_CHECKING:
-    from ksched.objects.networking import Endpoint, EndpointSlice
+    from ksched.objects.core.networking import Endpoint, EndpointSlice
 
 _ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
 _MAX_ENDPOINTS: Final = 1000

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.settings import (
+from ksched.objects.core.settings import (
     EnvFromSource,
     EnvVarSource,
     FileKeySelector,
@@ -14,13 +14,12 @@ from ksched.objects.settings import (
     ObjectFieldSelector,
     ResourceFieldSelector,
 )
-
-from . import names
-from .field_errors import FieldErrors
-from .values import check, check_no_backsteps, read
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check, check_no_backsteps, read
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import EnvVar
+    from ksched.objects.core.pod import EnvVar
 
 VARIABLE_FIELDS: Final = (
     "metadata.name",

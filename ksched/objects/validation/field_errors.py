@@ -7,10 +7,9 @@ from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from ksched.errors import InputError
-from ksched.objects.base import KubeModel, jsonable
-from ksched.objects.quantity import Quantity
-
-from . import names
+from ksched.objects.machinery.base import KubeModel, jsonable
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.validation import names
 
 _SHOWN = 10
 _LONGEST = 400

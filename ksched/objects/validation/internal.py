@@ -12,7 +12,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Any, Final
 
-from ksched.objects.base import KubeModel, jsonable
+from ksched.objects.machinery.base import KubeModel, jsonable
 
 _ZERO: Final = {"string": "", "UID": "", "int32": 0, "int64": 0, "bool": False, "IntOrString": 0, "Quantity": "0"}
 _OF_HOST: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace", "hostUsers")

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from .field_errors import FieldErrors
-from .indexes import count_indexes, first_common
-from .internal import internal
-from .jobs import INDEXED
-from .metadata import IMMUTABLE
-from .values import omitted
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.indexes import count_indexes, first_common
+from ksched.objects.validation.internal import internal
+from ksched.objects.validation.jobs import INDEXED
+from ksched.objects.validation.metadata import IMMUTABLE
+from ksched.objects.validation.values import omitted
 
 if TYPE_CHECKING:
-    from ksched.objects.jobs import Job, JobSpec, JobStatus, UncountedTerminatedPods
+    from ksched.objects.apis.batch import Job, JobSpec, JobStatus, UncountedTerminatedPods
 
 COMPLETE: Final = "Complete"
 FAILED: Final = "Failed"

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .field_errors import FieldErrors
-from .internal import internal
-from .job_status import SUSPENDED
-from .jobs import INDEXED, check_job
-from .metadata import IMMUTABLE
-from .templates import as_written
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.internal import internal
+from ksched.objects.validation.job_status import SUSPENDED
+from ksched.objects.validation.jobs import INDEXED, check_job
+from ksched.objects.validation.metadata import IMMUTABLE
+from ksched.objects.validation.templates import as_written
 
 if TYPE_CHECKING:
-    from ksched.objects.jobs import Job, JobSpec
-    from ksched.objects.pod import Affinity, Container, PodTemplateSpec
+    from ksched.objects.apis.batch import Job, JobSpec
+    from ksched.objects.core.pod import Affinity, Container, PodTemplateSpec
 
 
 def check_job_update(errors: FieldErrors, new: Job, old: Job) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.cron import is_time_zone, parse_schedule
-from ksched.objects.settings import (
+from ksched.objects.apis.cron import is_time_zone, parse_schedule
+from ksched.objects.core.settings import (
     OnExitCodes,
     OnPodCondition,
     PodFailurePolicy,
@@ -14,17 +14,16 @@ from ksched.objects.settings import (
     SuccessPolicy,
     SuccessPolicyRule,
 )
-
-from . import names
-from .field_errors import FieldErrors
-from .indexes import count_indexes
-from .internal import internal
-from .metadata import check_label_selector
-from .templates import as_written, check_selected, check_template, is_new
-from .values import check, check_count, omitted, read
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.indexes import count_indexes
+from ksched.objects.validation.internal import internal
+from ksched.objects.validation.metadata import check_label_selector
+from ksched.objects.validation.templates import as_written, check_selected, check_template, is_new
+from ksched.objects.validation.values import check, check_count, omitted, read
 
 if TYPE_CHECKING:
-    from ksched.objects.jobs import CronJob, Job, JobSpec
+    from ksched.objects.apis.batch import CronJob, Job, JobSpec
 
 INDEXED: Final = "Indexed"
 

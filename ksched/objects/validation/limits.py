@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import CPU, MEMORY, PODS
-
-from . import names
-from .affinity import check_tolerations
-from .field_errors import FieldErrors
-from .metadata import IMMUTABLE, check_labels
-from .quantities import (
+from ksched.objects.validation import names
+from ksched.objects.validation.affinity import check_tolerations
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import IMMUTABLE, check_labels
+from ksched.objects.validation.quantities import (
     CONTAINER_RESOURCES,
     COUNTED,
     check_amount,
@@ -20,10 +19,10 @@ from .quantities import (
     check_resource_name,
     overcommit_allowed,
 )
-from .values import check
+from ksched.objects.validation.values import check
 
 if TYPE_CHECKING:
-    from ksched.objects.limits import (
+    from ksched.objects.core.limits import (
         LimitRange,
         LimitRangeItem,
         ResourceQuota,

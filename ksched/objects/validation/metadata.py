@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from ksched.objects.base import camel
-from ksched.objects.meta import KubeObject, LabelSelector, ObjectMeta, OwnerReference
-from ksched.objects.selectors import DOES_NOT_EXIST, EXISTS, IN, LABEL_OPERATORS, NOT_IN
-
-from . import names
-from .field_errors import FieldErrors
+from ksched.objects.machinery.base import camel
+from ksched.objects.machinery.meta import KubeObject, LabelSelector, ObjectMeta, OwnerReference
+from ksched.objects.machinery.selectors import DOES_NOT_EXIST, EXISTS, IN, LABEL_OPERATORS, NOT_IN
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
 
 _MAX_ANNOTATIONS: Final = 256 * 1024
 """Bytes of all annotations of an object."""

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from .field_errors import FieldErrors
-from .values import check_relative
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check_relative
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import Container, VolumeMount
-    from ksched.objects.volumes import Volume
+    from ksched.objects.core.pod import Container, VolumeMount
+    from ksched.objects.core.volumes import Volume
 
 _PROPAGATIONS: Final = ("Bidirectional", "HostToContainer", "None")
 _RECURSIVE_READ_ONLY: Final = ("Disabled", "Enabled", "IfPossible")

@@ -5,19 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import is_native
-
-from . import names
-from .claims import check_claim_spec
-from .field_errors import FieldErrors
-from .internal import differences
-from .metadata import IMMUTABLE
-from .values import check
+from ksched.objects.validation import names
+from ksched.objects.validation.claims import check_claim_spec
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.internal import differences
+from ksched.objects.validation.metadata import IMMUTABLE
+from ksched.objects.validation.values import check
 
 if TYPE_CHECKING:
-    from ksched.objects.storage import PersistentVolumeClaim
-    from ksched.objects.storage_claims import PersistentVolumeClaimSpec
+    from ksched.objects.core.storage import PersistentVolumeClaim
+    from ksched.objects.core.volumes import PersistentVolumeClaimSpec
 
 _STORAGE: Final = "storage"
 _NOTHING: Final = Quantity.of(0)

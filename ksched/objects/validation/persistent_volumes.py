@@ -5,19 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
+from ksched.objects.validation import names
+from ksched.objects.validation.affinity import check_node_selector
+from ksched.objects.validation.claims import VOLUME_MODES, check_access_modes
+from ksched.objects.validation.field_errors import FieldErrors, shown
+from ksched.objects.validation.internal import differences, internal
+from ksched.objects.validation.metadata import IMMUTABLE
+from ksched.objects.validation.values import check, check_no_backsteps
+from ksched.objects.validation.volumes import check_csi_driver, check_host_path, check_nfs
 from ksched.objects.wellknown import BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL
 
-from . import names
-from .affinity import check_node_selector
-from .claims import VOLUME_MODES, check_access_modes
-from .field_errors import FieldErrors, shown
-from .internal import differences, internal
-from .metadata import IMMUTABLE
-from .values import check, check_no_backsteps
-from .volumes import check_csi_driver, check_host_path, check_nfs
-
 if TYPE_CHECKING:
-    from ksched.objects.storage import (
+    from ksched.objects.core.storage import (
         CSIPersistentVolumeSource,
         LocalVolumeSource,
         PersistentVolume,

@@ -6,14 +6,13 @@ import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from ksched.objects.validation.containers import all_containers
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check_relative
 from ksched.objects.wellknown import DELETION_COST, MIRROR_POD
 
-from .containers import all_containers
-from .field_errors import FieldErrors
-from .values import check_relative
-
 if TYPE_CHECKING:
-    from ksched.objects.pod import PodSpec
+    from ksched.objects.core.pod import PodSpec
 
 APP_ARMOR: Final = "container.apparmor.security.beta.kubernetes.io/"
 """Followed by a container's name: its AppArmor profile, before there was a field for it."""

@@ -6,15 +6,14 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ksched.objects.resources import CPU, MEMORY, is_sidecar
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.internal import differences
+from ksched.objects.validation.pod_updates import check_annotation_changes
 from ksched.objects.wellknown import MIRROR_POD
 
-from .field_errors import FieldErrors
-from .internal import differences
-from .pod_updates import check_annotation_changes
-
 if TYPE_CHECKING:
-    from ksched.objects.pod import Container, Pod, PodSpec, ResourceRequirements
-    from ksched.objects.quantity import Quantity
+    from ksched.objects.core.pod import Container, Pod, PodSpec, ResourceRequirements
+    from ksched.objects.machinery.quantity import Quantity
 
 
 def check_ephemeral_update(errors: FieldErrors, new: Pod, old: Pod) -> None:

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from ksched.objects.validation.affinity import REQUIRED, check_tolerations
+from ksched.objects.validation.containers import check_image
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.internal import differences, internal
+from ksched.objects.validation.pod_annotations import APP_ARMOR
+from ksched.objects.validation.values import MAX_INT32
 from ksched.objects.wellknown import MIRROR_POD
 
-from .affinity import REQUIRED, check_tolerations
-from .containers import check_image
-from .field_errors import FieldErrors
-from .internal import differences, internal
-from .pod_annotations import APP_ARMOR
-from .values import MAX_INT32
-
 if TYPE_CHECKING:
-    from ksched.objects.pod import (
+    from ksched.objects.core.pod import (
         Affinity,
         Container,
         NodeAffinity,
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
         PodSpec,
         Toleration,
     )
-    from ksched.objects.selectors import NodeSelectorTerm
+    from ksched.objects.machinery.selectors import NodeSelectorTerm
 
 _UPDATABLE: Final = (
     "`spec.containers[*].image`",

@@ -6,14 +6,13 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Final
 
 from ksched.errors import InputError
-from ksched.objects.base import IdentityCache
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, device_indices, gpu_request
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import HUGE_PAGES, containers_limits, containers_nano, pod_requests
-
-from . import names
-from .affinity import check_affinity, check_spread_constraints, check_tolerations
-from .containers import (
+from ksched.objects.validation import names
+from ksched.objects.validation.affinity import check_affinity, check_spread_constraints, check_tolerations
+from ksched.objects.validation.containers import (
     Surroundings,
     all_containers,
     check_containers,
@@ -21,17 +20,17 @@ from .containers import (
     check_image,
     check_init_containers,
 )
-from .dns import check_dns_config, check_host_aliases, check_hostname_override
-from .field_errors import FieldErrors
-from .metadata import check_labels
-from .pod_annotations import check_pod_annotations, check_profiles_agree
-from .quantities import MAX_AMOUNT, check_overhead, check_pod_resource_name, check_requirements
-from .security import check_host_processes, check_host_users, check_os, check_pod_security
-from .values import MAX_INT32, check
-from .volumes import check_volumes
+from ksched.objects.validation.dns import check_dns_config, check_host_aliases, check_hostname_override
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import check_labels
+from ksched.objects.validation.pod_annotations import check_pod_annotations, check_profiles_agree
+from ksched.objects.validation.quantities import MAX_AMOUNT, check_overhead, check_pod_resource_name, check_requirements
+from ksched.objects.validation.security import check_host_processes, check_host_users, check_os, check_pod_security
+from ksched.objects.validation.values import MAX_INT32, check
+from ksched.objects.validation.volumes import check_volumes
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import Container, Pod, PodResourceClaim, PodSchedulingGate, PodSpec
+    from ksched.objects.core.pod import Container, Pod, PodResourceClaim, PodSchedulingGate, PodSpec
 
 _DNS_POLICIES: Final = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 

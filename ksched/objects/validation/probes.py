@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.settings import (
+from ksched.objects.core.settings import (
     ExecAction,
     HTTPGetAction,
     Lifecycle,
@@ -13,12 +13,11 @@ from ksched.objects.settings import (
     SleepAction,
     TCPSocketAction,
 )
-
-from .field_errors import FieldErrors
-from .values import check, check_port, http_header, read
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check, check_port, http_header, read
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import Container, GRPCAction, Probe
+    from ksched.objects.core.pod import Container, GRPCAction, Probe
 
 _SCHEMES: Final = ("HTTP", "HTTPS")
 

@@ -5,15 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, HUGE_PAGES, MEMORY, PODS, amount, is_native
-
-from . import names
-from .field_errors import FieldErrors
-from .values import check
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import ResourceClaimReference, ResourceRequirements
+    from ksched.objects.core.pod import ResourceClaimReference, ResourceRequirements
 
 # 64Pi bytes, or 72 million million cores: 100 times as much, or the sum over a hundred pods, still fits an int64.
 MAX_AMOUNT: Final = 2**56

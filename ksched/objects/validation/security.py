@@ -6,20 +6,19 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.settings import (
+from ksched.objects.core.settings import (
     PodSecurityContext,
     SecurityContext,
     SecurityProfile,
     Sysctl,
     WindowsSecurityContextOptions,
 )
-
-from . import names
-from .field_errors import FieldErrors
-from .values import check, check_id, check_relative, read
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check, check_id, check_relative, read
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import Container, PodSpec
+    from ksched.objects.core.pod import Container, PodSpec
 
 _PROFILES: Final = ("Localhost", "RuntimeDefault", "Unconfined")
 _SYSCTL: Final = r"([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.service_updates import (
+from ksched.objects.core.service_updates import (
     CLUSTER_IP,
     EXTERNAL_NAME,
     LOAD_BALANCER,
@@ -12,15 +12,14 @@ from ksched.objects.service_updates import (
     has_health_check,
     is_external,
 )
-
-from . import names
-from .addresses import check_endpoint_ip, check_network
-from .field_errors import FieldErrors
-from .metadata import IMMUTABLE, check_labels
-from .values import PROTOCOLS, check, check_port
+from ksched.objects.validation import names
+from ksched.objects.validation.addresses import check_endpoint_ip, check_network
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import IMMUTABLE, check_labels
+from ksched.objects.validation.values import PROTOCOLS, check, check_port
 
 if TYPE_CHECKING:
-    from ksched.objects.networking import Service, ServicePort, ServiceSpec
+    from ksched.objects.core.networking import Service, ServicePort, ServiceSpec
 
 _TYPES: Final = (CLUSTER_IP, EXTERNAL_NAME, LOAD_BALANCER, NODE_PORT)
 _POLICIES: Final = ("Cluster", "Local")

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from . import names
-from .field_errors import FieldErrors
-from .metadata import IMMUTABLE
-from .values import check
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import IMMUTABLE
+from ksched.objects.validation.values import check
 
 if TYPE_CHECKING:
-    from ksched.objects.storage import (
+    from ksched.objects.core.storage import (
         CSIDriver,
         CSINode,
         StorageClass,

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ksched.objects.meta import KubeObject, LabelSelector
-from ksched.objects.selectors import LabelSelectorMatcher
-
-from .field_errors import FieldErrors
-from .metadata import check_label_selector, check_labels
-from .pod_annotations import check_pod_annotations, check_profiles_agree
-from .pods import check_pod_spec
+from ksched.objects.machinery.meta import KubeObject, LabelSelector
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.metadata import check_label_selector, check_labels
+from ksched.objects.validation.pod_annotations import check_pod_annotations, check_profiles_agree
+from ksched.objects.validation.pods import check_pod_spec
 
 if TYPE_CHECKING:
-    from ksched.objects.pod import PodTemplateSpec
+    from ksched.objects.core.pod import PodTemplateSpec
 
 
 def check_template(errors: FieldErrors, path: str, template: PodTemplateSpec) -> None:

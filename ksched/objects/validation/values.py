@@ -8,10 +8,9 @@ from typing import Any, Final, TypeVar
 
 from pydantic import ValidationError
 
-from ksched.objects.base import KubeModel
-
-from . import names
-from .field_errors import FieldError, FieldErrors
+from ksched.objects.machinery.base import KubeModel
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldError, FieldErrors
 
 _M = TypeVar("_M", bound=KubeModel)
 

@@ -6,8 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.base import json_names
-from ksched.objects.settings import (
+from ksched.objects.core.settings import (
     ConfigMapVolumeSource,
     DownwardAPIVolumeFile,
     DownwardAPIVolumeSource,
@@ -22,15 +21,22 @@ from ksched.objects.settings import (
     SecretVolumeSource,
     ServiceAccountTokenProjection,
 )
-
-from . import names
-from .claims import check_claim_template
-from .environment import FILE_FIELDS, check_field, check_resource_field
-from .field_errors import FieldErrors
-from .values import check, check_file_name, check_mode, check_no_backsteps, check_relative, read
+from ksched.objects.machinery.base import json_names
+from ksched.objects.validation import names
+from ksched.objects.validation.claims import check_claim_template
+from ksched.objects.validation.environment import FILE_FIELDS, check_field, check_resource_field
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import (
+    check,
+    check_file_name,
+    check_mode,
+    check_no_backsteps,
+    check_relative,
+    read,
+)
 
 if TYPE_CHECKING:
-    from ksched.objects.volumes import (
+    from ksched.objects.core.volumes import (
         AWSElasticBlockStoreVolumeSource,
         AzureDiskVolumeSource,
         CSIVolumeSource,

@@ -5,20 +5,24 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from ksched.objects.base import camel
-
-from . import names
-from .claims import check_claim_spec
-from .field_errors import FieldErrors
-from .internal import internal
-from .metadata import check_label_selector
-from .templates import as_written, check_lasting, check_selected, check_selector, check_template, is_new
-from .values import check, check_count
+from ksched.objects.machinery.base import camel
+from ksched.objects.validation import names
+from ksched.objects.validation.claims import check_claim_spec
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.internal import internal
+from ksched.objects.validation.metadata import check_label_selector
+from ksched.objects.validation.templates import (
+    as_written,
+    check_lasting,
+    check_selected,
+    check_selector,
+    check_template,
+    is_new,
+)
+from ksched.objects.validation.values import check, check_count
 
 if TYPE_CHECKING:
-    from ksched.objects.meta import LabelSelector
-    from ksched.objects.pod import PodTemplateSpec
-    from ksched.objects.workloads import (
+    from ksched.objects.apis.apps import (
         DaemonSetSpec,
         DeploymentSpec,
         ReplicaSetSpec,
@@ -27,6 +31,8 @@ if TYPE_CHECKING:
         StatefulSet,
         UpdateStrategy,
     )
+    from ksched.objects.core.pod import PodTemplateSpec
+    from ksched.objects.machinery.meta import LabelSelector
 
 _PATH: Final = "spec.template"
 _STATEFUL_SET_FIELDS: Final = (

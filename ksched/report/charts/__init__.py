@@ -6,14 +6,14 @@ from collections.abc import Mapping
 
 import pandas as pd
 
-from ksched.report import control_plane_series, series
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import bars, curves, forest, heat_maps
 from ksched.report.charts.figure import Figure, pdf, theme
 from ksched.report.charts.published import published_curves
 from ksched.report.charts.rank_plot import rank_plot
 from ksched.report.charts.seeds import by_seed
 from ksched.report.charts.sweep import sweeps
-from ksched.report.comparison import Comparison
+from ksched.report.views import control_plane_series, series
 
 __all__ = ["Figure", "all_figures", "overview_figures", "pdf", "published_curves", "theme", "workload_figures"]
 

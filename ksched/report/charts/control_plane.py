@@ -6,11 +6,11 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.features.control_plane.report import PHASE_NAMES
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_unit
 from ksched.report.charts.fault_marks import with_faults
 from ksched.report.charts.figure import NEUTRAL, Figure, colour, csv_data
-from ksched.report.comparison import Comparison
-from ksched.report.metrics.startup import PHASE_NAMES
 from ksched.report.page.headlines import ordered
 
 _SEEDS = "Line: mean over seeds, band: lowest to highest seed."

@@ -7,12 +7,12 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.report import series
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.fault_marks import with_faults
 from ksched.report.charts.figure import Figure, colour, csv_data
-from ksched.report.comparison import Comparison
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import capitalised
+from ksched.report.views import series
 
 _MEASURE_TITLES = {
     "allocated": ("Capacity in use", "requested share, %"),

@@ -7,8 +7,8 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import Figure, colour, csv_data
-from ksched.report.comparison import Comparison
 
 
 def waiting(comparison: Comparison, frame: pd.DataFrame) -> Figure:

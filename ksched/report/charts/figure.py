@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pandas as pd
 
-from ksched.report.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.headlines import ordered
 
 if TYPE_CHECKING:

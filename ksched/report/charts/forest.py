@@ -7,8 +7,8 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, csv_data
-from ksched.report.comparison import Comparison
 from ksched.report.page.headlines import HEADLINES, headline_columns, ordered, separating_column
 from ksched.report.page.numbers import capitalised
 from ksched.report.page.phrases import name_of

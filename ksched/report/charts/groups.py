@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, Figure, csv_data
-from ksched.report.comparison import Comparison
 from ksched.report.page.headlines import ordered
 
 PHASES = ("no pod has a node", "some have, and wait for the others", "enough have, and start")

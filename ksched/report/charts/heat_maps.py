@@ -7,14 +7,14 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.charts.curves import time_unit
 from ksched.report.charts.fault_marks import with_faults
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, csv_data
-from ksched.report.comparison import SIGNIFICANT, Comparison
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.node_use import label_expression, node_use
 from ksched.report.page.headlines import resources_by_pressure, separating_column
 from ksched.report.page.numbers import capitalised
+from ksched.report.views.node_use import label_expression, node_use
 
 MOST_WORKLOADS = 80
 _PANEL_WIDTH = 270

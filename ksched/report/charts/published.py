@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import Figure, colour, csv_data
-from ksched.report.comparison import Comparison
-from ksched.report.load_curves import FILES
-from ksched.report.published import Published
+from ksched.report.export.load_curves import FILES
+from ksched.report.export.published import Published
 
 _PANELS = dict(
     zip(FILES, ("Allocated, % of all GPUs", "Fragments, % of all GPUs", "Fragments, % of idle GPUs"), strict=True)

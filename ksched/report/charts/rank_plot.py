@@ -6,8 +6,8 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, Figure, csv_data
-from ksched.report.comparison import Comparison
 from ksched.report.page.headlines import separating_column
 from ksched.report.page.leaders import ranks
 from ksched.report.page.numbers import p_text

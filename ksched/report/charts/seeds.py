@@ -6,8 +6,8 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import Figure, colour, csv_data
-from ksched.report.comparison import Comparison
 from ksched.report.page.headlines import Column, headline_columns, ordered, separating_column
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.page.phrases import name_of

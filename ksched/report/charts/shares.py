@@ -6,7 +6,7 @@ import pandas as pd
 
 from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, csv_data
-from ksched.report.shares import OTHERS
+from ksched.report.views.shares import OTHERS
 
 
 def shares_figure(shares: pd.DataFrame, by: str) -> Figure:

@@ -7,11 +7,11 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, PALETTE, VERDICT_COLOURS, Figure, csv_data
-from ksched.report.comparison import Comparison
 from ksched.report.page.headlines import HEADLINES, heading, headline_columns
 from ksched.report.page.numbers import scale
-from ksched.report.sweeps import differing, sweep, swept_axes
+from ksched.report.views.sweeps import differing, sweep, swept_axes
 
 MOST_LINES = 12
 """More lines in one panel cannot be told apart; such a grid is read as a matrix."""

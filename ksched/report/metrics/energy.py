@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 
-from ksched.report.energy import energy_options, final_watts, kilowatt_hours
+from ksched.report.data.energy import energy_options, final_watts, kilowatt_hours
+from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
-from ksched.report.results import RunTables
 
 
 @metric("energy", title="Energy", unit="kWh", better="lower")

@@ -9,11 +9,10 @@ import numpy as np
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.report.job_classes import CLASSES, LEAST_RUN_S, OWNERS, Floats, end_seconds, first_workloads, seconds
-from ksched.report.metrics.reduced import REDUCED
-from ksched.report.metrics.registry import Metric, metric
-from ksched.report.results import RunTables, once_a_run
-from ksched.report.shares import capacity, held, integral, owners, shares_over_time
+from ksched.report.data.job_classes import CLASSES, LEAST_RUN_S, OWNERS, Floats, end_seconds, first_workloads, seconds
+from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.metrics.registry import REDUCED, Metric, metric
+from ksched.report.views.shares import capacity, held, integral, owners, shares_over_time
 
 _STATISTICS = ("mean", "p99")
 _VALUES = {

@@ -10,9 +10,9 @@ from collections.abc import Mapping
 
 import pandas as pd
 
+from ksched.report.data.results import RunTables
+from ksched.report.data.table_schema import FRAGMENTATION
 from ksched.report.metrics.registry import metric
-from ksched.report.results import RunTables
-from ksched.report.table_schema import FRAGMENTATION
 
 BUCKETS = tuple(FRAGMENTATION.names[FRAGMENTATION.names.index("used") + 1 :])
 """Columns of the table ``fragmentation``: idle GPU by what usual pods find it to be; all but the last are fragments."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from ksched.accounting import states
+from ksched.report.data.occupancy import mean_capacity
+from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Better, Metric, metric
-from ksched.report.occupancy import mean_capacity
-from ksched.report.results import RunTables
 
 _WORK_RESOURCES = ("cpu", "gpu")
 

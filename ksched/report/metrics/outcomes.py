@@ -11,21 +11,19 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.report.metrics.costs import COSTS
-from ksched.report.metrics.effects import OF_EFFECTS
+from ksched.features.autoscaling.report import COSTS
+from ksched.features.control_plane.report import STARTUP_METRICS, api_requests, etcd_write_mean
+from ksched.features.faults.report import control_plane_down
+from ksched.features.gangs.report import OF_GROUPS
+from ksched.features.run_time.report import OF_EFFECTS
+from ksched.features.traffic.report import OF_TRAFFIC
+from ksched.report.data.occupancy import state_series
+from ksched.report.data.results import RunTables, last_attempts, once_a_run
 from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.fairness import FAIRNESS
-from ksched.report.metrics.faults import control_plane_down
 from ksched.report.metrics.fragmentation import fragmentation_final, fragmentation_ratio_final, idle_gpu_final
-from ksched.report.metrics.groups import OF_GROUPS
 from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
-from ksched.report.metrics.load import api_requests, etcd_write_mean
-from ksched.report.metrics.reduced import REDUCED
-from ksched.report.metrics.registry import Better, Metric, metric
-from ksched.report.metrics.startup import STARTUP_METRICS
-from ksched.report.metrics.traffic import OF_TRAFFIC
-from ksched.report.occupancy import state_series
-from ksched.report.results import RunTables, last_attempts, once_a_run
+from ksched.report.metrics.registry import REDUCED, Better, Metric, metric
 
 SECOND_US = 1_000_000
 

@@ -1,6 +1,6 @@
 """What a metric is, and which there are.
 
-A metric is a function of the tables of one run (:class:`~ksched.report.results.RunTables`). It returns one number, or
+A metric is a function of the tables of one run (:class:`~ksched.report.data.results.RunTables`). It returns one number, or
 a mapping from a part (a resource, a reason) to a number. NaN means "not defined for this run" and is never compared::
 
     @metric("gpu_waste", title="GPU waste", unit="%", better="lower")
@@ -27,10 +27,12 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import ModuleType
-from typing import Literal, TypeVar
+from typing import Any, Literal, TypeVar
+
+import numpy as np
 
 from ksched.errors import InputError, PluginError, nearest
-from ksched.report.results import RunTables
+from ksched.report.data.results import RunTables
 
 Better = Literal["lower", "higher", "none"]
 Outcome = float | Mapping[str, float]
@@ -187,3 +189,13 @@ def _add(found: dict[str, Metric], made: Metric, where: str) -> None:
     if made.name in found:
         raise InputError(f"there are two metrics called {made.name!r}", where=where, hint="give one another name")
     found[made.name] = made
+
+
+# The statistics that metrics of times are made with.
+REDUCED: dict[str, tuple[str, Callable[[Any], float]]] = {
+    "mean": ("Mean", lambda values: float(values.mean())),
+    "p50": ("Median", lambda values: float(np.percentile(values, 50))),
+    "p95": ("95th percentile", lambda values: float(np.percentile(values, 95))),
+    "p99": ("99th percentile", lambda values: float(np.percentile(values, 99))),
+}
+"""Ending of a metric's name -> its word, and the number made of values, of which there is at least one."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 
-from ksched.report.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.work import Shortfall
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import Scale, listed
 from ksched.report.page.tables import Cell, Matrix
-from ksched.report.work import Shortfall
 
 _ALWAYS = ("submitted", "completed", "lost", "never_started")
 _UNLESS_ZERO = ("still_running", "deleted")

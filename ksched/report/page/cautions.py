@@ -6,12 +6,12 @@ import math
 from collections.abc import Mapping
 
 from ksched.report import statistics
-from ksched.report.comparison import SIGNIFICANT, Comparison
-from ksched.report.diagnosis import what_varies
+from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.diagnosis import what_varies
+from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, ordered
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
-from ksched.report.results import SEED_AXIS
 
 
 def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:

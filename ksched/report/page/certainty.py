@@ -8,7 +8,7 @@ from enum import Enum
 from typing import Any
 
 from ksched.report import statistics
-from ksched.report.comparison import INCOMPARABLE
+from ksched.report.analysis.comparison import INCOMPARABLE
 
 FEW_SEEDS = 10
 """Below so many seeds it is their number that a reader can do something about."""

@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.primary import by_pressure
 from ksched.report.page.numbers import scale
-from ksched.report.primary import by_pressure
 
 
 @dataclass(frozen=True)

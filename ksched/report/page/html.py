@@ -9,8 +9,9 @@ from functools import cache
 from typing import Any
 
 from ksched.report import charts
-from ksched.report.comparison import Comparison
-from ksched.report.departures import Departure
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.departures import Departure
+from ksched.report.data.results import Run
 from ksched.report.ideas import ideas
 from ksched.report.page import cautions, words
 from ksched.report.page.accounts import job_counts
@@ -25,8 +26,7 @@ from ksched.report.page.metric_rows import metric_rows, whole
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import Cell, Matrix, brief_cell, table_head
-from ksched.report.results import Run
-from ksched.report.series import unscheduled_table
+from ksched.report.views.series import unscheduled_table
 from ksched.result_directory.layout import kubernetes_of
 
 MOST_HEADS = 5

@@ -6,7 +6,7 @@ import math
 from dataclasses import dataclass
 
 from ksched.report import statistics
-from ksched.report.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.page.headlines import Column
 
 FEWEST_WORKLOADS = 5

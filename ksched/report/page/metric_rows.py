@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.comparison import UNDER_BOTH, Comparison
+from ksched.report.analysis.comparison import UNDER_BOTH, Comparison
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import headline_columns
 from ksched.report.page.numbers import NOTHING, Scale, p_text, scale

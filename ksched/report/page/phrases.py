@@ -10,7 +10,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ksched.report.job_classes import OWNERS
+from ksched.report.data.job_classes import OWNERS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.certainty import Certainty, certainty, says_nothing
 from ksched.report.page.numbers import COUNTED, Scale, row_scale

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from ksched.report.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison
 from ksched.shipped import shipped
 
 DOCUMENT = "docs/background/statistics.md"

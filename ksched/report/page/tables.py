@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.headlines import Column, cell, value_text, work_mark
 from ksched.report.page.numbers import capitalised, change, p_text
 from ksched.report.page.phrases import brief, name_of

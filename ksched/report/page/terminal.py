@@ -9,8 +9,8 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from ksched.report.comparison import Comparison
-from ksched.report.departures import departures
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.departures import departures
 from ksched.report.ideas import ideas
 from ksched.report.page import cautions, words
 from ksched.report.page.accounts import job_counts

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report import unplaced
-from ksched.report.comparison import INCOMPARABLE, Comparison
+from ksched.report.analysis import diagnosis as unplaced
+from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.page.accounts import less_work_sentences
 from ksched.report.page.cautions import cannot_separate
 from ksched.report.page.certainty import Certainty, certainty, doubt, says_nothing

@@ -35,7 +35,6 @@ from ksched.report.statistics.intervals import (
     studentised_interval,
     t_interval,
 )
-from ksched.report.statistics.multiple import holm
 from ksched.report.statistics.paired import (
     CONSTANT,
     NO_PAIRS,
@@ -46,13 +45,12 @@ from ksched.report.statistics.paired import (
     matched,
     paired_difference,
 )
-from ksched.report.statistics.paired_tests import permutation_p, t_test_p, wilcoxon_p
+from ksched.report.statistics.paired_tests import holm, permutation_p, t_test_p, wilcoxon_p
 from ksched.report.statistics.power import PowerNote, detectable_difference, pairs_needed, power, power_note
 from ksched.report.statistics.ranks import RankComparison, average_ranks, compare_ranks, friedman, nemenyi_difference
 from ksched.report.statistics.resampling import Resampled, block_bootstrap, block_length, job_bootstrap
-from ksched.report.statistics.samples import skewness
+from ksched.report.statistics.samples import generator, skewness
 from ksched.report.statistics.stopping import Precision, enough
-from ksched.report.statistics.streams import generator
 
 __all__ = [
     "BOOTSTRAP_FROM",

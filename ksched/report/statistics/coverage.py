@@ -15,9 +15,8 @@ from dataclasses import dataclass
 import numpy as np
 
 from ksched.report.statistics.intervals import Method, mean_interval, t_interval
-from ksched.report.statistics.samples import Floats
+from ksched.report.statistics.samples import Floats, generator
 from ksched.report.statistics.stopping import enough
-from ksched.report.statistics.streams import generator
 
 
 @dataclass(frozen=True)

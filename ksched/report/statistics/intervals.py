@@ -20,8 +20,7 @@ from typing import Literal
 import numpy as np
 import numpy.typing as npt
 
-from ksched.report.statistics.samples import Floats, sample, standard_error
-from ksched.report.statistics.streams import generator
+from ksched.report.statistics.samples import Floats, generator, sample, standard_error
 
 CONFIDENCE = 0.95
 BOOTSTRAP_FROM = 30

@@ -16,8 +16,7 @@ from functools import cache
 import numpy as np
 import numpy.typing as npt
 
-from ksched.report.statistics.samples import sample, standard_error
-from ksched.report.statistics.streams import generator
+from ksched.report.statistics.samples import Floats, generator, sample, standard_error
 
 MOST_EXACT = 13
 """Up to so many nonzero differences all assignments of signs are enumerated."""
@@ -84,3 +83,15 @@ def wilcoxon_p(differences: npt.ArrayLike) -> float:
 def _all_signs(n: int) -> npt.NDArray[np.int64]:
     """All 2**n rows of n zeros and ones."""
     return (np.arange(2**n)[:, None] >> np.arange(n)) & 1
+
+
+# Many tests at once: Holm's correction (Holm, Scandinavian Journal of Statistics 6, 1979).
+def holm(p_values: npt.ArrayLike) -> Floats:
+    """Holm's adjusted p-values of one family of tests, in the order given; NaN (not tested) stays NaN."""
+    p = np.asarray(p_values, dtype=np.float64)
+    adjusted = np.full(p.shape, math.nan)
+    tested = np.flatnonzero(np.isfinite(p))
+    order = tested[np.argsort(p[tested], kind="stable")]
+    factors = len(order) - np.arange(len(order))
+    adjusted[order] = np.minimum(1.0, np.maximum.accumulate(p[order] * factors))
+    return adjusted

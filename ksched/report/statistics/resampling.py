@@ -24,8 +24,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.report.statistics.intervals import CONFIDENCE, RESAMPLES
-from ksched.report.statistics.samples import Floats, sample
-from ksched.report.statistics.streams import generator
+from ksched.report.statistics.samples import Floats, generator, sample
 
 Statistic = Callable[[Floats], float]
 Indices = npt.NDArray[np.int64]

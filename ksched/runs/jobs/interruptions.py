@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from ksched.accounting import states
 from ksched.objects import Pod
-from ksched.objects.meta import condition_of
+from ksched.objects.machinery.meta import condition_of
 from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED, PREEMPTION_BY_SCHEDULER
 
 

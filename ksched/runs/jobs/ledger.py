@@ -13,18 +13,16 @@ from dataclasses import dataclass, field
 from ksched.accounting import states
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.faults.checkpoints import Checkpoints
-from ksched.cluster.faults.progress import Progress
+from ksched.cluster.kubelet.execution.progress import Checkpoints, Progress
 from ksched.objects import Deployment, Pod
 from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import FINISHED, GANG_MIN, SUCCEEDED, WORKLOAD_ANNOTATION
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.interruptions import Interruption, interruption_of
-from ksched.runs.jobs.loss_log import LossLog
-from ksched.runs.jobs.replica_log import ReplicaLog
-from ksched.runs.pod_log import PodLog
-from ksched.runs.pod_templates import pods_of
+from ksched.runs.jobs.logs import LossLog, ReplicaLog
+from ksched.runs.recording.pod_log import PodLog
 from ksched.tables.pod_view import completion_index
+from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
 
 

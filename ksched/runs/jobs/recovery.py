@@ -9,9 +9,9 @@ from collections import Counter
 from functools import partial
 
 from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
-from ksched.cluster.apiserver.persistent import PersistentClient
+from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.kubelet.admission import is_refusal
+from ksched.cluster.kubelet.node.admission import is_refusal
 from ksched.cluster.priorities import END, SUBMIT
 from ksched.objects import Pod
 from ksched.objects.wellknown import FINISHED

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.faults import Faults
 from ksched.cluster.priorities import OBSERVE
+from ksched.features.faults.injector import Faults
 from ksched.objects import allocatable_amounts
 from ksched.runs.jobs.ledger import JobLedger, Replica
-from ksched.runs.pod_templates import pods_of
 from ksched.sim.kernel import HOUR, MINUTE, Timer
 from ksched.tables import compile_spec
+from ksched.traces.pod_templates import pods_of
 
 SETTLE = 6 * MINUTE
 """Idle time after which every waiting pod has had the scheduler's periodic retry (five minutes, checked every 30 s)."""

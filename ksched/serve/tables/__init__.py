@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from ksched.serve.conversions import to_stored
+from ksched.serve.registry.conversions import to_stored
 from ksched.serve.tables import (
     admissionregistration,
     apiregistration,
@@ -33,7 +33,7 @@ from ksched.serve.tables.custom import custom_printer
 from ksched.serve.tables.printers import BY_NAME_ALONE, Cells, Object, Printer
 
 if TYPE_CHECKING:
-    from ksched.serve.resources import Served
+    from ksched.serve.registry.resources import Served
 
 _PRINTERS = {
     (group.api_version.rpartition("/")[0], kind): printer

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.objects.volume_claims import BETA_CLASS
+from ksched.objects.core.volume_claims import BETA_CLASS
 from ksched.serve.tables.ages import Ages
 from ksched.serve.tables.printers import AGE, CONTAINERS, IMAGES, NAME, Cells, Column, Object, Printers
 from ksched.serve.tables.texts import (

@@ -9,10 +9,10 @@ from typing import Any
 import numpy as np
 
 from ksched.objects import Node, PodSpec
+from ksched.objects.core.tolerations import find_untolerated
 from ksched.objects.gpu import MODEL_LABEL
+from ksched.objects.machinery.selectors import NodeSelector, node_selector_matches
 from ksched.objects.resources import allocatable_amounts, pod_requests, shown
-from ksched.objects.selectors import NodeSelector, node_selector_matches
-from ksched.objects.tolerations import find_untolerated
 from ksched.traces.specs import cluster_nodes, shapes_of
 from ksched.traces.trace import Trace
 

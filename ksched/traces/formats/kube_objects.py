@@ -13,8 +13,8 @@ import pyarrow as pa
 
 from ksched.errors import InputError
 from ksched.objects import Node, Pod
+from ksched.objects.core.pod import PodSpec
 from ksched.objects.gpu import GPU_RESOURCES, gpu_request, node_devices
-from ksched.objects.pod import PodSpec
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, amount, pod_requests
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.build import table_of

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from ksched.errors import InputError
+from ksched.objects.core.pod import Pod, PodSpec
 from ksched.objects.manifests import parse
-from ksched.objects.pod import Pod, PodSpec
 from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.kube_objects import PodTable
 from ksched.traces.formats.raw_files import named_files, opened, variant_path

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.objects.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
 from ksched_plugins.kubernetes.node_selection import labels_match, selector_matches

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.objects import Taint
-from ksched.objects.tolerations import NO_SCHEDULE, PREFER_NO_SCHEDULE, find_untolerated
+from ksched.objects.core.tolerations import NO_SCHEDULE, PREFER_NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
 from ksched_plugins.plugin_args import PluginArgs
 

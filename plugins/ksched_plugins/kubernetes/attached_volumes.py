@@ -13,7 +13,7 @@ import numpy as np
 
 from ksched.framework.listers import Key, Listers
 from ksched.objects import KubeObject
-from ksched.objects.storage import CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass
+from ksched.objects.core.storage import CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass
 from ksched.tables import NodeView
 from ksched.tables.arrays import Int32Array
 from ksched.tables.volumes import CLAIM, VolumeColumns, VolumeUse

@@ -11,7 +11,7 @@ from typing import Any
 
 from ksched.framework import Api, Status
 from ksched.objects import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, Pod, Quantity
-from ksched.objects.devices import (
+from ksched.objects.apis.devices import (
     AllocationResult,
     DeviceAllocationConfiguration,
     DeviceAllocationResult,
@@ -20,7 +20,7 @@ from ksched.objects.devices import (
     ResourceClaim,
     ResourceClaimConsumerReference,
 )
-from ksched.objects.selectors import METADATA_NAME
+from ksched.objects.machinery.selectors import METADATA_NAME
 from ksched.tables import PodView
 from ksched_plugins.kubernetes.device_allocations import Offer, Pending
 from ksched_plugins.kubernetes.device_allocator import Allocated

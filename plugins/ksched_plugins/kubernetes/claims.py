@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ksched.framework.listers import Listers
-from ksched.objects.storage import PersistentVolumeClaim, StorageClass
-from ksched.objects.volume_claims import class_of
+from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
+from ksched.objects.core.volume_claims import class_of
 from ksched.tables import PodView
 from ksched.tables.volumes import claim_name
 

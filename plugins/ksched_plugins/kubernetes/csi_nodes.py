@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.framework.listers import Listers
-from ksched.objects.storage import CSINode
+from ksched.objects.core.storage import CSINode
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 from ksched.tables.volumes import VolumeColumns

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from ksched.objects import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
-from ksched.objects.selectors import IN
-from ksched.objects.storage import CSINode, PersistentVolume
+from ksched.objects.core.storage import CSINode, PersistentVolume
+from ksched.objects.machinery.selectors import IN
 from ksched.objects.wellknown import BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL
 from ksched.tables.volumes import AZURE_DISK, CINDER, EBS, GCE_PD, VolumeUse
 

@@ -29,7 +29,7 @@ from ksched.framework.eviction_order import EvictionOrder, padded
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.protocols import PreemptionHelper, Victims
 from ksched.objects import LabelSelectorMatcher, Pod, PodDisruptionBudget
-from ksched.objects.meta import condition_of
+from ksched.objects.machinery.meta import condition_of
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER
 from ksched.tables import Interner, PlacedPod, PodView
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ksched.framework.claimed_devices import ClaimedDevices
 from ksched.framework.listers import Key, Listers, key_of
 from ksched.objects import IdentityCache, Node, Pod
-from ksched.objects.devices import DeviceClaim, DeviceClass, ResourceClaim, ResourceSlice
+from ksched.objects.apis.devices import DeviceClaim, DeviceClass, ResourceClaim, ResourceSlice
 from ksched.tables import NodeView
 from ksched_plugins.kubernetes.device_allocator import Allocated, Allocator, Found, find
 from ksched_plugins.kubernetes.device_pools import DeviceInventory, Pool

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from ksched.framework.claimed_devices import ClaimedDevices, DeviceId
-from ksched.objects.device_selectors import CompilationError, SelectorError, selects
-from ksched.objects.devices import (
+from ksched.objects.apis.device_selectors import CompilationError, SelectorError, selects
+from ksched.objects.apis.devices import (
     ALL,
     Device,
     DeviceAttribute,

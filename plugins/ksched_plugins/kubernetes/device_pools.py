@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from ksched.framework.claimed_devices import DeviceId
 from ksched.objects import Node
-from ksched.objects.device_selectors import DeviceShape, shape_of
-from ksched.objects.devices import Device, DeviceCounterConsumption, ResourceSlice, reaches
+from ksched.objects.apis.device_selectors import DeviceShape, shape_of
+from ksched.objects.apis.devices import Device, DeviceCounterConsumption, ResourceSlice, reaches
 from ksched_plugins.kubernetes.shared_devices import nano
 
 PoolId = tuple[str, str]

@@ -29,8 +29,8 @@ from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
 from ksched.framework.served_resources import classes_by_resource
 from ksched.objects import Pod
-from ksched.objects.device_selectors import SelectorError
-from ksched.objects.devices import DeviceClass, DeviceRequest, ResourceClaim
+from ksched.objects.apis.device_selectors import SelectorError
+from ksched.objects.apis.devices import DeviceClass, DeviceRequest, ResourceClaim
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched_plugins.kubernetes.claim_reservations import Reservations, is_reserved_for

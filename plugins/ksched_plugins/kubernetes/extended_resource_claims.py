@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ksched.framework.served_resources import CLASS_PREFIX
 from ksched.objects import Container, ObjectMeta, OwnerReference, Pod, amount, is_sidecar
-from ksched.objects.devices import (
+from ksched.objects.apis.devices import (
     EXACT_COUNT,
     DeviceClaim,
     DeviceClass,

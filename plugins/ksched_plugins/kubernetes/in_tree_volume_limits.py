@@ -14,7 +14,7 @@ import numpy as np
 from ksched.framework import Action, ClusterEvent, Cycle, EventToRegister, Reject, Status
 from ksched.framework.events import NODE, POD
 from ksched.framework.listers import Listers
-from ksched.objects.storage import CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass
+from ksched.objects.core.storage import CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.volumes import AZURE_DISK, CINDER, CLAIM, EBS, GCE_PD, VolumeUse

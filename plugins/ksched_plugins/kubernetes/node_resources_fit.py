@@ -17,7 +17,7 @@ from pydantic import Field, field_validator, model_validator
 from ksched.framework import DEFAULT_FEATURES, Action, ClusterEvent, Cycle, EventToRegister, Features, Rejections
 from ksched.framework.events import NODE, POD, TARGET_POD
 from ksched.objects import CPU, MEMORY, PODS, Node, Pod, amount, is_sidecar, shown
-from ksched.objects.pod import Container
+from ksched.objects.core.pod import Container
 from ksched.objects.resources import is_extended
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import Int64Array

@@ -14,7 +14,7 @@ import numpy as np
 
 from ksched.errors import nearest
 from ksched.objects import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PodSpec, requirement_matches
-from ksched.objects.selectors import IN, METADATA_NAME, NOT_IN, field_matches
+from ksched.objects.machinery.selectors import IN, METADATA_NAME, NOT_IN, field_matches
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
 

@@ -14,7 +14,7 @@ import numpy as np
 from ksched.framework import DEFAULT_FEATURES, Action, ClusterEvent, Cycle, EventToRegister, Features, Reject, Status
 from ksched.framework.events import CSI_NODE, POD, VOLUME_ATTACHMENT
 from ksched.framework.listers import Listers
-from ksched.objects.storage import CSINode, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from ksched.objects.core.storage import CSINode, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.volumes import CLAIM, ISCSI, RBD, VolumeUse

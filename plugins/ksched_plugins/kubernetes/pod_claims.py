@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ksched.framework.listers import Listers
 from ksched.objects import Pod
-from ksched.objects.devices import ResourceClaim
+from ksched.objects.apis.devices import ResourceClaim
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 
 

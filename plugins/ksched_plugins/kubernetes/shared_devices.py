@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ksched.objects import Quantity
-from ksched.objects.devices import CapacityRequestPolicyRange, CapacityRequirements, Device, DeviceCapacity
+from ksched.objects.apis.devices import CapacityRequestPolicyRange, CapacityRequirements, Device, DeviceCapacity
 
 
 def taken(device: Device, wanted: CapacityRequirements | None) -> dict[str, int] | None:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ksched.objects.storage import PersistentVolume, PersistentVolumeClaim
-from ksched.objects.volume_claims import STORAGE, requested
+from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
+from ksched.objects.core.volume_claims import STORAGE, requested
 
 Provisions = Sequence[tuple[PersistentVolumeClaim, int | None]]
 """Claims for which a volume would be made, each with the capacity of the pool, None where that is not tracked."""

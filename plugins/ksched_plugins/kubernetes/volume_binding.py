@@ -23,8 +23,8 @@ from ksched.framework.events import (
     STORAGE_CLASS,
 )
 from ksched.framework.listers import Listers
-from ksched.objects.storage import PersistentVolume, PersistentVolumeClaim
-from ksched.objects.volume_claims import (
+from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
+from ksched.objects.core.volume_claims import (
     SELECTED_NODE,
     WAIT_FOR_FIRST_CONSUMER,
     bound_to,

@@ -10,8 +10,8 @@ from typing import Any, ClassVar
 
 from ksched.framework import Api, Status
 from ksched.framework.listers import Listers
-from ksched.objects.storage import PersistentVolume, PersistentVolumeClaim
-from ksched.objects.volume_claims import SELECTED_NODE, fully_bound
+from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
+from ksched.objects.core.volume_claims import SELECTED_NODE, fully_bound
 
 Reaches = Callable[[PersistentVolume], bool]
 

@@ -13,9 +13,8 @@ import numpy as np
 
 from ksched.framework.listers import Listers
 from ksched.objects import LabelSelectorMatcher, NodeSelector, Quantity
-from ksched.objects.selectors import IN, node_selector_matches
-from ksched.objects.storage import PersistentVolume, PersistentVolumeClaim
-from ksched.objects.volume_claims import (
+from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
+from ksched.objects.core.volume_claims import (
     AVAILABLE,
     capacity,
     class_of,
@@ -24,6 +23,7 @@ from ksched.objects.volume_claims import (
     requested,
     suits,
 )
+from ksched.objects.machinery.selectors import IN, node_selector_matches
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
 from ksched_plugins.kubernetes.node_selection import selector_matches

@@ -11,14 +11,14 @@ from typing import NamedTuple
 
 from ksched.framework.listers import Listers
 from ksched.objects import LabelSelectorMatcher
-from ksched.objects.storage import (
+from ksched.objects.core.storage import (
     CSIDriver,
     CSIStorageCapacity,
     PersistentVolumeClaim,
     StorageClass,
     TopologySelectorTerm,
 )
-from ksched.objects.volume_claims import NO_PROVISIONER, STORAGE, requested
+from ksched.objects.core.volume_claims import NO_PROVISIONER, STORAGE, requested
 from ksched_plugins.kubernetes.claims import storage_class
 
 

@@ -13,8 +13,8 @@ import numpy as np
 from ksched.framework import Action, ClusterEvent, Cycle, EventToRegister, Reject, Status
 from ksched.framework.events import NODE, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS
 from ksched.framework.listers import Listers
-from ksched.objects.storage import PersistentVolume, StorageClass
-from ksched.objects.volume_claims import WAIT_FOR_FIRST_CONSUMER, class_of
+from ksched.objects.core.storage import PersistentVolume, StorageClass
+from ksched.objects.core.volume_claims import WAIT_FOR_FIRST_CONSUMER, class_of
 from ksched.objects.wellknown import BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL
 from ksched.tables import NodeView, PodView
 from ksched_plugins.kubernetes.claims import get_claim, not_found, pod_claims, uses_claim

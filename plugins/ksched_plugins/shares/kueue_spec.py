@@ -9,7 +9,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.fair_reclaim import Strategy

@@ -12,7 +12,7 @@ from pydantic import Field
 
 from ksched.framework import Cycle
 from ksched.objects import CPU, Container, PodSpec
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import amount
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array

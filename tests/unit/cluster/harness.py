@@ -11,8 +11,8 @@ from ksched.cluster import Cluster, ClusterConfig
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.etcd.ops import WatchBatch, prefix_end
 from ksched.cluster.priorities import SCHEDULE
+from ksched.objects.core.pod import Pod
 from ksched.objects.manifests import parse
-from ksched.objects.pod import Pod
 from ksched.sim import SECOND
 from ksched.testing import make_node
 

@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from ksched.cluster import Cluster
-from ksched.objects.accounts import ServiceAccount
-from ksched.objects.limits import ResourceQuota
+from ksched.objects.core.configuration import ServiceAccount
+from ksched.objects.core.limits import ResourceQuota
+from ksched.objects.core.namespace import Namespace
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.manifests import parse
-from ksched.objects.namespace import Namespace
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
-from ksched.objects.storage import PersistentVolumeClaim
 
 from .harness import Answers, cluster, pod, pod_spec
 from .test_apiserver import bind, do, get

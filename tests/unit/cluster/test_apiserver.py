@@ -9,8 +9,8 @@ import pytest
 from ksched.cluster.apiserver.cacher import WatchEvent
 from ksched.cluster.apiserver.selection import Selection
 from ksched.objects import Deployment, Job
+from ksched.objects.core.pod import Pod
 from ksched.objects.manifests import parse
-from ksched.objects.pod import Pod
 
 from .harness import SECOND, Answers, cluster, pod
 

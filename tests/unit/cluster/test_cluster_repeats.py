@@ -12,7 +12,7 @@ import pytest
 
 from ksched.cluster.priorities import END, SCHEDULE, SUBMIT
 from ksched.objects import Deployment, ReplicaSet
-from ksched.objects.pod import Pod
+from ksched.objects.core.pod import Pod
 
 from .harness import SECOND, Answers, History, cluster, job, pod
 from .test_controllers import deployment, with_image

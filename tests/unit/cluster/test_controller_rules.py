@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 import pytest
 
+from ksched.cluster.controllers.apps.scaling import History, Tolerance, replicas_for
 from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.controllers.eviction_rate import EvictionQueue, ZoneState, rate_in, state_of
-from ksched.cluster.controllers.scaling import History, Tolerance, replicas_for
-from ksched.cluster.controllers.tainteviction import tolerated_for
-from ksched.objects.autoscaling import ScalingBehavior, ScalingPolicy, ScalingRules
-from ksched.objects.node import Taint
-from ksched.objects.pod import Toleration
+from ksched.cluster.controllers.nodes.lifecycle import EvictionQueue, ZoneState, rate_in, state_of
+from ksched.cluster.controllers.nodes.taints import tolerated_for
+from ksched.objects.apis.autoscaling import ScalingBehavior, ScalingPolicy, ScalingRules
+from ksched.objects.core.node import Taint
+from ksched.objects.core.pod import Toleration
 from ksched.sim.kernel import SECOND
 
 LOST = Taint(key="lost", effect="NoExecute")

@@ -6,16 +6,16 @@ from typing import Any
 
 import pytest
 
+from ksched.cluster.controllers.common.events import Recorder
+from ksched.cluster.controllers.common.owned import Expectations
+from ksched.cluster.controllers.common.pods import deletion_order
+from ksched.cluster.controllers.common.workqueue import WorkQueue
 from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.controllers.events import Recorder
-from ksched.cluster.controllers.expectations import Expectations
-from ksched.cluster.controllers.indexes import format_indexes, parse_indexes
-from ksched.cluster.controllers.pods import deletion_order
-from ksched.cluster.controllers.workqueue import WorkQueue
+from ksched.cluster.controllers.jobs.indexes import format_indexes, parse_indexes
 from ksched.objects import Deployment, Job, ReplicaSet
-from ksched.objects.events import Event
+from ksched.objects.core.events import Event
+from ksched.objects.core.pod import Pod
 from ksched.objects.manifests import parse
-from ksched.objects.pod import Pod
 from ksched.objects.wellknown import REVISION_ANNOTATION, TEMPLATE_HASH_LABEL
 from ksched.sim import MILLISECOND, Kernel
 

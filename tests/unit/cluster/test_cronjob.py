@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from ksched.cluster.controllers.timetable import parse_timetable
+from ksched.cluster.controllers.jobs.cronjob import parse_timetable
 from ksched.objects import Job
-from ksched.objects.jobs import CronJob
+from ksched.objects.apis.batch import CronJob
 from ksched.objects.manifests import parse
 
 from .harness import SECOND, History, cluster, pod_spec

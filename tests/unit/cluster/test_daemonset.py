@@ -6,8 +6,8 @@ from collections import Counter
 from typing import Any
 
 from ksched.objects import Node, Pod
-from ksched.objects.node import Taint
-from ksched.objects.workloads import DaemonSet
+from ksched.objects.apis.apps import DaemonSet
+from ksched.objects.core.node import Taint
 from ksched.testing import make_node
 
 from .harness import SECOND, History, cluster

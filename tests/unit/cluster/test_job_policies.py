@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from ksched.cluster.controllers.job_failures import Failures, verdict
+from ksched.cluster.controllers.jobs.failures import Failures, verdict
 from ksched.objects import Job, Pod
-from ksched.objects.pod import ContainerState, ContainerStateTerminated, ContainerStatus, PodStatus
+from ksched.objects.core.pod import ContainerState, ContainerStateTerminated, ContainerStatus, PodStatus
 
 from .harness import SECOND, History, cluster, job, pod
 from .workloads import listed, moves

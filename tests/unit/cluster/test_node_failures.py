@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from ksched.objects.meta import condition_of
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.meta import condition_of
 from ksched.testing import Cluster, make_pod
 
 DEPLOYMENT = """

@@ -8,7 +8,7 @@ import pytest
 
 from ksched.framework import load_configuration
 from ksched.objects import Pod, parse
-from ksched.objects.devices import ResourceClaim
+from ksched.objects.apis.devices import ResourceClaim
 from ksched.testing import Cluster
 
 DEVICES = """

@@ -8,7 +8,7 @@ import pytest
 from ksched.errors import PluginError
 from ksched.framework import PostFilterResult, Status
 from ksched.objects import Pod, PodSchedulingGroup, WorkloadReference
-from ksched.objects.groups import gang_of, workload_of
+from ksched.objects.apis.pod_groups import gang_of, workload_of
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_pod
 from ksched_plugins.backfilling.backfill import Backfill

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from ksched.objects import Pod
-from ksched.objects.storage import PersistentVolumeClaim
-from ksched.objects.workloads import ControllerRevision, StatefulSet
+from ksched.objects.apis.apps import ControllerRevision, StatefulSet
+from ksched.objects.core.storage import PersistentVolumeClaim
 
 from .harness import SECOND, History, cluster
 from .workloads import change_image, change_spec, listed, moves, names, workload

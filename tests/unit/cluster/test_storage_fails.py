@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from ksched.cluster.apiserver.selection import Selection
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
-from ksched.objects.workloads import StatefulSet
+from ksched.objects.apis.apps import StatefulSet
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
 from ksched.sim.kernel import SECOND
 from ksched.testing import Cluster, make_pod
 

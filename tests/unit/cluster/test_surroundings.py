@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from ksched.objects.accounts import ServiceAccount
-from ksched.objects.autoscaling import HorizontalPodAutoscaler
-from ksched.objects.configuration import ConfigMap
-from ksched.objects.events import Event
-from ksched.objects.limits import ResourceQuota
+from ksched.objects.apis.apps import Deployment
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects.core.configuration import ConfigMap, ServiceAccount
+from ksched.objects.core.events import Event
+from ksched.objects.core.limits import ResourceQuota
+from ksched.objects.core.namespace import Namespace
+from ksched.objects.core.networking import EndpointSlice
+from ksched.objects.core.storage import PersistentVolumeClaim
+from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.manifests import read_manifests
-from ksched.objects.meta import KubeObject
-from ksched.objects.namespace import Namespace
-from ksched.objects.networking import EndpointSlice
-from ksched.objects.policy import PodDisruptionBudget
-from ksched.objects.storage import PersistentVolumeClaim
-from ksched.objects.workloads import Deployment
 from ksched.testing import Cluster
 
 SHOP = "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}"

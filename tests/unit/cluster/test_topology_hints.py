@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from ksched.cluster.controllers.topology_hints import Allocation, _moves, allocate
+from ksched.cluster.controllers.services.topology_hints import Allocation, _moves, allocate
 from ksched.testing import Cluster, make_node, make_pod
 
 ZONE = "topology.kubernetes.io/zone"

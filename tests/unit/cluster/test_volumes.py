@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ksched.objects import KubeObject, Pod
-from ksched.objects.storage import CSINode, PersistentVolume, PersistentVolumeClaim
+from ksched.objects.core.storage import CSINode, PersistentVolume, PersistentVolumeClaim
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
 from ksched.testing.storage_factories import (

@@ -10,7 +10,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.experiments.store import Claimed, ResultStore
-from ksched.runs.table_file import write_table
+from ksched.runs.recording.columns import write_table
 
 from .fakes import open_store
 

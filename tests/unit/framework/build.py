@@ -11,7 +11,7 @@ from ksched.framework.configure.registry import PluginClass
 from ksched.framework.protocols import POINTS, implements
 from ksched.objects import Node
 from ksched.tables import NodeTable, PodView
-from ksched.testing.factories import make_node, make_pod
+from ksched.tables.factories import make_node, make_pod
 
 
 class Order:

@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 from ksched.cli.explain_text import print_explanation
+from ksched.contract.check import PluginContractError
 from ksched.errors import InputError, PluginError
 from ksched.framework import load_configuration
 from ksched.framework.explain.variants import with_plugin
@@ -13,7 +14,6 @@ from ksched.inspection.session import start_trace
 from ksched.objects import Pod
 from ksched.sim import SECOND
 from ksched.testing import Cluster, check_plugin, make_node, make_pod
-from ksched.testing.check import PluginContractError
 from tests.unit.experiments.small import S, make_trace
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from ksched.framework import SchedulerCache
 from ksched.tables import NodeView, PodView
+from ksched.tables.factories import make_node, make_pod
 from ksched.tables.pod_counts import PodSelector
-from ksched.testing.factories import make_node, make_pod
 
 
 def bound(node: str, **fields):

@@ -19,7 +19,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.framework import Code, Decision, Framework, Outcome, PostFilterResult, TieBreak, load_configuration
 from ksched.framework.explain.explain import explain
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 
 from .build import pod, table_of
 

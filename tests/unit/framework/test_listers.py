@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ksched.framework.listers import Listers
-from ksched.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from ksched.objects.volume_claims import class_of
+from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from ksched.objects.core.volume_claims import class_of
 from ksched.testing.storage_factories import make_claim, make_storage_class, make_volume
 
 

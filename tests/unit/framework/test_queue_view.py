@@ -16,8 +16,8 @@ from ksched.inspection.session import start_trace
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN, USER_LABEL
 from ksched.sim import SECOND
 from ksched.tables import PodView
+from ksched.tables.factories import make_table
 from ksched.testing import Cluster, make_node, make_pod
-from ksched.testing.factories import make_table
 from tests.unit.experiments.small import S, make_trace
 
 

@@ -13,7 +13,7 @@ from ksched.experiments.sweep import run_experiment
 from ksched.inspection.explain import explain_run
 from ksched.inspection.reopen import find_run
 from ksched.inspection.session import RunSession, open_run, start_run, start_trace
-from ksched.runs.table_file import write_table
+from ksched.runs.recording.columns import write_table
 from tests.unit.experiments.recorded import MOODY, PARTING, POLICIES, record
 from tests.unit.experiments.small import experiment_file, make_trace
 

@@ -13,12 +13,10 @@ from ksched.cluster.apiserver.errors import gone
 from ksched.cluster.cluster import Cluster, ClusterConfig
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.live.connection import Unreachable, read_answer
-from ksched.live.lines import Lines
-from ksched.live.scheduler import first_error, start
-from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.live.scheduler import Lines, first_error, start
+from ksched.serve.backend import Backend, RealTime
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request, failure
-from ksched.serve.pace import RealTime
 from ksched.testing import make_node
 
 WAIT_S = 20

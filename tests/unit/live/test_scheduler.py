@@ -8,8 +8,8 @@ from functools import wraps
 from ksched.live.events import Events
 from ksched.live.leadership import Leadership
 from ksched.objects import ObjectMeta
-from ksched.objects.scheduling import PriorityClass
-from ksched.objects.storage import PersistentVolumeClaim, StorageClass
+from ksched.objects.apis.scheduling import PriorityClass
+from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.testing import make_node, make_pod
 
 from .harness import live, until

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.objects.device_selectors import SelectorError, selects, shape_of
-from ksched.objects.devices import CELDeviceSelector, Device, DeviceSelector
+from ksched.objects.apis.device_selectors import SelectorError, selects, shape_of
+from ksched.objects.apis.devices import CELDeviceSelector, Device, DeviceSelector
 
 GPU = {
     "name": "gpu-0",

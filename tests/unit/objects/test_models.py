@@ -19,7 +19,7 @@ from ksched.objects import (
     intern_spec,
 )
 from ksched.objects import __all__ as exported
-from ksched.objects.base import forget_results, json_names
+from ksched.objects.machinery.base import forget_results, json_names
 
 
 def test_models_cannot_be_changed():

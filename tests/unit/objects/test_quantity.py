@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ksched.objects import Quantity
-from ksched.objects.quantity import BINARY_SI, DECIMAL_EXPONENT, DECIMAL_SI, INT64_MAX
+from ksched.objects.machinery.quantity import BINARY_SI, DECIMAL_EXPONENT, DECIMAL_SI, INT64_MAX
 
 VALUES = [
     # text, value, milli value

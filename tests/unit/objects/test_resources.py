@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ksched.objects import Container, PodSpec, ResourceRequirements, amount, amounts, pod_nonzero_requests, pod_requests
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import held_nonzero_without_sidecars
 
 MI = 1024 * 1024

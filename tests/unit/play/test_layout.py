@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from ksched.play.layout import Bar, stacked
+from ksched.play.picture import Bar, stacked
 
 
 def places(bars):

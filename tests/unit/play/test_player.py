@@ -144,7 +144,9 @@ spec:
 
 def test_parts_of_ones_own_are_found_beside_the_file(tmp_path):
     path = tmp_path / "moves.yaml"
-    runtime = "from ksched.cluster.kubelet.runtimes import Containerd\n\n\nclass Mine(Containerd):\n    pass\n"
+    runtime = (
+        "from ksched.cluster.kubelet.runtime.high_level import Containerd\n\n\nclass Mine(Containerd):\n    pass\n"
+    )
     strategy = "class All:\n    name = 'All'\n\n    def balance(self, nodes, cycle):\n        return nodes.pods()\n"
     (tmp_path / "own.py").write_text(runtime)
     (tmp_path / "all.py").write_text(strategy)

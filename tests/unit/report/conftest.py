@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from ksched.report import Comparison, compare, open_results
-from ksched.report.results import Results
+from ksched.report.data.results import Results
 
 from .fabricated import Effect, Plan, fabricate
 

@@ -17,7 +17,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import yaml
 
-from ksched.report.results import InMemoryRun, RunTables
+from ksched.report.data.results import InMemoryRun, RunTables
 
 SCHEMA_VERSION = 1
 REASONS = ("Insufficient cpu", "Insufficient memory", "no device has 500 free milli-GPU")

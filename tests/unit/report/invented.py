@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pandas as pd
 
-from ksched.report.collection import Collected
-from ksched.report.comparison import PAIR_COLUMNS, Comparison, _frame
+from ksched.report.analysis.collection import Collected
+from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _frame
+from ksched.report.analysis.work import Work
 from ksched.report.metrics.registry import all_metrics
-from ksched.report.work import Work
 
 Values = Mapping[str, Mapping[str, Sequence[float]]]
 """policy -> metric, or metric.part -> a value a seed; the first policy is the baseline."""

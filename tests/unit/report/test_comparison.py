@@ -14,8 +14,8 @@ import pytest
 from ksched.errors import InputError
 from ksched.report import Comparison, RunTables, compare, metric, open_results
 from ksched.report import statistics as s
-from ksched.report.collection import _aligned
-from ksched.report.comparison import _correct, _shape, _skew_note
+from ksched.report.analysis.collection import _aligned
+from ksched.report.analysis.comparison import _correct, _shape, _skew_note
 from ksched.report.page import words
 from ksched.report.page.headlines import headline_columns
 

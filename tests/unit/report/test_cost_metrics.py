@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pandas as pd
 
+from ksched.features.autoscaling.report import COSTS
 from ksched.report import Run, RunTables, all_metrics
-from ksched.report.metrics.costs import COSTS
 
 from .fabricated import small_run
 

@@ -13,9 +13,9 @@ import pytest
 from rich.console import Console
 
 from ksched.report import Comparison, charts, compare, comparison_table, open_results
-from ksched.report.control_plane_series import control_plane, faults, start_up, traffic
 from ksched.report.page import html
 from ksched.report.page.sections import all_sections, costs
+from ksched.report.views.control_plane_series import control_plane, faults, start_up, traffic
 
 from .fabricated import Effect, Plan, fabricate
 

@@ -7,7 +7,7 @@ import io
 import pandas as pd
 import pytest
 
-from ksched.report.csv_cells import as_text, original, to_csv
+from ksched.report.export.load_curves import as_text, original, to_csv
 
 FORMULAS = ["=1+1", "+1+1", "-2+3", "@sum", "=cmd|' /C calc'!A0", "\t=1", "\r=1", "＝1+1", "-x"]
 TEXTS = ["best-fit", "1+1", "-1.5", "+3", "", "Zürich", "'quoted'", "a=b"]

@@ -11,7 +11,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.report import charts, compare, open_results
-from ksched.report.departures import departures, departures_table, scores_table
+from ksched.report.analysis.departures import departures, departures_table, scores_table
 from ksched.report.page import html
 
 

@@ -8,10 +8,11 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from ksched.report import all_metrics, collection
-from ksched.report.job_classes import CLASSES
+from ksched.report import all_metrics
+from ksched.report.analysis import collection
+from ksched.report.data.job_classes import CLASSES
 from ksched.report.metrics.fairness import jain
-from ksched.report.shares import OTHERS, owners, shares_over_time
+from ksched.report.views.shares import OTHERS, owners, shares_over_time
 
 from .fabricated import small_run
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 
+from ksched.features.gangs.report import group_wait_mean, groups_never_complete
 from ksched.report import Comparison, compare, open_results
-from ksched.report.metrics.groups import group_wait_mean, groups_never_complete
+from ksched.report.data.results import RunTables
 from ksched.report.page.sections import groups
-from ksched.report.results import RunTables
 
 from .fabricated import Effect, Plan, fabricate
 from .test_costs import add_table

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from ksched.errors import InputError
-from ksched.report.exports import write_exports
-from ksched.report.load_curves import curves, key
+from ksched.report.data.results import Results, RunTables
+from ksched.report.export.exports import write_exports
+from ksched.report.export.load_curves import curves, key
 from ksched.report.metrics.registry import all_metrics
-from ksched.report.results import Results, RunTables
 
 from .fabricated import Effect, Plan, fabricate
 

@@ -8,9 +8,10 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from ksched.report import Comparison, compare, node_use, open_results
-from ksched.report.node_use import _held, _nodes, _size
-from ksched.report.results import RunTables
+from ksched.report import Comparison, compare, open_results
+from ksched.report.data.results import RunTables
+from ksched.report.views import node_use
+from ksched.report.views.node_use import _held, _nodes, _size
 
 from .fabricated import Effect, Plan, fabricate, small_run
 

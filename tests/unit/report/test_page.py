@@ -17,11 +17,12 @@ import pytest
 from rich.console import Console
 
 from ksched.errors import InputError, PluginError
-from ksched.report import Comparison, charts, compare, comparison_table, open_results, series, write_report
+from ksched.report import Comparison, charts, compare, comparison_table, open_results, write_report
 from ksched.report.charts.curves import capitalised
 from ksched.report.page import html
 from ksched.report.page.phrases import name_of
 from ksched.report.page.sections import times
+from ksched.report.views import series
 
 from .fabricated import Effect, Plan, fabricate
 

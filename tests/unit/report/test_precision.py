@@ -11,9 +11,9 @@ import pytest
 from ksched.errors import InputError
 from ksched.report import all_metrics, compare, open_results
 from ksched.report import statistics as s
-from ksched.report.comparison import metric_pairs
+from ksched.report.analysis.comparison import metric_pairs
+from ksched.report.analysis.precision import judge, parse_target
 from ksched.report.page import cautions
-from ksched.report.precision import judge, parse_target
 
 from .fabricated import Effect, Plan, fabricate
 

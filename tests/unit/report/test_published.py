@@ -12,10 +12,10 @@ import pytest
 from ksched.cli import main
 from ksched.errors import InputError
 from ksched.report import compare, open_results, write_report
-from ksched.report.exports import write_exports
-from ksched.report.load_curves import FILES
-from ksched.report.published import PERCENTS, Published, compare_with, read, same
-from ksched.report.results import Results
+from ksched.report.data.results import Results
+from ksched.report.export.exports import write_exports
+from ksched.report.export.load_curves import FILES
+from ksched.report.export.published import PERCENTS, Published, compare_with, read, same
 
 
 @pytest.fixture

@@ -15,9 +15,9 @@ from ksched.errors import InputError
 from ksched.experiments.dataset import update_dataset
 from ksched.experiments.store import ResultStore
 from ksched.report import open_results
-from ksched.report.results import natural_key, to_pandas
-from ksched.report.runs import results as list_results
-from ksched.report.runs import side_by_side
+from ksched.report.data.results import natural_key, to_pandas
+from ksched.report.data.runs import results as list_results
+from ksched.report.data.runs import side_by_side
 
 from .fabricated import Effect, Plan, fabricate
 

@@ -11,7 +11,7 @@ import pytest
 
 from ksched.report import Comparison, charts, compare, open_results, write_report
 from ksched.report.page.headlines import Column
-from ksched.report.sweeps import sweep, swept_axes
+from ksched.report.views.sweeps import sweep, swept_axes
 
 from .fabricated import Effect, Plan, fabricate
 

@@ -11,13 +11,12 @@ from typing import Any
 import pytest
 
 from ksched.report import Comparison, compare, open_results
-from ksched.report.diagnosis import Fingerprint, what_varies
+from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, what_varies
 from ksched.report.page import cautions, phrases, words
 from ksched.report.page.headlines import Column, mean_text, separating_column
 from ksched.report.page.leaders import leaders, ranks
 from ksched.report.page.numbers import scale
-from ksched.report.series import unscheduled_table
-from ksched.report.unplaced import STILL_COMPARED
+from ksched.report.views.series import unscheduled_table
 
 from .fabricated import Effect, Plan, fabricate
 from .invented import invented

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from ksched.report.analysis.work import Work, WorkMeter, shortfall
 from ksched.report.page import words
 from ksched.report.page.headlines import Column
 from ksched.report.page.leaders import leaders, ranks
-from ksched.report.work import Work, WorkMeter, shortfall
 
 from .fabricated import small_run
 from .invented import invented

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from ksched.framework import Decision, Outcome
-from ksched.runs.columns import BLOCK
-from ksched.runs.decision_log import DecisionLog
+from ksched.runs.recording.columns import BLOCK
+from ksched.runs.recording.decision_log import DecisionLog
 from ksched.tables import PodView
-from ksched.testing.factories import make_pod
+from ksched.tables.factories import make_pod
 
 
 def decision(

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ksched.report.group_table import GROUPS
+from ksched.features.gangs.report import GROUPS
 from tests.unit.experiments.small import S, make_trace, run_one
 
 GANG = "ksched_plugins.groups.gang_scheduling:GangScheduling"

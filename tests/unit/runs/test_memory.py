@@ -11,7 +11,7 @@ import pyarrow.parquet as pq
 from ksched.cluster.apiserver import compaction
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.runs import decision_log
+from ksched.runs.recording import decision_log
 from ksched.runs.simulation import Simulation, simulate
 from tests.unit.experiments.small import S, experiment_file, make_trace
 

@@ -6,9 +6,9 @@ import pytest
 
 from ksched.cluster.scheduler.evictions import DISRUPTION_TARGET
 from ksched.objects import Condition
-from ksched.runs.columns import BLOCK
-from ksched.runs.pod_log import PodLog
-from ksched.testing.factories import make_pod
+from ksched.runs.recording.columns import BLOCK
+from ksched.runs.recording.pod_log import PodLog
+from ksched.tables.factories import make_pod
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from ksched.runs.probes import FragmentationProbe, probe_table
+from ksched.runs.recording.probes import FragmentationProbe, probe_table
 from ksched.tables import ExpectedPod, NodeTable, PodView, compile_spec
 from ksched.tables.fragmentation import BUCKETS
 from ksched.testing import make_node, make_pod, make_table

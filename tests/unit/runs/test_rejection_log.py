@@ -7,9 +7,9 @@ import random
 from ksched.framework import Code, Decision, Outcome, Rejection
 from ksched.framework.decide.verdicts import Verdict, Verdicts
 from ksched.framework.decisions import Tally
-from ksched.runs.rejection_log import RejectionLog
+from ksched.runs.recording.decision_log import RejectionLog
 from ksched.tables import PodView
-from ksched.testing.factories import make_pod
+from ksched.tables.factories import make_pod
 
 CODES = (Code.UNSCHEDULABLE, Code.UNSCHEDULABLE_AND_UNRESOLVABLE)
 

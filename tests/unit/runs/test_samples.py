@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from ksched.objects import Node
-from ksched.runs.samples import ClusterState, Shape, StateSampler
+from ksched.runs.recording.samples import ClusterState, Shape, StateSampler
 from ksched.tables import NodeTable, PodView
 from ksched.testing import make_node, make_pod, make_table
 

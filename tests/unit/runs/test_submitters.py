@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ksched.report.job_tables import SUBMITTERS
-from ksched.runs.submitters import submitter_table
+from ksched.report.data.job_tables import SUBMITTERS
+from ksched.runs.recording.recorder import submitter_table
 from ksched.traces.replay import timestamp
 from tests.unit.traces.factories import S, trace
 

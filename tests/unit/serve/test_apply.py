@@ -5,14 +5,14 @@ from typing import Any
 import pytest
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.serve.apply import Application, read_configuration
+from ksched.serve.codecs.encoding import encode
 from ksched.serve.discovery import built_in
-from ksched.serve.encoding import encode
-from ksched.serve.managed_fields import Author, Manager, Managers, after_update
-from ksched.serve.resources import Served
+from ksched.serve.patch.apply import Application, read_configuration
+from ksched.serve.patch.managed_fields import Author, Manager, Managers, after_update
+from ksched.serve.patch.typed_values import compare
+from ksched.serve.registry.resources import Served
 from ksched.serve.schema import type_of
 from ksched.serve.schema.shapes import shape_of
-from ksched.serve.typed_values import compare
 
 SERVICE = type_of("core/v1.Service")
 SERVED = Served(next(resource for resource in built_in() if resource.name == "services"), None, SERVICE)  # type: ignore[arg-type]

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.serve.bodies import decode_as, read_body
-from ksched.serve.decoding import parse_json
+from ksched.serve.codecs.bodies import decode_as, read_body
+from ksched.serve.codecs.decoding import parse_json
 from ksched.serve.messages import Request
 from ksched.serve.schema import type_of
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from ksched.serve.conversions import from_stored, to_stored
 from ksched.serve.discovery import ApiResource, built_in
+from ksched.serve.registry.conversions import from_stored, to_stored
 
 PREFIX = "autoscaling.alpha.kubernetes.io/"
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}

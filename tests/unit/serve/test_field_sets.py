@@ -1,6 +1,15 @@
 from __future__ import annotations
 
-from ksched.serve.field_sets import difference, intersection, matching, ordered, paths, shown, union, without_trees
+from ksched.serve.patch.field_sets import (
+    difference,
+    intersection,
+    matching,
+    ordered,
+    paths,
+    shown,
+    union,
+    without_trees,
+)
 
 ONE = {"f:a": {}, "f:b": {".": {}, "f:x": {}, "f:y": {}}}
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from ksched.serve import json_patch
+from ksched.serve.patch import json_patch
 
 DOCUMENT = {"a": {"b": "1", "c/d": 2}, "l": [1, 2, 3], "n": None}
 

@@ -10,7 +10,7 @@ import pytest
 
 from ksched.cluster.cluster import Cluster
 from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request, Response
 
 PODS = "/api/v1/namespaces/default/pods"

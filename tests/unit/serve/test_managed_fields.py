@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from ksched.serve.encoding import encode
-from ksched.serve.managed_fields import Entries, Manager, Owned, after_scaling, after_update, known, read, write
+from ksched.serve.codecs.encoding import encode
+from ksched.serve.patch.managed_fields import Entries, Manager, Owned, after_scaling, after_update, known, read, write
+from ksched.serve.patch.typed_values import compare
 from ksched.serve.schema import type_of
 from ksched.serve.schema.shapes import shape_of
-from ksched.serve.typed_values import compare
 
 SERVICE = type_of("core/v1.Service")
 

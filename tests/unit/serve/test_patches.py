@@ -7,8 +7,8 @@ import pytest
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.serve.discovery import built_in
-from ksched.serve.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH, Patch
-from ksched.serve.resources import Served
+from ksched.serve.patch.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH, Patch
+from ksched.serve.registry.resources import Served
 from ksched.serve.schema import type_of
 
 DEPLOYMENTS = next(resource for resource in built_in() if resource.name == "deployments.apps")

@@ -8,7 +8,7 @@ from typing import Any
 
 from ksched.cluster import Cluster
 from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request
 from ksched.testing import Cluster as ReadyCluster
 from ksched_plugins.groups.gang_scheduling import GangScheduling

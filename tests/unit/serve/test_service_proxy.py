@@ -4,7 +4,7 @@ import asyncio
 
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request
 from ksched.testing import Cluster, make_pod
 

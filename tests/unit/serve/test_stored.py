@@ -5,7 +5,7 @@ import pytest
 from ksched.objects.kinds import DECLARED
 from ksched.objects.validation import names
 from ksched.serve.discovery import built_in
-from ksched.serve.stored import stored_model
+from ksched.serve.registry.resources import stored_model
 
 
 @pytest.mark.parametrize(

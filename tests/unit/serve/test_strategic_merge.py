@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from ksched.cluster.apiserver.errors import ApiError
+from ksched.serve.patch.strategic_merge import merge
 from ksched.serve.schema import type_of
-from ksched.serve.strategic_merge import merge
 
 POD_SPEC = type_of("core/v1.PodSpec")
 META = type_of("meta/v1.ObjectMeta")

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from ksched.cluster.cluster import Cluster
+from ksched.serve.codecs.encoding import encode
 from ksched.serve.discovery import ApiResource, built_in
-from ksched.serve.encoding import encode
-from ksched.serve.resources import Catalogue, Served
+from ksched.serve.registry.resources import Catalogue, Served
 from ksched.serve.schema import type_of
 from ksched.serve.tables import table
 from ksched.serve.tables.ages import human_duration

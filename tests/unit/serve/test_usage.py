@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from ksched.objects.quantity import Quantity
+from ksched.objects.machinery.quantity import Quantity
 from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request
 from ksched.testing import Cluster, make_pod
 

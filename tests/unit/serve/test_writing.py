@@ -11,7 +11,7 @@ import pytest
 from ksched.cluster.cluster import Cluster, ClusterConfig
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.serve.backend import Backend
-from ksched.serve.door import Door
+from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request, Response
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

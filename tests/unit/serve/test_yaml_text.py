@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ksched.serve.yaml_text import yaml_text
+from ksched.serve.codecs.encoding import yaml_text
 
 
 @pytest.mark.parametrize(

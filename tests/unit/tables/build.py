@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ksched.tables import HostPort, NodeTable, NodeView, PodView
-from ksched.testing.factories import make_node, make_pod
+from ksched.tables.factories import make_node, make_pod
 
 LABELS = ("kubernetes.io/hostname", "disktype", "topology.kubernetes.io/zone", "generation", "pool")
 RESOURCES = (

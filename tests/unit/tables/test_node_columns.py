@@ -7,7 +7,7 @@ import pytest
 
 from ksched.objects import Pod, parse
 from ksched.tables import HostPort, ImageState, NodeTable, NodeView, PodView
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 
 from .build import pod, row_of, shown, table_of
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hypothesis import HealthCheck, given, settings
 
+from ksched.contract import clusters
 from ksched.tables import NodeTable, PodView
-from ksched.testing import clusters
 from ksched.testing.strategies import Drawn, choosers
 
 from .build import images_of, shown

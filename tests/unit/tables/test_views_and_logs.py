@@ -7,7 +7,7 @@ import pytest
 
 from ksched.tables import IMAGES, NODE, USAGE, ChangeLog, NodeView
 from ksched.tables import changes as changes_module
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 
 from .build import pod, shown, table_of
 

@@ -8,8 +8,8 @@ import pytest
 
 from ksched.objects import Pod
 from ksched.tables import NodeTable, NodeView, PodView
+from ksched.tables.factories import make_node, make_pod, make_table
 from ksched.tables.volumes import CLAIM, EBS, GCE_PD, RBD, VolumeUse
-from ksched.testing.factories import make_node, make_pod, make_table
 
 
 def user(name: str, *volumes: dict[str, Any]) -> Pod:

@@ -11,11 +11,12 @@ import numpy as np
 import pytest
 from pydantic import BaseModel, ConfigDict
 
+from ksched.contract import probe as patience
+from ksched.contract.check import plugin_warnings
+from ksched.contract.warnings import printing
 from ksched.errors import InputError
 from ksched.framework import MinMaxNormalizer, Status
-from ksched.testing import PluginContractError, check_plugin, patience, plugin_checks
-from ksched.testing.check import plugin_warnings
-from ksched.testing.doubts import printing
+from ksched.testing import PluginContractError, check_plugin, plugin_checks
 
 # Plugins below leave out types where they would only repeat the contract: they stand for what users write.
 # mypy: disable-error-code="no-untyped-def"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from ksched.contract.clusters import Seeded, World, world
+from ksched.contract.snapshots import table_state
 from ksched.objects import CPU, MEMORY, PODS
 from ksched.testing import make_node, make_pod
-from ksched.testing.clusters import Seeded, World, world
-from ksched.testing.snapshots import table_state
 
 
 def made(seed: int, *, odd: bool) -> World:

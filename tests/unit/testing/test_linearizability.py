@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.testing.linearizability import Operation, Register, is_linearizable
+from ksched.verify.linearizability import Operation, Register, is_linearizable
 
 READ = ("read",)
 

@@ -9,7 +9,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.objects.devices import ResourceClaim
+from ksched.objects.apis.devices import ResourceClaim
 from ksched.runs.simulation import Simulation
 from ksched.traces.gpu_claims import gpu_template
 from tests.unit.experiments.small import GIB, S, columns, experiment_file, make_trace

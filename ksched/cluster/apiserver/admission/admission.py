@@ -8,21 +8,59 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from ksched.cluster.apiserver.admission.plugin import Surroundings
-from ksched.cluster.apiserver.admission.plugins import PLUGINS
-from ksched.cluster.apiserver.admission.pod_topology_labels import topology_labels
-from ksched.cluster.apiserver.checks import check
+from ksched.cluster.apiserver.admission.defaults import (
+    DefaultIngressClass,
+    DefaultStorageClass,
+    DefaultTolerationSeconds,
+    StorageObjectInUseProtection,
+    TaintNodesByCondition,
+)
+from ksched.cluster.apiserver.admission.limit_ranger import LimitRanger
+from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLifecycle
+from ksched.cluster.apiserver.admission.persistent_volume_claim_resize import PersistentVolumeClaimResize
+from ksched.cluster.apiserver.admission.plugin import Plugin, Surroundings
+from ksched.cluster.apiserver.admission.priority import Priority
+from ksched.cluster.apiserver.admission.runtime_class import RuntimeClasses
+from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
 from ksched.cluster.apiserver.pod_status import gated_since, initial_status
-from ksched.cluster.apiserver.registry import resource_name
+from ksched.cluster.apiserver.registry import Lookup, resource_name
 from ksched.cluster.apiserver.subresources import Assignment
+from ksched.cluster.apiserver.updates import check
 from ksched.framework.kubernetes.version import Features
-from ksched.objects.base import IdentityCache
+from ksched.objects.core.label_keys import label_keys, merge_label_keys
+from ksched.objects.core.pod import Pod, PodSpec, PodStatus
 from ksched.objects.kinds import DECLARED, default
-from ksched.objects.label_keys import label_keys, merge_label_keys
-from ksched.objects.meta import KubeObject, ObjectMeta
-from ksched.objects.pod import Pod, PodSpec, PodStatus
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.meta import KubeObject, ObjectMeta
+from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
+
+# The admission plugins of the api-server, in the order in which upstream asks them.
+#
+# Two have a place of their own: PodTopologyLabels has a part in bindings, and ResourceQuota comes last, for it writes.
+PLUGINS: Final[tuple[type[Plugin], ...]] = (
+    NamespaceLifecycle,
+    LimitRanger,
+    ServiceAccounts,
+    TaintNodesByCondition,
+    Priority,
+    DefaultTolerationSeconds,
+    DefaultStorageClass,
+    StorageObjectInUseProtection,
+    PersistentVolumeClaimResize,
+    RuntimeClasses,
+    DefaultIngressClass,
+)
+
+
+# PodTopologyLabels: a pod carries the region and the zone of its node, for its containers to read.
+def topology_labels(objects: Lookup, node_name: str) -> dict[str, str]:
+    """The labels that a pod takes from its node. A node that does not exist has none."""
+    node = objects.find("nodes", None, node_name)
+    labels = node.metadata.labels if node is not None else {}
+    return {key: labels[key] for key in (REGION_LABEL, ZONE_LABEL) if key in labels}
+
 
 _MOST_VARIANTS = 8
 

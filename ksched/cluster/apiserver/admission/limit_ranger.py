@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
 from ksched.cluster.apiserver.admission.pod_resources import pod_limits, pod_requests
-from ksched.objects.pod import Container, Pod, ResourceRequirements
-from ksched.objects.quantity import Quantity
-from ksched.objects.storage import PersistentVolumeClaim
+from ksched.objects.core.pod import Container, Pod, ResourceRequirements
+from ksched.objects.core.storage import PersistentVolumeClaim
+from ksched.objects.machinery.quantity import Quantity
 
 if TYPE_CHECKING:  # simulated clusters have no such objects, and need not load their models
-    from ksched.objects.limits import LimitRange, LimitRangeItem
+    from ksched.objects.core.limits import LimitRange, LimitRangeItem
 
 _ANNOTATION: Final = "kubernetes.io/limit-ranger"
 _CONTAINER: Final = "Container"

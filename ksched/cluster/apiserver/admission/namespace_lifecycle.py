@@ -7,8 +7,8 @@ from typing import Any, Final
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
 from ksched.cluster.apiserver.deletion import TERMINATING
-from ksched.objects.meta import KubeObject
-from ksched.objects.namespace import Namespace
+from ksched.objects.core.namespace import Namespace
+from ksched.objects.machinery.meta import KubeObject
 
 _IMMORTAL: Final = ("default", "kube-system", "kube-public")
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
-from ksched.objects.storage import PersistentVolumeClaim, StorageClass
-from ksched.objects.volume_claims import requested
+from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
+from ksched.objects.core.volume_claims import requested
 
 _CLASSES = "storageclasses.storage.k8s.io"
 

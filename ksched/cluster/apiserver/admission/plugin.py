@@ -6,11 +6,10 @@ from typing import Any, ClassVar, NamedTuple
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.apiserver.lookup import Lookup
 from ksched.cluster.apiserver.names import Names
-from ksched.cluster.apiserver.registry import resource_name
+from ksched.cluster.apiserver.registry import Lookup, resource_name
 from ksched.cluster.clock import Clock
-from ksched.objects.meta import KubeObject
+from ksched.objects.machinery.meta import KubeObject
 
 
 class Surroundings(NamedTuple):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ksched.objects.pod import PodSpec
-from ksched.objects.quantity import Quantity
+from ksched.objects.core.pod import PodSpec
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import is_sidecar
 
 _OF_PODS = ("cpu", "memory")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
-from ksched.objects.pod import Pod, PodSpec
-from ksched.objects.scheduling import SYSTEM_CLASSES, PriorityClass, priority_class
+from ksched.objects.apis.scheduling import SYSTEM_CLASSES, PriorityClass, priority_class
+from ksched.objects.core.pod import Pod, PodSpec
 
 _CLASSES = "priorityclasses.scheduling.k8s.io"
 _PREEMPTS = "PreemptLowerPriority"

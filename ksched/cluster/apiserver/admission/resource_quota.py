@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from ksched.cluster.apiserver.admission.plugin import refused
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.objects.pod import Container, Pod
-from ksched.objects.quantity import Quantity
+from ksched.objects.core.pod import Container, Pod
+from ksched.objects.machinery.quantity import Quantity
 
 if TYPE_CHECKING:
     from ksched.cluster.apiserver.server import ApiServer
-    from ksched.objects.limits import ResourceQuota
+    from ksched.objects.core.limits import ResourceQuota
 
 Amounts = dict[str, Quantity]
 Then = Callable[[ApiError | None], object]

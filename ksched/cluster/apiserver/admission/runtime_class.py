@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
-from ksched.objects.pod import Pod, Toleration
+from ksched.objects.core.pod import Pod, Toleration
 
 if TYPE_CHECKING:  # simulated clusters have no such objects, and need not load their models
-    from ksched.objects.limits import RuntimeClass
+    from ksched.objects.core.limits import RuntimeClass
 
 _CLASSES = "runtimeclasses.node.k8s.io"
 

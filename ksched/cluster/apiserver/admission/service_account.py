@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
-from ksched.objects.pod import Container, Pod, PodSpec, VolumeMount
-from ksched.objects.volumes import Volume
+from ksched.objects.core.pod import Container, Pod, PodSpec, VolumeMount
+from ksched.objects.core.volumes import Volume
 from ksched.objects.wellknown import MIRROR_POD
 
 if TYPE_CHECKING:  # simulated clusters have no such objects, and need not load their models
-    from ksched.objects.accounts import ServiceAccount
+    from ksched.objects.core.configuration import ServiceAccount
 
 _DEFAULT: Final = "default"
 _VOLUME: Final = "kube-api-access-"

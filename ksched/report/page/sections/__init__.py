@@ -3,10 +3,10 @@
 To add one, write ``ksched/report/page/sections/users.py`` with a function ``section``, and put the module's name into
 :data:`SECTIONS`, where the order is that of the page::
 
-    from ksched.report.comparison import Comparison
+    from ksched.report.analysis.comparison import Comparison
     from ksched.report.page.section import Section
     from ksched.report.page.tables import metric_table, part_table
-    from ksched.report.series import runs_of
+    from ksched.report.views.series import runs_of
 
     def section(comparison: Comparison, workload: str) -> Section | None:
         waits = by_user(comparison, workload)          # a DataFrame made of result tables; see runs_of
@@ -37,7 +37,7 @@ from __future__ import annotations
 
 from importlib import import_module
 
-from ksched.report.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.section import Section
 
 SECTIONS = ("classes", "times", "owners", "groups", "costs", "effects", "energy")

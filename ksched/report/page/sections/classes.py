@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ksched.report.comparison import Comparison
-from ksched.report.job_classes import CLASSES
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.job_classes import CLASSES
 from ksched.report.page.certainty import Certainty, certainty
 from ksched.report.page.numbers import listed
 from ksched.report.page.section import Section

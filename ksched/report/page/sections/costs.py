@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import math
 
-from ksched.report import control_plane_series as series
+from ksched.features.control_plane.report import PHASE_NAMES
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import control_plane
 from ksched.report.charts.figure import Figure
-from ksched.report.comparison import Comparison
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.metrics.startup import PHASE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
+from ksched.report.views import control_plane_series as series
 
 COSTS = (
     "startup_mean", "startup_p99", "lost_pods", "wasted_work", "control_plane_down",

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import math
 
-from ksched.report import control_plane_series as series
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import control_plane
-from ksched.report.comparison import Comparison
 from ksched.report.page.numbers import listed
 from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
+from ksched.report.views import control_plane_series as series
 
 METRICS = (
     "interference_mean", "interference_p99", "run_time_factor",

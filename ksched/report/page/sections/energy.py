@@ -9,13 +9,13 @@ import pandas as pd
 
 from ksched.power import EnergyOptions, NodePower
 from ksched.power.draw import DEFAULT_ARCHITECTURE
-from ksched.report.comparison import Comparison
-from ksched.report.energy import energy_options
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.energy import energy_options
+from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import listed
 from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
-from ksched.report.results import RunTables
-from ksched.report.series import runs_of
+from ksched.report.views.series import runs_of
 
 METRICS = ("energy", "energy_price", "carbon", "power_final")
 

@@ -6,13 +6,13 @@ import math
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.groups import PHASES, timeline
-from ksched.report.comparison import Comparison
+from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
-from ksched.report.results import RunTables
-from ksched.report.series import runs_of
+from ksched.report.views.series import runs_of
 
 METRICS = (
     "group_wait_mean", "group_start_spread", "group_idle",

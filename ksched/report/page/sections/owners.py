@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.shares import shares_figure
-from ksched.report.comparison import Comparison
+from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import Cell, Matrix, metric_table
-from ksched.report.results import RunTables
-from ksched.report.series import runs_of
-from ksched.report.shares import OTHERS, shares_over_time
+from ksched.report.views.series import runs_of
+from ksched.report.views.shares import OTHERS, shares_over_time
 
 _POINTS = 60
 _FAIRNESS = ("jain_index", "finish_time_fairness_unfair", "deadline_misses")

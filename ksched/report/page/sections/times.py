@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ksched.report import distributions
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import distributions as charts
 from ksched.report.charts.figure import Figure
-from ksched.report.comparison import Comparison
 from ksched.report.page.section import Section
+from ksched.report.views import distributions
 
 
 def section(comparison: Comparison, workload: str) -> Section:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from ksched.cluster import Cluster, ClusterConfig
-from ksched.cluster.autoscaling.options import AutoscalingOptions
 from ksched.cluster.cluster import kube_scheduler
+from ksched.features.autoscaling.feature import start_autoscaling
+from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.framework import load_configuration
 from ksched.framework.configure.registry import STRATEGIES, find
 from ksched.objects import Node, Pod
-from ksched.runs.node_groups import start_autoscaling
 from ksched.sim import SECOND
 from ksched.testing import make_pod
 

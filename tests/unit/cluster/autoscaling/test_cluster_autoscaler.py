@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.cluster.autoscaling.cluster_autoscaler.drainability import SAFE_TO_EVICT, Verdict, verdict
-from ksched.cluster.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
+from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
+from ksched.features.autoscaling.cluster_autoscaler.scale_down import SAFE_TO_EVICT, Verdict, verdict
 from ksched.framework.listers import Listers
 from ksched.objects import Node
 from ksched.objects.manifests import parse

@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from ksched.cluster.autoscaling.cluster_autoscaler.drainability import SAFE_TO_EVICT
-from ksched.cluster.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
+from ksched.features.autoscaling.cluster_autoscaler.scale_down import SAFE_TO_EVICT
+from ksched.features.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
 from tests.unit.cluster.autoscaling.scaled import Scaled
 
 GROUPS = {

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
-from ksched.cluster.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
-from ksched.cluster.autoscaling.options import AutoscalingOptions
-from ksched.cluster.autoscaling.trials import Trials
+from ksched.features.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
+from ksched.features.autoscaling.options import AutoscalingOptions
+from ksched.features.autoscaling.trials import Trials
 from tests.unit.cluster.autoscaling.scaled import Scaled
 
 GROUPS = {

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.cluster.autoscaling.cluster_autoscaler.expanders import Market, Option, best
-from ksched.cluster.autoscaling.cluster_autoscaler.scale_up import Estimator
+from ksched.features.autoscaling.cluster_autoscaler.scale_up import Estimator, Market, Option, best
 from ksched.tables import PodView
 from ksched.testing import make_node, make_pod
 from tests.unit.cluster.autoscaling.scaled import Scaled

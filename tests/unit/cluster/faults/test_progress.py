@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.cluster.faults.checkpoints import Checkpoints
-from ksched.cluster.faults.progress import Progress
+from ksched.cluster.kubelet.execution.progress import Checkpoints, Progress
 from ksched.sim.kernel import Kernel
 from ksched.testing import make_pod
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ksched.cluster.kubelet.admission import is_refusal
+from ksched.cluster.kubelet.node.admission import is_refusal
 from ksched.testing import make_node, make_pod
 from tests.unit.cluster.harness import History, cluster
 

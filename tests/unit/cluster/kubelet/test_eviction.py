@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ksched.objects.meta import condition_of
-from ksched.objects.node import Node
+from ksched.objects.core.node import Node
+from ksched.objects.machinery.meta import condition_of
 from ksched.sim import SECOND
 from ksched.testing import make_node
 from tests.unit.cluster.harness import History, cluster

@@ -6,9 +6,9 @@ import gc
 from typing import Any
 
 from ksched.cluster.kubelet import Kubelet
-from ksched.objects.meta import condition_of
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.meta import condition_of
 from ksched.sim import SECOND
 from tests.unit.cluster.harness import History, cluster, pod
 

@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from ksched.cluster.kubelet.images import Catalog, ImagesConfig
+from ksched.cluster.kubelet.runtime.registry import Catalog, ImagesConfig
 from ksched.sim import SECOND
 from ksched.testing import make_node
 from tests.unit.cluster.harness import History, cluster

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from ksched.cluster.kubelet.processes import Processes
-from ksched.objects.node import Node
-from ksched.objects.pod import Pod
+from ksched.cluster.kubelet.execution.processes import Processes
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
 from ksched.testing import make_node
 from tests.unit.cluster.harness import SECOND, History, cluster, pod
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.objects.pod import Pod
+from ksched.objects.core.pod import Pod
 
 from .stories import Story
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.cluster.kubelet.probes import Answers, next_result
-from ksched.objects.pod import Pod
+from ksched.cluster.kubelet.pods.probes import Answers, next_result
+from ksched.objects.core.pod import Pod
 
 from .stories import Story
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
-from ksched.objects.pod import Pod
+from ksched.objects.core.pod import Pod
 from ksched.sim import SECOND
 from tests.unit.cluster.harness import History, cluster
 

@@ -1,7 +1,7 @@
 """What a node uses of a Service's endpoints, by the rules of pkg/proxy/topology.go."""
 
 from ksched.cluster.proxy.service_port import Reach, service_ports
-from ksched.objects.networking import EndpointSlice, Service
+from ksched.objects.core.networking import EndpointSlice, Service
 
 NODES = {"n0": "a", "n1": "a", "n2": "b", "n3": "c"}
 

@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 from hypothesis import HealthCheck, given, settings
 
+from ksched.contract import clusters
 from ksched.framework import (
     Code,
     DefaultNormalizer,
@@ -23,7 +24,6 @@ from ksched.framework import (
 from ksched.framework.decide.evaluator import Algorithm
 from ksched.framework.explain.explain import explain
 from ksched.tables import NodeTable, PodView
-from ksched.testing import clusters
 from ksched.testing.strategies import Drawn, choosers
 from tests.unit.framework.build import profile
 

@@ -8,7 +8,7 @@ import pytest
 from ksched.errors import PluginError
 from ksched.framework.decide import signatures
 from ksched.tables import PodView
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 from tests.unit.framework.build import filtering, framework, pod, scoring, table_of
 
 FORBIDDEN = [

@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 from ksched.framework.decide.node_order import NodeOrder
-from ksched.testing.factories import make_node
+from ksched.tables.factories import make_node
 from tests.unit.framework.build import framework, pod, table_of
 
 ZONE, REGION = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"

@@ -7,7 +7,7 @@ import pytest
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.manifests import explain_objects
 from ksched.objects import read_manifests
-from ksched.objects.limits import OF_ADMISSION
+from ksched.objects.core.limits import OF_ADMISSION
 from tests.unit.framework.explain.test_questions import node, pod, template
 
 

@@ -11,7 +11,7 @@ from ksched.framework import Framework, TieBreak
 from ksched.framework.explain.explain import explain
 from ksched.framework.preempt.nominator import Nominator
 from ksched.tables import NodeTable, PodView
-from ksched.testing.factories import make_node, make_pod
+from ksched.tables.factories import make_node, make_pod
 from tests.unit.framework.build import profile, scoring
 
 

@@ -8,15 +8,15 @@ import numpy as np
 import pytest
 from hypothesis import HealthCheck, given, settings
 
+from ksched.contract import clusters
+from ksched.contract.snapshots import table_state
 from ksched.framework import Framework, Outcome, PostFilterResult, TieBreak, default_configuration
 from ksched.framework.framework import WhatIf
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.nominator import Nominator
 from ksched.objects import PodDisruptionBudget, parse
 from ksched.tables import NodeTable, PodView
-from ksched.testing import clusters
-from ksched.testing.factories import make_node, make_pod, make_table
-from ksched.testing.snapshots import table_state
+from ksched.tables.factories import make_node, make_pod, make_table
 from ksched.testing.strategies import Drawn, choosers
 
 PROFILE = default_configuration("1.30").profiles[0]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ksched.objects.autoscaling import HorizontalPodAutoscaler
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.kinds import default, violations
 from ksched.objects.unsimulated import UNSIMULATED  # noqa: F401 - declares the kind
 

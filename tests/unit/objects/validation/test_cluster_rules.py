@@ -3,8 +3,8 @@
 import pytest
 
 from ksched.objects import KINDS
+from ksched.objects.core.limits import OF_ADMISSION
 from ksched.objects.kinds import DECLARED, default, violations
-from ksched.objects.limits import OF_ADMISSION
 from ksched.objects.unsimulated import UNSIMULATED  # noqa: F401 - declares the kinds of limits
 from ksched.objects.validation.field_errors import FieldErrors
 

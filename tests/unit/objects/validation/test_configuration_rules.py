@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from ksched.objects.kinds import default, violations
-from ksched.objects.meta import KubeObject
+from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.unsimulated import UNSIMULATED
 
 KINDS = {kind.name: kind for kind in UNSIMULATED}

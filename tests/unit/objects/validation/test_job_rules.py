@@ -3,9 +3,9 @@
 import pytest
 
 from ksched.objects import default, parse
-from ksched.objects.jobs import JOB, JobStatus
+from ksched.objects.apis.batch import JOB, JobStatus
 from ksched.objects.kinds import violations
-from ksched.objects.meta import Condition
+from ksched.objects.machinery.meta import Condition
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.job_status import check_job_status
 

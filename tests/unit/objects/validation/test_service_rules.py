@@ -3,8 +3,8 @@
 import pytest
 
 from ksched.objects import Service, default, parse
+from ksched.objects.core.service_updates import prepare_service_update
 from ksched.objects.kinds import violations
-from ksched.objects.service_updates import prepare_service_update
 
 PORT = {"port": 80}
 

@@ -3,8 +3,8 @@
 import pytest
 
 from ksched.objects import default, parse
-from ksched.objects.kind import Kind
 from ksched.objects.kinds import DECLARED, violations
+from ksched.objects.machinery.kind import Kind
 
 TEMPLATE = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
 

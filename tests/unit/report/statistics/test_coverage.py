@@ -14,7 +14,7 @@ from scipy import stats
 from ksched.report.statistics import coverage
 from ksched.report.statistics.coverage import DISTRIBUTIONS, SIZES, interval_coverage, stopping_coverage
 from ksched.report.statistics.intervals import Method
-from ksched.report.statistics.streams import generator
+from ksched.report.statistics.samples import generator
 
 NORMAL, SKEWED, HEAVY = DISTRIBUTIONS
 DOCUMENT = Path(__file__).resolve().parents[4] / "docs" / "background" / "statistics.md"

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from ksched.cluster.kubelet.running import Machine, RunningPod
+from ksched.cluster.kubelet.execution.work import Machine, RunningPod
 from ksched.errors import InputError
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.runs.run_time.neighbours import divided
-from ksched.runs.run_time.options import RunTimeOptions
-from ksched.runs.run_time.start import run_time_model
+from ksched.features.run_time.feature import run_time_model
+from ksched.features.run_time.models import divided
+from ksched.features.run_time.options import RunTimeOptions
 from ksched.testing import make_node, make_pod
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from ksched.cluster.kubelet.work import Ran
+from ksched.cluster.kubelet.execution.work import Ran
 from ksched.errors import InputError
 from ksched.sim.kernel import SECOND
 from ksched.testing import Cluster, make_node, make_pod

@@ -1,7 +1,7 @@
 import pytest
 from pydantic import ValidationError
 
-from ksched.runs.traffic.options import TrafficOptions
+from ksched.features.traffic.options import TrafficOptions
 
 
 @pytest.mark.parametrize(

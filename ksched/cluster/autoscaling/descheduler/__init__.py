@@ -1,1 +1,0 @@
-"""The descheduler: evicts pods that would be better off elsewhere."""

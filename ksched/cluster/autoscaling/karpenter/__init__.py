@@ -1,1 +1,0 @@
-"""Karpenter: the cheapest machines that fit the pods that wait, and cheaper ones whenever there are any."""

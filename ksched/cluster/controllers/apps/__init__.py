@@ -1,0 +1,1 @@
+"""Controllers of long-running workloads: Deployment, ReplicaSet, StatefulSet, DaemonSet and their autoscaler."""

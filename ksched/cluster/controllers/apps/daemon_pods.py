@@ -1,0 +1,225 @@
+"""Where the pods of a DaemonSet belong, and what makes them stay there (pkg/controller/daemon/util)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
+from ksched.cluster.controllers.apps.rollout import resolve
+from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
+from ksched.objects.apis.apps import DaemonSet
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Affinity, NodeAffinity, Pod, PodSpec, Toleration
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.machinery.selectors import (
+    IN,
+    METADATA_NAME,
+    NodeSelector,
+    NodeSelectorRequirement,
+    NodeSelectorTerm,
+    node_selector_matches,
+)
+
+_GENERATION_LABEL = "pod-template-generation"
+_GENERATION = "deprecated.daemonset.template.generation"
+
+
+def _tolerated(name: str, effect: str) -> Toleration:
+    return Toleration(key=f"node.kubernetes.io/{name}", operator="Exists", effect=effect)
+
+
+_ALWAYS = (
+    _tolerated("not-ready", NO_EXECUTE),
+    _tolerated("unreachable", NO_EXECUTE),
+    _tolerated("disk-pressure", NO_SCHEDULE),
+    _tolerated("memory-pressure", NO_SCHEDULE),
+    _tolerated("pid-pressure", NO_SCHEDULE),
+    _tolerated("unschedulable", NO_SCHEDULE),
+)
+_ON_HOST_NETWORK = _tolerated("network-unavailable", NO_SCHEDULE)
+
+
+def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
+    """Those of the template, and those that every pod of a DaemonSet has."""
+    found = list(spec.tolerations)
+    for added in (*_ALWAYS, _ON_HOST_NETWORK) if spec.host_network else _ALWAYS:
+        same = [index for index, known in enumerate(found) if known.replaced(toleration_seconds=None) == added]
+        for index in same:
+            found[index] = added
+        if not same:
+            found.append(added)
+    return tuple(found)
+
+
+class Placement:
+    """Which nodes a DaemonSet wants a pod on."""
+
+    def __init__(self, daemon_set: DaemonSet) -> None:
+        spec = daemon_set.spec.template.spec
+        self._node_name = spec.node_name
+        self._labels = spec.node_selector
+        node_affinity = spec.affinity.node_affinity if spec.affinity is not None else None
+        self._selector = (
+            node_affinity.required_during_scheduling_ignored_during_execution if node_affinity is not None else None
+        )
+        self._tolerations = tolerations(spec)
+
+    def on(self, node: Node) -> tuple[bool, bool]:
+        """(whether the node should get a pod, whether one that is there may stay)."""
+        labels = node.metadata.labels
+        if (self._node_name and self._node_name != node.name) or self._labels.items() - labels.items():
+            return False, False
+        if self._selector is not None and not node_selector_matches(self._selector, labels, node.name):
+            return False, False
+        if find_untolerated(node.spec.taints, self._tolerations, (NO_EXECUTE, NO_SCHEDULE)) is None:
+            return True, True
+        return False, find_untolerated(node.spec.taints, self._tolerations, (NO_EXECUTE,)) is None
+
+
+def new_pod(daemon_set: DaemonSet, digest: str, node: str) -> Pod:
+    """A pod that only ``node`` can take."""
+    template = daemon_set.spec.template
+    labels = template.metadata.labels | {REVISION_LABEL: digest}
+    generation = _generation(daemon_set)
+    if generation is not None:
+        labels[_GENERATION_LABEL] = generation
+    spec = template.spec.replaced(
+        tolerations=tolerations(template.spec), affinity=_bound_to(node, template.spec.affinity or Affinity())
+    )
+    pod = pod_from_template(template, daemon_set, controller_reference(daemon_set), labels=labels)
+    return pod.replaced(spec=spec)
+
+
+def target(pod: Pod) -> str | None:
+    """The node that the pod is on or was made for."""
+    if pod.spec.node_name:
+        return pod.spec.node_name
+    node_affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
+    required = node_affinity.required_during_scheduling_ignored_during_execution if node_affinity is not None else None
+    for term in required.node_selector_terms if required is not None else ():
+        for field in term.match_fields:
+            if field.key == METADATA_NAME and field.operator == IN:
+                return field.values[0] if len(field.values) == 1 else None
+    return None
+
+
+def is_updated(daemon_set: DaemonSet, pod: Pod, digest: str) -> bool:
+    """Whether the pod is one of the present template."""
+    labels, generation = pod.metadata.labels, _generation(daemon_set)
+    if labels.get(REVISION_LABEL) == digest:
+        return True
+    return generation is not None and labels.get(_GENERATION_LABEL) == generation
+
+
+def _generation(daemon_set: DaemonSet) -> str | None:
+    """The number of the template, which an annotation holds; None if it is no number."""
+    text = daemon_set.metadata.annotations.get(_GENERATION, "")
+    return text if text.isdecimal() else None
+
+
+def _bound_to(node: str, affinity: Affinity) -> Affinity:
+    """The affinity with the one node instead of what it required of nodes."""
+    field = NodeSelectorRequirement(key=METADATA_NAME, operator=IN, values=(node,))
+    selector = NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(field,)),))
+    node_affinity = affinity.node_affinity or NodeAffinity()
+    return affinity.replaced(
+        node_affinity=node_affinity.replaced(required_during_scheduling_ignored_during_execution=selector)
+    )
+
+
+# Which pods of a DaemonSet a rolling update replaces next (pkg/controller/daemon/update.go).
+PodsByNode = Mapping[str, Sequence[Pod]]
+
+
+class Moves(NamedTuple):
+    """Pods to delete, and the names of nodes that get a pod."""
+
+    delete: list[Pod]
+    create: list[str]
+
+
+class DaemonRollout:
+    """A DaemonSet's rolling update; ``is_available`` judges a pod, ``wants`` the names of nodes."""
+
+    def __init__(
+        self, daemon_set: DaemonSet, digest: str, is_available: Callable[[Pod], bool], wants: Callable[[str], bool]
+    ) -> None:
+        self._set = daemon_set
+        self._digest = digest
+        self._is_available = is_available
+        self._wants = wants
+
+    def next_moves(self, pods: PodsByNode, desired: int) -> Moves:
+        """What to do now; ``desired`` is the number of nodes that should have a pod."""
+        surge, unavailable = limits(self._set, desired)
+        return self._surge(pods, surge, desired) if surge else self._replace(pods, unavailable)
+
+    def _pair(self, pods: Sequence[Pod]) -> tuple[list[Pod], list[Pod]]:
+        """(the pods of the present template, the others), without those that are going."""
+        staying = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
+        new = [pod for pod in staying if is_updated(self._set, pod, self._digest)]
+        return new, [pod for pod in staying if pod not in new]
+
+    def _replace(self, pods: PodsByNode, most: int) -> Moves:
+        """Delete old pods: all that are not available, others as long as no more than ``most`` nodes lack one."""
+        gone, candidates, missing = [], [], 0
+        for on_node in pods.values():
+            new, old = self._pair(on_node)
+            if len(new) + len(old) != 1:
+                missing += 1  # none yet, or too many, which is seen to elsewhere
+            elif new:
+                missing += not self._is_available(new[0])
+            elif not self._is_available(old[0]):
+                gone.append(old[0])
+                missing += 1
+            elif missing < most:
+                candidates.append(old[0])
+        return Moves(gone + candidates[: max(most - missing, 0)], [])
+
+    def _surge(self, pods: PodsByNode, most: int, desired: int) -> Moves:
+        """Give ``most`` nodes at a time a new pod beside the old one, and delete the old one when the new one works."""
+        delete: list[Pod] = []
+        unwanted: list[Pod] = []
+        now: list[str] = []
+        candidates: list[str] = []
+        surging = available = 0
+        for node, on_node in pods.items():
+            new, old = self._pair(on_node)
+            if len(new) > 1 or len(old) > 1:
+                surging += 1
+                continue
+            available += any(self._is_available(pod) for pod in old or new)
+            if not old:
+                continue
+            if new:
+                if self._is_available(new[0]):
+                    delete += old
+                else:
+                    surging += 1
+            elif not self._wants(node):
+                (unwanted if self._is_available(old[0]) else delete).append(old[0])
+            elif not self._is_available(old[0]):
+                now.append(node)
+            elif surging < most:
+                candidates.append(node)
+        # Pods that moved to other nodes go when those work, so that there are always as many as wanted.
+        delete += unwanted[: max(available - desired, 0)]
+        return Moves(delete, now + candidates[: max(most - surging, 0)])
+
+
+def limits(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
+    """(surplus pods, missing pods) that a rolling update may have; one may be missing if neither is allowed."""
+    strategy = daemon_set.spec.update_strategy
+    rolling = strategy.rolling_update if strategy is not None and strategy.type == "RollingUpdate" else None
+    if rolling is None:
+        surge = unavailable = 0
+    else:
+        surge = resolve(rolling.max_surge, desired, up=True, default=0)
+        unavailable = resolve(rolling.max_unavailable, desired, up=True, default=0)
+    return surge, unavailable or int(desired > 0 and not surge)
+
+
+def allows_surge(daemon_set: DaemonSet) -> bool:
+    """Whether a node may have two pods for a while."""
+    return limits(daemon_set, 1)[0] > 0

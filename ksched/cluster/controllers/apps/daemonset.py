@@ -1,0 +1,295 @@
+"""The DaemonSet controller: one pod on every node that wants it (pkg/controller/daemon)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from ksched.cluster.apiserver.errors import ApiError, modified
+from ksched.cluster.controllers.apps.daemon_pods import (
+    DaemonRollout,
+    Placement,
+    allows_surge,
+    is_updated,
+    new_pod,
+    target,
+)
+from ksched.cluster.controllers.apps.revisions import REVISION_LABEL, Revisions, data_of, template_hash
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.events import WARNING
+from ksched.cluster.controllers.common.owned import Owned, Written
+from ksched.cluster.controllers.common.pods import available_in, is_finished, ready_since
+from ksched.cluster.controllers.common.status import same_status
+from ksched.cluster.controllers.common.workqueue import Backoff, Steps, WorkQueue, call
+from ksched.objects.apis.apps import ControllerRevision, DaemonSet, DaemonSetStatus
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.meta import LabelSelector
+from ksched.objects.wellknown import SUCCEEDED
+from ksched.sim.kernel import MINUTE, SECOND
+
+_COMPONENT = "daemonset-controller"
+
+
+class DaemonSetController:
+    """Keys are ``namespace/name`` of DaemonSets."""
+
+    def __init__(self, context: Context) -> None:
+        self._client = context.client
+        self._clock = context.clock
+        self._events = context.events
+        self._burst = context.config.burst_replicas
+        self._sets = context.informer(DaemonSet)
+        self._nodes = context.informer(Node)
+        self.queue = WorkQueue(context.kernel, self.sync, context.config)
+        self._written = Written(context, (Pod, DaemonSet))
+        self._pods = Owned(context, Pod, DaemonSet, self.queue.add, self._written)
+        self._revisions = Revisions(context, DaemonSet, self.queue.add)
+        self._failures = Backoff(context.kernel, SECOND, 15 * MINUTE)
+        self._sets.add_handler(self._enqueue, lambda old, new: self._enqueue(new), self._set_deleted)
+        self._nodes.add_handler(self._node_changed, self._node_updated)
+
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def _enqueue(self, daemon_set: DaemonSet) -> None:
+        self.queue.add(daemon_set.key)
+
+    def _set_deleted(self, daemon_set: DaemonSet) -> None:
+        self._pods.forget(daemon_set.key)
+        self.queue.add(daemon_set.key)
+
+    def _node_updated(self, old: Node, new: Node) -> None:
+        if old.metadata.labels != new.metadata.labels or old.spec.taints != new.spec.taints:
+            self._node_changed(new)
+
+    def _node_changed(self, node: Node) -> None:
+        """Wake the sets for which this node makes a difference."""
+        for daemon_set in self._sets.list():
+            wanted, may_stay = Placement(daemon_set).on(node)
+            if any(pod.spec.node_name == node.name for pod in self._pods.of(daemon_set)):
+                if not may_stay or daemon_set.status.number_misscheduled:
+                    self._enqueue(daemon_set)
+            elif wanted:
+                self._enqueue(daemon_set)
+
+    # -- sync -------------------------------------------------------------------------------------------------
+
+    def sync(self, key: str) -> Steps:
+        """Bring one DaemonSet's pods and status to where its spec wants them."""
+        if not self._written.is_shown(key):
+            raise modified("daemonsets.apps", key)
+        namespace, _, name = key.partition("/")
+        daemon_set = self._sets.get(namespace, name)
+        if daemon_set is None:
+            self._pods.forget(key)
+            self._written.forget(key)
+            return
+        if daemon_set.spec.selector == LabelSelector() or daemon_set.metadata.deletion_timestamp is not None:
+            return
+        current, old = yield from self._history(daemon_set)
+        digest = current.metadata.labels[REVISION_LABEL]
+        may_act, failure = self._pods.settled(key), None
+        if may_act:
+            try:
+                yield from self._manage(daemon_set, digest)
+                if self._pods.settled(key):
+                    yield from self._roll(daemon_set, digest)
+                yield from self._clean_up(daemon_set, old)
+            except ApiError as error:
+                failure = error
+        yield from self._update_status(daemon_set, digest, may_act)
+        if failure is not None:
+            raise failure
+
+    def _by_node(self, daemon_set: DaemonSet) -> Any:
+        """The set's pods by the node they are on or meant for, without those that have ended and are being deleted."""
+        found: dict[str, list[Pod]] = {}
+        pods = yield from self._pods.claim(daemon_set)
+        for pod in pods:
+            node = target(pod)
+            if node is not None and not (is_finished(pod) and pod.metadata.deletion_timestamp is not None):
+                found.setdefault(node, []).append(pod)
+        return found
+
+    # -- pods -------------------------------------------------------------------------------------------------
+
+    def _manage(self, daemon_set: DaemonSet, digest: str) -> Any:
+        """Create pods where they are missing, and delete those that failed, are too many or in the wrong place."""
+        placement = Placement(daemon_set)
+        by_node = yield from self._by_node(daemon_set)
+        nodes, create, delete = self._nodes.list(), [], []
+        may_surge = allows_surge(daemon_set)
+        for node in nodes:
+            wanted, may_stay = placement.on(node)
+            pods = by_node.get(node.name, [])
+            if not pods:
+                create += [node.name] * wanted
+                continue
+            staying = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
+            if not may_stay:
+                delete += staying
+                continue
+            running = [pod for pod in staying if not is_finished(pod)]
+            delete += [pod for pod in staying if is_finished(pod) and self._may_delete(daemon_set, pod, node.name)]
+            if may_surge:
+                create += [node.name] * (wanted and not running)
+                delete += self._surplus(daemon_set, running, digest)
+            else:
+                delete += sorted(running, key=_age)[1:]
+        names = {node.name for node in nodes}
+        delete += [pod for name, pods in by_node.items() if name not in names for pod in pods if not pod.spec.node_name]
+        yield from self._apply(daemon_set, digest, create, delete)
+
+    def _may_delete(self, daemon_set: DaemonSet, pod: Pod, node: str) -> bool:
+        """Whether a pod that ended may go now. The next one may fail at once, too, so each waits longer."""
+        found = f"daemon pod {pod.namespace}/{pod.name} on node {node}, will try to"
+        if pod.status.phase == SUCCEEDED:
+            self._events.record(_COMPONENT, daemon_set, "SucceededDaemonPod", f"Found succeeded {found} delete it")
+            return True
+        key = (daemon_set.metadata.uid, daemon_set.status.observed_generation, node)
+        wait = self._failures.wait(key)
+        if wait:
+            self.queue.add_after(daemon_set.key, wait)
+            return False
+        self._failures.fail(key)
+        self._events.record(_COMPONENT, daemon_set, "FailedDaemonPod", f"Found failed {found} kill it", WARNING)
+        return True
+
+    def _surplus(self, daemon_set: DaemonSet, running: Sequence[Pod], digest: str) -> list[Pod]:
+        """All but the oldest new pod and, until that works, the oldest old one."""
+        pods = sorted(running, key=_age)
+        new = [pod for pod in pods if pod.metadata.labels.get(REVISION_LABEL) == digest]
+        old = [pod for pod in pods if pod not in new]
+        surplus = new[1:] + old[1:]
+        if new and old and (ready_since(old[0]) is None or self._is_available(daemon_set, new[0])):
+            surplus.append(old[0])
+        return surplus
+
+    def _is_available(self, daemon_set: DaemonSet, pod: Pod) -> bool:
+        return available_in(pod, daemon_set.spec.min_ready_seconds or 0, self._clock) == 0
+
+    def _roll(self, daemon_set: DaemonSet, digest: str) -> Any:
+        """Replace some pods of an old template."""
+        strategy = daemon_set.spec.update_strategy
+        if strategy is None or strategy.type != "RollingUpdate":
+            return
+        placement = Placement(daemon_set)
+        by_node = yield from self._by_node(daemon_set)
+        wanted = {node.name for node in self._nodes.list() if placement.on(node)[0]}
+        by_node |= {name: [] for name in sorted(wanted - by_node.keys())}
+        rollout = DaemonRollout(
+            daemon_set, digest, lambda pod: self._is_available(daemon_set, pod), wanted.__contains__
+        )
+        moves = rollout.next_moves(by_node, len(wanted))
+        yield from self._apply(daemon_set, digest, moves.create, moves.delete)
+
+    def _apply(self, daemon_set: DaemonSet, digest: str, create: Sequence[str], delete: Sequence[Pod]) -> Any:
+        key, failure, other = daemon_set.key, None, None
+        if create:
+            pods = [new_pod(daemon_set, digest, node) for node in create[: self._burst]]
+            _, failure = yield from self._pods.create(key, pods)
+        if delete:
+            _, other = yield from self._pods.delete(key, delete[: self._burst])
+        error = failure or other
+        if error is not None:
+            raise error
+
+    # -- revisions --------------------------------------------------------------------------------------------
+
+    def _history(self, daemon_set: DaemonSet) -> Any:
+        """(the revision of the set's template, the others)."""
+        revisions = yield from self._revisions.of(daemon_set)
+        data = data_of(daemon_set.spec.template)
+        same = [revision for revision in revisions if revision.data == data]
+        old = [revision for revision in revisions if revision.data != data]
+        number = max((revision.revision or 0 for revision in old), default=0) + 1
+        if not same:
+            created = yield from self._snapshot(daemon_set, number)
+            return created, old
+        if (same[-1].revision or 0) < number:
+            yield from self._revisions.renumber(same[-1], number)
+        return same[-1], old
+
+    def _snapshot(self, daemon_set: DaemonSet, number: int) -> Any:
+        digest = template_hash(daemon_set.spec.template, daemon_set.status.collision_count)
+        name = f"{daemon_set.name}-{digest}"
+        created, error = yield from self._revisions.create(daemon_set, name, {REVISION_LABEL: digest}, number)
+        if error is None:
+            return created
+        if not error.is_already_exists:
+            raise error
+        there, missing = yield call(self._client.get, ControllerRevision, daemon_set.namespace, name)
+        if missing is not None:
+            raise missing
+        if there.data == data_of(daemon_set.spec.template):
+            return there
+        # Another template has the same hash: counting the collision changes the hash of the next try.
+        collisions = (daemon_set.status.collision_count or 0) + 1
+        status = daemon_set.status.replaced(collision_count=collisions)
+        yield call(self._client.update_status, daemon_set.replaced(status=status))
+        raise error
+
+    def _clean_up(self, daemon_set: DaemonSet, old: list[ControllerRevision]) -> Any:
+        """Delete the oldest revisions beyond the history limit, but for those of pods."""
+        limit = daemon_set.spec.revision_history_limit
+        surplus = len(old) - (10 if limit is None else limit)
+        if surplus <= 0:
+            return
+        pods = yield from self._pods.claim(daemon_set)
+        in_use = {pod.metadata.labels.get(REVISION_LABEL) for pod in pods}
+        unused = [revision for revision in old if revision.metadata.labels.get(REVISION_LABEL) not in in_use]
+        yield from self._revisions.delete(unused[:surplus])
+
+    # -- status -----------------------------------------------------------------------------------------------
+
+    def _update_status(self, daemon_set: DaemonSet, digest: str, has_acted: bool) -> Any:
+        """Write the status if it has changed; after a conflict once more, to the newest revision."""
+        by_node = yield from self._by_node(daemon_set)
+        counts = self._counts(daemon_set, digest, by_node)
+        if counts["number_ready"] != counts["number_available"]:
+            self.queue.add_after(daemon_set.key, (daemon_set.spec.min_ready_seconds or 0) * SECOND)
+        known = daemon_set.status
+        is_observed = (known.observed_generation or 0) >= (daemon_set.metadata.generation or 0)
+        if same_status(known.replaced(**counts), known) and is_observed:
+            return
+        if has_acted:
+            counts["observed_generation"] = daemon_set.metadata.generation or 0
+        current = daemon_set
+        for attempt in range(2):
+            if attempt:
+                current, missing = yield call(self._client.get, DaemonSet, daemon_set.namespace, daemon_set.name)
+                if missing is not None:
+                    raise missing
+            status: DaemonSetStatus = current.status.replaced(**counts)
+            written, error = yield call(self._client.update_status, current.replaced(status=status))
+            if error is None:
+                self._written.note(daemon_set.key, written)
+                return
+        raise error
+
+    def _counts(self, daemon_set: DaemonSet, digest: str, by_node: dict[str, list[Pod]]) -> dict[str, int]:
+        """The status' counters; of several pods on a node the oldest counts."""
+        placement, counted, misplaced, desired = Placement(daemon_set), [], 0, 0
+        for node in self._nodes.list():
+            wanted, _ = placement.on(node)
+            pods = by_node.get(node.name)
+            desired += wanted
+            if pods and wanted:
+                counted.append(min(pods, key=_age))
+            elif pods:
+                misplaced += 1
+        available = sum(self._is_available(daemon_set, pod) for pod in counted)
+        return {
+            "desired_number_scheduled": desired,
+            "current_number_scheduled": len(counted),
+            "number_misscheduled": misplaced,
+            "number_ready": sum(ready_since(pod) is not None for pod in counted),
+            "updated_number_scheduled": sum(is_updated(daemon_set, pod, digest) for pod in counted),
+            "number_available": available,
+            "number_unavailable": desired - available,
+        }
+
+
+def _age(pod: Pod) -> tuple[bool, str, str]:
+    """The oldest pod that has a node first."""
+    return not pod.spec.node_name, pod.metadata.creation_timestamp or "", pod.name

@@ -1,0 +1,285 @@
+"""Sets the number of pods of a workload by what they use (pkg/controller/podautoscaler).
+
+Usage is that of :mod:`ksched.cluster.controllers.apps.scaling`, which knows resources alone: other metrics cannot be had, as
+in a cluster without an adapter for them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from ksched.cluster.apiserver.registry import Resource
+from ksched.cluster.controllers.apps.scaling import History, Tolerance, replicas_for, usage_of
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.events import WARNING
+from ksched.cluster.controllers.common.pods import is_active
+from ksched.cluster.controllers.common.status import set_condition
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.priorities import PERIODIC
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, HorizontalPodAutoscalerStatus, MetricSpec
+from ksched.objects.core.pod import Pod
+from ksched.objects.kinds import DECLARED
+from ksched.objects.machinery.kind import SCALE
+from ksched.objects.machinery.meta import Condition
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.sim.kernel import SECOND
+
+COMPONENT = "horizontal-pod-autoscaler"
+PERIOD = 15 * SECOND
+"""From one look at an autoscaler to the next, and from its creation to the first."""
+_MILLI = 10**6
+Key = tuple[str, str]
+
+
+class Proposal(NamedTuple):
+    """What one metric asks for, and what it says: ``current`` goes into the status."""
+
+    replicas: int
+    metric: str
+    current: Mapping[str, Any]
+
+
+class Decision(NamedTuple):
+    """How many pods there are to be, and why. ``is_settled``: the next look will decide the same if nothing changes."""
+
+    replicas: int
+    reason: str = ""
+    metrics: Sequence[Mapping[str, Any]] | None = None
+    is_settled: bool = True
+
+
+class NoMetricError(Exception):
+    """A metric cannot be had: (reason of the condition, message)."""
+
+
+class HorizontalPodAutoscalerController:
+    """Keys are (namespace, name) of autoscalers."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._kernel = context.kernel
+        self._clock = context.clock
+        self._client = context.client
+        self._autoscalers = context.informer(HorizontalPodAutoscaler)
+        self._histories: dict[Key, History] = {}
+        self.queue = WorkQueue(context.kernel, self.sync, context.config)
+        self._autoscalers.add_handler(
+            self._changed, lambda old, new: self._changed(new), lambda gone: self._histories.pop(_key(gone), None)
+        )
+
+    def _changed(self, autoscaler: HorizontalPodAutoscaler) -> None:
+        self.queue.add_after(_key(autoscaler), PERIOD)
+
+    def sync(self, key: Key) -> Steps:
+        """Scale the workload if need be, and say in the status why, or why not."""
+        autoscaler = self._autoscalers.get(*key)
+        if autoscaler is None:
+            return
+        status, is_settled = yield from self._scale(autoscaler)
+        if status != autoscaler.status:
+            _, error = yield call(self._client.update_status, autoscaler.replaced(status=status))
+            if error is not None and not error.is_not_found:
+                raise error
+        elif is_settled:
+            # Nothing follows from looking again unless something else happens.
+            self._kernel.call_background(self._kernel.now + PERIOD, self.queue.add, key, priority=PERIODIC)
+            return
+        self.queue.add_after(key, PERIOD)
+
+    def _scale(self, autoscaler: HorizontalPodAutoscaler) -> Any:
+        """(the new status, whether the next look will find the same if nothing changes)."""
+        told = _Status(autoscaler.status, self._clock.timestamp())
+        target, why = yield from self._target(autoscaler)
+        if target is None:
+            self._record(autoscaler, "FailedGetScale", why, WARNING)
+            message = f"the HPA controller was unable to get the target's current scale: {why}"
+            told.condition("AbleToScale", "False", "FailedGetScale", message)
+            return told.status, True
+        message = "the HPA controller was able to get the target's current scale"
+        told.condition("AbleToScale", "True", "SucceededGetScale", message)
+        current = target.spec.replicas or 0
+        told.change(current_replicas=current)
+        try:
+            decision = self._decide(autoscaler, target, told)
+        except NoMetricError as problem:
+            reason, message = problem.args
+            self._record(autoscaler, reason, message, WARNING)
+            message = f"the HPA was unable to compute the replica count: {message}"
+            told.condition("ScalingActive", "False", reason, message)
+            return told.status, True
+        if decision.replicas != current:
+            refused = yield from self._rescale(autoscaler, target, decision, told)
+            if refused:
+                return told.status, False
+            told.change(last_scale_time=self._clock.timestamp())
+        told.change(desired_replicas=decision.replicas, current_metrics=decision.metrics)
+        return told.status, decision.is_settled and decision.replicas == current
+
+    def _decide(self, autoscaler: HorizontalPodAutoscaler, target: Any, told: _Status) -> Decision:
+        """How many pods there should be: within the bounds, and there by what the metrics say."""
+        spec, current = autoscaler.spec, target.spec.replicas or 0
+        history = self._histories.setdefault(_key(autoscaler), History(self._kernel.now, current))
+        fewest = 1 if spec.min_replicas is None else spec.min_replicas
+        most = spec.max_replicas or 1
+        if current == 0 and fewest != 0:
+            message = "scaling is disabled since the replica count of the target is zero"
+            told.condition("ScalingActive", "False", "ScalingDisabled", message)
+            return Decision(0)
+        if current > most:
+            return Decision(most, "Current number of replicas above Spec.MaxReplicas")
+        if current < fewest:
+            return Decision(fewest, "Current number of replicas below Spec.MinReplicas")
+        proposals = self._proposals(autoscaler, target, current)
+        best = max(proposals, key=lambda proposal: proposal.replicas)
+        message = f"the HPA was able to successfully calculate a replica count from {best.metric}"
+        told.condition("ScalingActive", "True", "ValidMetricFound", message)
+        verdict = history.verdict(self._kernel.now, current, best.replicas, (fewest, most), spec.behavior)
+        told.condition("AbleToScale", "True", *verdict.able)
+        told.condition("ScalingLimited", str(verdict.is_limited), *verdict.limited)
+        reason = f"{best.metric} above target" if best.replicas > current else "All metrics below target"
+        is_settled = best.replicas == current or verdict.limited[0] in ("TooFewReplicas", "TooManyReplicas")
+        return Decision(verdict.replicas, reason, [proposal.current for proposal in proposals], is_settled)
+
+    def _rescale(self, autoscaler: HorizontalPodAutoscaler, target: Any, decision: Decision, told: _Status) -> Any:
+        """Set the workload's number of pods; whether that was refused."""
+        wanted = decision.replicas
+        _, error = yield call(self._client.scale, type(target), autoscaler.namespace, target.name, wanted)
+        size = f"New size: {wanted}; reason: {decision.reason}"
+        if error is not None:
+            self._record(autoscaler, "FailedRescale", f"{size}; error: {error.message}", WARNING)
+            message = f"the HPA controller was unable to update the target scale: {error.message}"
+            told.condition("AbleToScale", "False", "FailedUpdateScale", message)
+            return True
+        message = f"the HPA controller was able to update the target scale to {wanted}"
+        told.condition("AbleToScale", "True", "SucceededRescale", message)
+        self._record(autoscaler, "SuccessfulRescale", size)
+        self._histories[_key(autoscaler)].scaled(self._kernel.now, target.spec.replicas or 0, wanted)
+        return False
+
+    def _target(self, autoscaler: HorizontalPodAutoscaler) -> Any:
+        """(the workload, None) or (None, why it cannot be had)."""
+        wanted = autoscaler.spec.scale_target_ref
+        kind = next((kind for kind in DECLARED.values() if kind.name == wanted.kind), None)
+        if kind is None:
+            return (
+                None,
+                f'no matches for kind "{wanted.kind}" in group "{(wanted.api_version or "").rpartition("/")[0]}"',
+            )
+        if SCALE not in kind.subresources:
+            return None, f"the server could not find the requested resource (get {Resource(kind).name})"
+        found, error = yield call(self._client.get, kind.model, autoscaler.namespace, wanted.name or "")
+        return found, None if error is None else error.message
+
+    # -- metrics ----------------------------------------------------------------------------------------------
+
+    def _proposals(self, autoscaler: HorizontalPodAutoscaler, target: Any, current: int) -> list[Proposal]:
+        """What each metric asks for. Those that cannot be had are left out unless all are."""
+        selects = LabelSelectorMatcher(target.spec.selector).matches
+        pods = [
+            pod
+            for pod in self._context.informer(Pod).store.values()
+            if pod.namespace == autoscaler.namespace and selects(pod.metadata.labels) and is_active(pod)
+        ]
+        found, errors = [], []
+        for metric in autoscaler.spec.metrics:
+            try:
+                found.append(_proposal(autoscaler, metric, target, pods, current))
+            except NoMetricError as problem:
+                errors.append(problem)
+        if not found:
+            raise errors[0]
+        return found
+
+    def _record(self, autoscaler: HorizontalPodAutoscaler, reason: str, message: str, kind: str = "Normal") -> None:
+        self._context.events.record(COMPONENT, autoscaler, reason, message, kind)
+
+
+class _Status:
+    """The status of an autoscaler in the making."""
+
+    def __init__(self, status: HorizontalPodAutoscalerStatus, now: str) -> None:
+        self.status = status
+        self._now = now
+
+    def change(self, **changes: Any) -> None:
+        self.status = self.status.replaced(**changes)
+
+    def condition(self, kind: str, status: str, reason: str, message: str) -> None:
+        new = Condition(type=kind, status=status, reason=reason, message=message)
+        self.change(conditions=set_condition(self.status.conditions, new, self._now))
+
+
+def _proposal(
+    autoscaler: HorizontalPodAutoscaler, metric: MetricSpec, target: Any, pods: Sequence[Pod], current: int
+) -> Proposal:
+    source = metric.resource
+    if source is None:
+        raise NoMetricError(*_unavailable(autoscaler, metric))
+    name = source.name or ""
+    usage = usage_of(target, pods, name)
+    if usage is None:
+        raise NoMetricError(
+            "FailedGetResourceMetric",
+            f"failed to get {name} utilization: unable to get metrics for resource {name}: unable to fetch metrics "
+            "from resource metrics API: the server could not find the requested resource (get pods.metrics.k8s.io)",
+        )
+    if not usage:
+        message = f"failed to get {name} utilization: did not receive metrics for any ready pods"
+        raise NoMetricError("FailedGetResourceMetric", message)
+    unready = [pod.metadata.uid or "" for pod in pods if pod.metadata.uid not in usage]
+    tolerance = Tolerance.of(autoscaler.spec.behavior)
+    average = sum(usage.values()) // len(usage)
+    seen: dict[str, Any] = {"averageValue": str(Quantity(average * _MILLI))}
+    if source.target.average_value is not None:
+        wanted = source.target.average_value.milli_value()
+        replicas = replicas_for(
+            current, lambda used: sum(used.values()) // len(used) / wanted, usage, unready, tolerance
+        )
+        told = f"{name} resource"
+    else:
+        requests = {pod.metadata.uid or "": _request(pod, name) for pod in pods}
+        percent = source.target.average_utilization or 0
+
+        def utilization(used: Mapping[str, int]) -> int:
+            return sum(used.values()) * 100 // sum(requests[uid] for uid in used)
+
+        replicas = replicas_for(current, lambda used: utilization(used) / percent, usage, unready, tolerance)
+        seen["averageUtilization"] = utilization(usage)
+        told = f"{name} resource utilization (percentage of request)"
+    return Proposal(replicas, told, {"type": "Resource", "resource": {"name": name, "current": seen}})
+
+
+def _request(pod: Pod, resource: str) -> int:
+    """What the pod's containers request together (in thousandths)."""
+    total = 0
+    for container in pod.spec.containers:
+        requested = container.resources.requests.get(resource) if container.resources is not None else None
+        if requested is None:
+            message = (
+                f"failed to get {resource} utilization: missing request for {resource} in container {container.name} "
+                f"of Pod {pod.name}"
+            )
+            raise NoMetricError("FailedGetResourceMetric", message)
+        total += requested.milli_value()
+    return total
+
+
+def _unavailable(autoscaler: HorizontalPodAutoscaler, metric: MetricSpec) -> tuple[str, str]:
+    """Reason and message for a metric that no part of the cluster offers."""
+    api = "unable to fetch metrics from custom metrics API: no known available metric versions found"
+    if metric.external is not None:
+        name = metric.external.metric.name if metric.external.metric is not None else ""
+        return "FailedGetExternalMetric", f"unable to get external metric {autoscaler.namespace}/{name}/nil: {api}"
+    if metric.object is not None:
+        name = metric.object.metric.name if metric.object.metric is not None else ""
+        return "FailedGetObjectMetric", f"unable to get metric {name}: {api}"
+    if metric.pods is not None:
+        name = metric.pods.metric.name if metric.pods.metric is not None else ""
+        return "FailedGetPodsMetric", f"unable to get metric {name}: {api}"
+    return "FailedGetContainerResourceMetric", "unable to get metrics of single containers"
+
+
+def _key(autoscaler: HorizontalPodAutoscaler) -> Key:
+    return autoscaler.namespace, autoscaler.name

@@ -1,0 +1,196 @@
+"""How many pods a workload should have by what they use, and how fast it may get there.
+
+Upstream: pkg/controller/podautoscaler, replica_calculator.go and the rules in horizontal.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from math import ceil
+from typing import NamedTuple
+
+from ksched.cluster.controllers.common.pods import is_active, ready_since
+from ksched.objects.apis.autoscaling import ScalingBehavior, ScalingPolicy, ScalingRules
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.machinery.quantity import Quantity
+from ksched.sim.kernel import MINUTE, SECOND
+
+TOLERANCE = 0.1
+"""A smaller deviation from the target changes nothing."""
+STABILIZATION = 5 * MINUTE
+"""For so long the highest recommendation holds before pods are taken away."""
+
+_UP_BY_DEFAULT = ScalingRules(
+    stabilization_window_seconds=0,
+    select_policy="Max",
+    policies=(
+        ScalingPolicy(type="Pods", value=4, period_seconds=15),
+        ScalingPolicy(type="Percent", value=100, period_seconds=15),
+    ),
+)
+_DOWN_BY_DEFAULT = ScalingRules(
+    stabilization_window_seconds=STABILIZATION // SECOND,
+    select_policy="Max",
+    policies=(ScalingPolicy(type="Percent", value=100, period_seconds=15),),
+)
+
+
+_STABILIZED = "recent recommendations were {} than current one, applying the {} recent recommendation"
+
+
+class Verdict(NamedTuple):
+    """A number of pods, and what it says of the autoscaler's conditions: (reason, message)."""
+
+    replicas: int
+    able: tuple[str, str]
+    limited: tuple[str, str]
+    is_limited: bool
+
+
+class Tolerance(NamedTuple):
+    """How far usage may be off its target without consequences, each way."""
+
+    below: float = TOLERANCE
+    above: float = TOLERANCE
+
+    @classmethod
+    def of(cls, behavior: ScalingBehavior | None) -> Tolerance:
+        """Those of an autoscaler."""
+        rules = (behavior.scale_down, behavior.scale_up) if behavior is not None else (None, None)
+        return cls(*(r.tolerance.nano / 1e9 if r is not None and r.tolerance is not None else TOLERANCE for r in rules))
+
+    def covers(self, ratio: float) -> bool:
+        return 1 - self.below <= ratio <= 1 + self.above
+
+
+def replicas_for(
+    current: int,
+    ratio_of: Callable[[Mapping[str, int]], float],
+    usage: Mapping[str, int],
+    unready: Sequence[str],
+    tolerance: Tolerance,
+) -> int:
+    """The number of pods at which each would use what it should.
+
+    ``ratio_of``: what pods with this usage use, in relation to the target. ``unready`` pods count as idle when there
+    should be more pods, and not at all when there should be fewer.
+    """
+    ratio = ratio_of(usage)
+    if not (unready and ratio > 1):
+        return current if tolerance.covers(ratio) else ceil(ratio * len(usage))
+    with_unready = {**usage, **dict.fromkeys(unready, 0)}
+    new_ratio = ratio_of(with_unready)
+    if tolerance.covers(new_ratio) or new_ratio < 1:
+        return current
+    return max(ceil(new_ratio * len(with_unready)), current)
+
+
+class History:
+    """What was recommended for one autoscaler, and how it scaled: (time in ns, number of pods)."""
+
+    def __init__(self, now: int, replicas: int) -> None:
+        self._recommended = [(now, replicas)]
+        self._added: list[tuple[int, int]] = []
+        self._removed: list[tuple[int, int]] = []
+
+    def scaled(self, now: int, before: int, after: int) -> None:
+        """The workload was scaled."""
+        (self._added if after > before else self._removed).append((now, abs(after - before)))
+
+    def verdict(
+        self, now: int, current: int, wanted: int, bounds: tuple[int, int], behavior: ScalingBehavior | None
+    ) -> Verdict:
+        """A recommendation after stabilization, the limits of the scaling policies, and the bounds."""
+        up = _with_defaults(behavior.scale_up if behavior is not None else None, _UP_BY_DEFAULT)
+        down = _with_defaults(behavior.scale_down if behavior is not None else None, _DOWN_BY_DEFAULT)
+        lowest = min([wanted, *self._since(now, up.stabilization_window_seconds)])
+        highest = max([wanted, *self._since(now, down.stabilization_window_seconds)])
+        # Without ``behavior`` the highest recent recommendation applies, even if it is above the current number.
+        stable = highest if behavior is None else min(max(current, lowest), highest)
+        if behavior is not None and wanted >= current:
+            able = ("ScaleUpStabilized", _STABILIZED.format("lower", "lowest"))
+        else:
+            able = ("ScaleDownStabilized", _STABILIZED.format("higher", "highest"))
+        if stable == wanted:
+            able = ("ReadyForNewScale", "recommended size matches current size")
+        longest = max(up.stabilization_window_seconds or 0, down.stabilization_window_seconds or 0) * SECOND
+        self._recommended = [(time, count) for time, count in self._recommended if time >= now - longest]
+        self._recommended.append((now, wanted))
+        replicas, limit = self._within(now, current, stable, bounds, None if behavior is None else (up, down))
+        return Verdict(replicas, able, limit, replicas != stable)
+
+    def _since(self, now: int, seconds: int | None) -> list[int]:
+        """What was recommended within the last so many seconds."""
+        return [count for time, count in self._recommended if time > now - (seconds or 0) * SECOND]
+
+    def _within(
+        self,
+        now: int,
+        current: int,
+        wanted: int,
+        bounds: tuple[int, int],
+        rules: tuple[ScalingRules, ScalingRules] | None,
+    ) -> tuple[int, tuple[str, str]]:
+        """(the nearest number of pods that is allowed, why it is not the one wanted)."""
+        fewest, most = bounds
+        if rules is None:
+            up_to, down_to = max(2 * current, 4), 0
+        else:
+            up_to = max(_limit(current, self._added, rules[0], now, 1), current)
+            down_to = min(_limit(current, self._removed, rules[1], now, -1), current)
+        if wanted > min(most, up_to):
+            if up_to < most:
+                message = "the desired replica count is increasing faster than the maximum scale rate"
+                return up_to, ("ScaleUpLimit", message)
+            return most, ("TooManyReplicas", "the desired replica count is more than the maximum replica count")
+        if wanted < max(fewest, down_to):
+            if down_to > fewest:
+                message = "the desired replica count is decreasing faster than the maximum scale rate"
+                return down_to, ("ScaleDownLimit", message)
+            return fewest, ("TooFewReplicas", "the desired replica count is less than the minimum replica count")
+        return wanted, ("DesiredWithinRange", "the desired count is within the acceptable range")
+
+
+def _limit(current: int, changes: Sequence[tuple[int, int]], rules: ScalingRules, now: int, sign: int) -> int:
+    """How many pods there may be at most (``sign`` 1) or at least (-1), given how many came or went lately."""
+    if rules.select_policy == "Disabled":
+        return current
+    limits = []
+    for policy in rules.policies:
+        since = now - (policy.period_seconds or 0) * SECOND
+        before = current - sign * sum(count for time, count in changes if time > since)
+        if policy.type == "Pods":
+            limits.append(before + sign * (policy.value or 0))
+        else:
+            share = before * (100 + sign * (policy.value or 0))
+            limits.append(-(-share // 100) if sign > 0 else max(share, 0) // 100)
+    widest = (max if sign > 0 else min) if rules.select_policy != "Min" else (min if sign > 0 else max)
+    return widest(limits, default=current)
+
+
+def _with_defaults(rules: ScalingRules | None, defaults: ScalingRules) -> ScalingRules:
+    if rules is None:
+        return defaults
+    given = {name: getattr(rules, name) for name in ("stabilization_window_seconds", "select_policy", "policies")}
+    return defaults.replaced(**{name: value for name, value in given.items() if value not in (None, ())})
+
+
+# What pods use, which the simulated cluster has no other source for than its users.
+#
+# A workload with the annotation ``ksched.dev/load-cpu: "3"`` has work for three processors, and its ready pods share it
+# evenly. Changing the annotation is what a change of traffic is to a real cluster.
+LOAD = "ksched.dev/load-"
+"""Prefix of the annotation; the name of the resource follows."""
+
+
+def usage_of(workload: KubeObject, pods: Iterable[Pod], resource: str) -> Mapping[str, int] | None:
+    """By uid, how much of a resource each ready pod uses (in thousandths); None where no valid annotation says."""
+    try:
+        load = Quantity.parse(workload.metadata.annotations[LOAD + resource]).milli_value()
+    except (KeyError, ValueError):
+        return None
+    ready = [pod.metadata.uid or "" for pod in pods if is_active(pod) and ready_since(pod) is not None]
+    if not ready:
+        return {}
+    return dict.fromkeys(ready, load // len(ready))

@@ -1,0 +1,1 @@
+"""Building blocks of controllers: work queues, ownership, conditions and events."""

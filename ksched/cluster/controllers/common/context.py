@@ -1,0 +1,69 @@
+"""What all controllers of the controller manager share: one client, one informer per kind, one recorder of events."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.informer import Informer
+from ksched.cluster.clock import Clock
+from ksched.cluster.controllers.common.events import Recorder
+from ksched.cluster.controllers.common.pods import Dependents
+from ksched.cluster.controllers.common.workqueue import call
+from ksched.cluster.controllers.config import ControllersConfig
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.kinds import DECLARED
+from ksched.objects.machinery.kind import Kind
+from ksched.objects.machinery.meta import KubeObject
+from ksched.sim.kernel import Kernel
+
+
+class Context:
+    """Handed to every controller. Informers are made on first use, and started once.
+
+    ``is_whole``: the cluster is one with everything that surrounds workloads, which runs do without. Their nodes have
+    no kubelet that reports, and are what their trace says.
+    """
+
+    def __init__(self, kernel: Kernel, clock: Clock, client: Client, config: ControllersConfig) -> None:
+        self.kernel = kernel
+        self.clock = clock
+        self.client = client
+        self.config = config
+        self.is_whole = client.api.config.admission == "strict"
+        self.events = Recorder(client, clock, enabled=self.is_whole)
+        self._informers: dict[str, Informer[Any]] = {}
+        self._dependents: dict[str, Dependents] = {}
+
+    def informer(self, cls: type[KubeObject]) -> Informer[Any]:
+        """The shared informer of a kind."""
+        informer = self._informers.get(cls.KIND)
+        if informer is None:
+            informer = self._informers[cls.KIND] = self.client.informer(cls)
+        return informer
+
+    def dependents(self, cls: type[KubeObject]) -> Dependents:
+        """The shared index of a kind by controller."""
+        index = self._dependents.get(cls.KIND)
+        if index is None:
+            index = self._dependents[cls.KIND] = Dependents(self.informer(cls))
+        return index
+
+    def looks_after(self, node: Node) -> bool:
+        """Whether a node's taints, labels and annotations are the controllers' business."""
+        return self.is_whole or any(condition.type == "Ready" for condition in node.status.conditions)
+
+    def kinds(self) -> list[Kind[Any]]:
+        """Every kind of object there can be in a whole cluster."""
+        found = [kind for kind in list(DECLARED.values()) if kind.stored and kind.is_built_in]
+        for kind in found:
+            self.client.api.serve(kind)
+        return found
+
+    def pods_on(self, node: str) -> Any:
+        """Steps: the pods bound to a node."""
+        found, error = yield call(self.client.list, Pod, field_selector=f"spec.nodeName={node}", cached=True)
+        if error is not None:
+            raise error
+        return found.items

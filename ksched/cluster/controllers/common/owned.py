@@ -1,0 +1,318 @@
+"""The objects a controller owns: whose they are, which it adopts or releases, and what it has to wait for.
+
+The rules are upstream's, common to its controllers: addPod, updatePod, deletePod and slowStartBatch in
+pkg/controller/replicaset/replica_set.go, and pkg/controller/controller_ref_manager.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.events import WARNING
+from ksched.cluster.controllers.common.pods import controller_reference, referred
+from ksched.cluster.controllers.common.workqueue import Answer, Call, call, in_batches
+from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.sim.kernel import Kernel
+
+
+# Creations and deletions a controller's informer does not show yet.
+#
+# A controller that counted its pods before then would create or delete too many (pkg/controller/controller_utils.go,
+# ControllerExpectations).
+class _Expected:
+    __slots__ = ("creations", "deletions", "since")
+
+    def __init__(self, since: int) -> None:
+        self.creations = 0
+        self.deletions: set[str] = set()
+        self.since = since
+
+
+class Expectations:
+    """Per controller object (by key): pods it created, counted, and pods it deleted, by uid."""
+
+    def __init__(self, kernel: Kernel, timeout: int) -> None:
+        self._kernel = kernel
+        self._timeout = timeout
+        self._expected: dict[str, _Expected] = {}
+
+    def expect_creations(self, key: str, count: int) -> None:
+        """``count`` pods are being created."""
+        self._of(key).creations += count
+
+    def expect_deletions(self, key: str, uids: list[str]) -> None:
+        """These pods are being deleted."""
+        self._of(key).deletions.update(uids)
+
+    def creation_observed(self, key: str, count: int = 1) -> None:
+        """The informer shows them, or their creation has failed."""
+        expected = self._expected.get(key)
+        if expected is not None:
+            expected.creations = max(expected.creations - count, 0)
+
+    def deletion_observed(self, key: str, uid: str) -> None:
+        """The informer shows the pod's deletion, or the deletion has failed."""
+        expected = self._expected.get(key)
+        if expected is not None:
+            expected.deletions.discard(uid)
+
+    def satisfied(self, key: str) -> bool:
+        """True when everything expected was seen, or too much time has passed to go on waiting."""
+        expected = self._expected.get(key)
+        if expected is None:
+            return True
+        if expected.creations == 0 and not expected.deletions:
+            return True
+        return self._kernel.now - expected.since > self._timeout
+
+    def waits(self) -> dict[str, int]:
+        """By key, how long (ns) it is still waited for what was expected."""
+        unsatisfied = {key: expected.since for key, expected in self._expected.items() if not self.satisfied(key)}
+        return {key: since + self._timeout - self._kernel.now for key, since in unsatisfied.items()}
+
+    def forget(self, key: str) -> None:
+        """The object is gone."""
+        self._expected.pop(key, None)
+
+    def _of(self, key: str) -> _Expected:
+        expected = self._expected.get(key)
+        if expected is None or self.satisfied(key):
+            expected = self._expected[key] = _Expected(self._kernel.now)
+        return expected
+
+
+# What syncs wrote and the informers do not show yet (pkg/controller/util/consistency).
+class Written:
+    """The last write of each owner, by key, to each of the ``kinds``.
+
+    A sync that ran before the informers show it would work with outdated objects.
+    """
+
+    def __init__(self, context: Context, kinds: tuple[type[KubeObject], ...]) -> None:
+        self._shown = {cls.KIND: 0 for cls in kinds}
+        self._informers = {cls.KIND: context.informer(cls) for cls in kinds}
+        self._written: dict[str, dict[str, int]] = {}
+        for cls in kinds:
+            context.informer(cls).add_handler(self._show, lambda old, new: self._show(new), self._show)
+
+    def _show(self, obj: KubeObject) -> None:
+        # A list does not come in the order of revisions.
+        self._shown[obj.KIND] = max(self._shown[obj.KIND], int(obj.metadata.resource_version or 0))
+
+    def note(self, key: str, obj: KubeObject) -> None:
+        """A sync of ``key`` has got ``obj`` as the answer to a write."""
+        self._written.setdefault(key, {})[obj.KIND] = int(obj.metadata.resource_version or 0)
+
+    def is_shown(self, key: str) -> bool:
+        """Whether the informers have come to all that syncs of ``key`` wrote."""
+        return all(
+            max(self._shown[kind], self._informers[kind].listed) >= version
+            for kind, version in self._written.get(key, {}).items()
+        )
+
+    def forget(self, key: str) -> None:
+        """The owner is gone."""
+        self._written.pop(key, None)
+
+
+class Owned:
+    """Objects of the kind ``cls`` that belong to objects of the kind ``owner``, which select them by ``spec.selector``.
+
+    ``changed(key)`` is called with the key of each owner that an event concerns; ``written`` learns what was created.
+    Methods that give ``Any`` are steps of a sync, to be ``yield from``-ed.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        cls: type[KubeObject],
+        owner: type[KubeObject],
+        changed: Callable[[str], object],
+        written: Written | None = None,
+    ) -> None:
+        self._client = context.client
+        self._cls = cls
+        self._owner = owner
+        self._owners = context.informer(owner)
+        self._objects = context.dependents(cls)
+        self._changed = changed
+        self._written = written
+        self._events = context.events
+        self._component = component_of(owner)
+        self._expectations = Expectations(context.kernel, context.config.expectations_timeout)
+        self._kernel = context.kernel
+        context.informer(cls).add_handler(self._added, self._updated, self._deleted)
+        context.informer(cls).on_relist.append(self._relisted)
+
+    def of(self, owner: KubeObject) -> list[Any]:
+        """What names ``owner`` as its controller, in the order it became known."""
+        return self._objects.of(owner.metadata.uid or "")
+
+    def owner_of(self, obj: KubeObject) -> Any:
+        """The owner, None if the object has none of this kind, or one by that name that is another."""
+        reference = obj.metadata.controller if obj.metadata.owner_references else None
+        if reference is None or reference.kind != self._owner.KIND:
+            return None
+        return referred(self._owners, obj.namespace, reference)
+
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def _added(self, obj: KubeObject) -> None:
+        if obj.metadata.deletion_timestamp is not None:
+            self._deleted(obj)
+            return
+        owner = self.owner_of(obj)
+        if owner is not None:
+            self._expectations.creation_observed(owner.key)
+            self._changed(owner.key)
+        elif obj.metadata.controller is None:
+            self._wake_adopters(obj)
+
+    def _updated(self, old: KubeObject, new: KubeObject) -> None:
+        before, after = old.metadata, new.metadata
+        if after.deletion_timestamp is not None:
+            self._deleted(new)
+            return
+        handed_over = before.owner_references is not after.owner_references
+        if handed_over:
+            former = self.owner_of(old)
+            if former is not None:
+                self._changed(former.key)
+        owner = self.owner_of(new)
+        if owner is not None:
+            self._changed(owner.key)
+        elif (handed_over or before.labels is not after.labels) and after.controller is None:
+            self._wake_adopters(new)
+
+    def _deleted(self, obj: KubeObject) -> None:
+        """An object is gone, or going: its owner need not wait for the end of it."""
+        owner = self.owner_of(obj)
+        if owner is not None:
+            self._expectations.deletion_observed(owner.key, obj.metadata.uid or "")
+            self._changed(owner.key)
+
+    def _relisted(self) -> None:
+        """What an owner waits for may have come and gone unseen: when it has waited long enough, it is to act."""
+        for key, wait in self._expectations.waits().items():
+            self._kernel.call_later(wait + 1, self._changed, key)
+
+    def _wake_adopters(self, orphan: KubeObject) -> None:
+        if orphan.metadata.labels:
+            for owner in self._owners.store.values():
+                if owner.namespace == orphan.namespace and _selector(owner).matches(orphan.metadata.labels):
+                    self._changed(owner.key)
+
+    # -- adoption ---------------------------------------------------------------------------------------------
+
+    def claim(self, owner: KubeObject, only: Callable[[Any], bool] = lambda obj: True) -> Any:
+        """What is ``owner``'s among the objects for which ``only`` holds, after adopting and releasing."""
+        selector, meta = _selector(owner), owner.metadata
+        deleting = meta.deletion_timestamp is not None
+        mine = []
+        for obj in filter(only, self.of(owner)):
+            if selector.matches(obj.metadata.labels):
+                mine.append(obj)
+            elif not deleting:
+                _, error = yield self._patch_owners(obj, lambda refs: tuple(r for r in refs if r.uid != meta.uid))
+                raise_unless_gone(error)
+        if deleting:
+            return mine
+        reference = None
+        for obj in filter(only, self._objects.orphans(owner.namespace)):
+            if obj.metadata.deletion_timestamp is not None or not selector.matches(obj.metadata.labels):
+                continue
+            # The informer may be behind: the owner must still be there, and the same, before it adopts.
+            current, error = yield call(self._client.get, self._owner, owner.namespace, owner.name)
+            if error is not None or current.metadata.uid != meta.uid or current.metadata.deletion_timestamp:
+                break
+            reference = reference or controller_reference(owner)
+            adopted, error = yield self._patch_owners(obj, lambda refs, ref=reference: (*refs, ref))
+            raise_unless_gone(error)
+            if error is None:
+                mine.append(adopted)
+        return mine
+
+    def _patch_owners(self, obj: KubeObject, change: Any) -> Call:
+        def apply(current: Any) -> Any:
+            meta = current.metadata
+            return current.replaced(metadata=meta.replaced(owner_references=change(meta.owner_references)))
+
+        return call(self._client.patch, self._cls, obj.namespace, obj.name, apply, uid=obj.metadata.uid)
+
+    # -- creating and deleting --------------------------------------------------------------------------------
+
+    def settled(self, key: str) -> bool:
+        """Whether the informer shows all that this owner created and deleted, so that it can count again."""
+        return self._expectations.satisfied(key)
+
+    def forget(self, key: str) -> None:
+        """The owner is gone."""
+        self._expectations.forget(key)
+
+    def create(self, key: str, objects: Sequence[KubeObject]) -> Any:
+        """(how many were created, the first error), after which no more are tried."""
+        self._expectations.expect_creations(key, len(objects))
+        answers = yield from in_batches([call(self._client.create, obj) for obj in objects])
+        if self._events.enabled:
+            for obj, error in answers:
+                self._report(key, "Create", "Error creating" if error else f"Created pod: {obj.name}", error)
+        errors = [error for _, error in answers if error is not None]
+        created = len(answers) - len(errors)
+        if self._written is not None:
+            for obj, _ in answers:
+                if obj is not None:
+                    self._written.note(key, obj)
+        self._expectations.creation_observed(key, len(objects) - created)
+        return created, errors[0] if errors else None
+
+    def delete(self, key: str, objects: Sequence[KubeObject]) -> Any:
+        """(those that are gone or going, the first error other than 404)."""
+        self._expectations.expect_deletions(key, [obj.metadata.uid or "" for obj in objects])
+        answers = yield [call(self._client.delete, self._cls, obj.namespace, obj.name) for obj in objects]
+        self.report_deletions(key, objects, answers)
+        gone, failure = [], None
+        for obj, (_, error) in zip(objects, answers, strict=True):
+            if error is not None:
+                self._expectations.deletion_observed(key, obj.metadata.uid or "")
+            if error is None or error.is_not_found:
+                gone.append(obj)
+            else:
+                failure = failure or error
+        return gone, failure
+
+    def report_deletions(self, key: str, objects: Sequence[KubeObject], answers: Sequence[Answer]) -> None:
+        """Tell of pods that a controller has deleted, or tried to."""
+        if self._events.enabled:
+            for obj, (_, error) in zip(objects, answers, strict=True):
+                if error is None or not error.is_not_found:
+                    self._report(key, "Delete", "Error deleting" if error else f"Deleted pod: {obj.name}", error)
+
+    def _report(self, key: str, verb: str, message: str, error: ApiError | None) -> None:
+        namespace, _, name = key.partition("/")
+        owner = self._owners.get(namespace, name)
+        if owner is None:
+            return
+        if error is None:
+            self._events.record(self._component, owner, f"Successful{verb}", message)
+        else:
+            self._events.record(self._component, owner, f"Failed{verb}", f"{message}: {error.message}", WARNING)
+
+
+def component_of(owner: type[KubeObject]) -> str:
+    """The name by which the controller of a kind tells of events."""
+    return "replication-controller" if owner.KIND == "ReplicationController" else f"{owner.KIND.lower()}-controller"
+
+
+def _selector(owner: Any) -> LabelSelectorMatcher:
+    return LabelSelectorMatcher(owner.spec.selector)
+
+
+def raise_unless_gone(error: ApiError | None) -> None:
+    """Raise the error of a write with a uid precondition, unless the object it was meant for is gone."""
+    # 409: there is another object by the same name.
+    if error is not None and not error.is_not_found and error.code != 409:
+        raise error

@@ -1,0 +1,205 @@
+"""Pods as controllers see them: phases, readiness, order of deletion, creation from a template."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from functools import cmp_to_key
+from typing import Any
+
+from ksched.cluster.apiserver.informer import Informer
+from ksched.cluster.clock import Clock
+from ksched.objects.core.pod import Pod, PodTemplateSpec
+from ksched.objects.machinery.meta import KubeObject, ObjectMeta, OwnerReference
+from ksched.objects.wellknown import DELETION_COST, FINISHED, PENDING, RUNNING
+from ksched.sim.kernel import SECOND
+
+
+def is_finished(pod: Pod) -> bool:
+    """True when the pod's containers have ended for good."""
+    return pod.status.phase in FINISHED
+
+
+def is_active(pod: Pod) -> bool:
+    """True for a pod that runs or will: not finished and not being deleted."""
+    return not is_finished(pod) and pod.metadata.deletion_timestamp is None
+
+
+def is_terminating(pod: Pod) -> bool:
+    """True for a pod that is being deleted while its containers may still run."""
+    return pod.metadata.deletion_timestamp is not None and not is_finished(pod)
+
+
+def ready_since(pod: Pod) -> str | None:
+    """When the pod became ready; None while it is not."""
+    for condition in pod.status.conditions:
+        if condition.type == "Ready":
+            return (condition.last_transition_time or "") if condition.status == "True" else None
+    return None
+
+
+def available_in(pod: Pod, min_ready_seconds: int, clock: Clock) -> int | None:
+    """ns until the pod has been ready for ``min_ready_seconds``: 0 when it has, None while it is not ready."""
+    since = ready_since(pod)
+    if since is None:
+        return None
+    if min_ready_seconds == 0:
+        return 0
+    return max(clock.parse(since) + min_ready_seconds * SECOND - clock.kernel.now, 0)
+
+
+def controller_reference(owner: KubeObject) -> OwnerReference:
+    """The reference that makes ``owner`` the controller of an object."""
+    return OwnerReference(
+        api_version=owner.API_VERSION,
+        kind=owner.KIND,
+        name=owner.name,
+        uid=owner.metadata.uid,
+        controller=True,
+        block_owner_deletion=True,
+    )
+
+
+def referred(informer: Informer[Any], namespace: str, reference: OwnerReference) -> Any:
+    """The object that a reference names; None if it is gone, even if another has its name now."""
+    found = informer.get(namespace, reference.name or "")
+    return found if found is not None and found.metadata.uid == reference.uid else None
+
+
+_POD = Pod(metadata=ObjectMeta())
+
+
+def pod_from_template(
+    template: PodTemplateSpec, owner: KubeObject, owner_reference: OwnerReference, **metadata: Any
+) -> Pod:
+    """A pod of ``template`` controlled by ``owner``; the spec is the template's own object, shared by all."""
+    fields: dict[str, Any] = {
+        "namespace": owner.namespace,
+        "generate_name": f"{owner.name}-",
+        "labels": template.metadata.labels,
+        "annotations": template.metadata.annotations,
+        "finalizers": template.metadata.finalizers,
+        "owner_references": (owner_reference,),
+    }
+    fields |= metadata
+    return _POD.replaced(metadata=_POD.metadata.replaced(**fields), spec=template.spec)
+
+
+class Dependents:
+    """Objects of one kind by the uid of their controller, kept up to date by an informer.
+
+    ``of(uid)`` are the controlled ones, ``orphans(namespace)`` those without a controller.
+    """
+
+    def __init__(self, informer: Informer[Any]) -> None:
+        self._by_owner: dict[str, dict[str, Any]] = {}
+        self._orphans: dict[str, dict[str, Any]] = {}
+        informer.add_handler(self._put, self._update, self._drop)
+
+    def of(self, owner_uid: str) -> list[Any]:
+        """What this owner controls, in the order it became known."""
+        return list(self._by_owner.get(owner_uid, {}).values())
+
+    def orphans(self, namespace: str) -> list[Any]:
+        """The objects without a controller in this namespace."""
+        return list(self._orphans.get(namespace, {}).values())
+
+    def _group(self, obj: Any) -> tuple[dict[str, dict[str, Any]], str]:
+        owner = obj.metadata.controller
+        return (self._orphans, obj.namespace) if owner is None else (self._by_owner, owner.uid or "")
+
+    def _put(self, obj: Any) -> None:
+        groups, name = self._group(obj)
+        groups.setdefault(name, {})[obj.metadata.uid] = obj
+
+    def _update(self, old: Any, new: Any) -> None:
+        if old.metadata.owner_references is not new.metadata.owner_references:
+            self._drop(old)
+        self._put(new)
+
+    def _drop(self, obj: Any) -> None:
+        groups, name = self._group(obj)
+        group = groups.get(name)
+        if group is not None:
+            group.pop(obj.metadata.uid, None)
+            if not group:
+                del groups[name]
+
+
+_PHASES = {PENDING: 0, "Unknown": 1, RUNNING: 2}
+
+
+def deletion_order(pods: Sequence[Pod], clock: Clock, related: Iterable[Pod] | None = None) -> list[Pod]:
+    """The order in which a ReplicaSet gives pods up (controller_utils.go, ActivePodsWithRanks).
+
+    First those without a node, then pending, unready, cheap to delete, sharing a node with more of the ``related``
+    pods (by default these same), ready for a shorter time, restarted more often, younger. Times count on a logarithmic
+    scale; the uid decides between times that are equal on it.
+    """
+    now = clock.kernel.now
+    neighbours = Counter(pod.spec.node_name or "" for pod in (pods if related is None else related) if is_active(pod))
+
+    def later(left: str, right: str) -> int:
+        return _magnitude(now - clock.parse(left)) - _magnitude(now - clock.parse(right))
+
+    def compare(left: Pod, right: Pod) -> int:
+        by_state = _compared(_state(left), _state(right))
+        if by_state:
+            return by_state
+        by_rank = _compared(
+            (_deletion_cost(left), -neighbours[left.spec.node_name or ""]),
+            (_deletion_cost(right), -neighbours[right.spec.node_name or ""]),
+        )
+        if by_rank:
+            return by_rank
+        since, other = ready_since(left) or "", ready_since(right) or ""
+        if since != other:
+            return later(since, other) or _by_uid(left, right)
+        by_restarts = _restarts(right) - _restarts(left)
+        if by_restarts:
+            return by_restarts
+        made, other = left.metadata.creation_timestamp or "", right.metadata.creation_timestamp or ""
+        return (later(made, other) if made != other else 0) or _by_uid(left, right)
+
+    return sorted(pods, key=cmp_to_key(compare))
+
+
+def removal_order(pods: Iterable[Pod]) -> list[Pod]:
+    """The order in which a Job gives pods up (controller_utils.go, ActivePods): by state, then the youngest first."""
+
+    youngest = sorted(pods, key=_ages, reverse=True)
+    return sorted(youngest, key=_state)
+
+
+def _ages(pod: Pod) -> tuple[str, int, str]:
+    return ready_since(pod) or "", _restarts(pod), pod.metadata.creation_timestamp or ""
+
+
+def _state(pod: Pod) -> tuple[bool, int, bool]:
+    """How far a pod has come."""
+    return bool(pod.spec.node_name), _PHASES.get(pod.status.phase or "", 1), ready_since(pod) is not None
+
+
+def _compared(left: Any, right: Any) -> int:
+    return int(left > right) - int(left < right)
+
+
+def _by_uid(left: Pod, right: Pod) -> int:
+    return _compared(left.metadata.uid or "", right.metadata.uid or "")
+
+
+def _magnitude(age: int) -> int:
+    """The logarithm of an age in nanoseconds to the base 2, rounded down; -1 for none."""
+    return age.bit_length() - 1 if age > 0 else -1
+
+
+def _restarts(pod: Pod) -> int:
+    return max((status.restart_count or 0 for status in pod.status.container_statuses), default=0)
+
+
+def _deletion_cost(pod: Pod) -> int:
+    text = pod.metadata.annotations.get(DELETION_COST, "")
+    try:
+        return int(text)
+    except ValueError:
+        return 0

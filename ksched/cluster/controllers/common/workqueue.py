@@ -1,0 +1,237 @@
+"""The queue between a controller's event handlers and its syncs (client-go util/workqueue).
+
+A key is never synced twice at the same time, a key added while it is being synced is synced again afterwards, and
+failures come back after a delay that doubles per key and is held to a common rate.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Generator, Hashable, Sequence
+from typing import Any
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.controllers.config import ControllersConfig
+from ksched.cluster.priorities import RECONCILE
+from ksched.sim.kernel import SECOND, Kernel, Timer
+
+# Controller code that reads from top to bottom although every api call answers later.
+#
+# A sync is a generator. It yields a call (or a list of calls to make at once) and is resumed with the answer, a pair
+# ``(result, error)`` (or a list of them):
+#
+#     created, error = yield call(client.create, pod)
+Answer = tuple[Any, ApiError | None]
+Then = Callable[[Any, ApiError | None], object]
+Call = Callable[[Then], object]
+Steps = Generator[Call | Sequence[Call], Any, None]
+
+
+def call(method: Callable[..., object], *args: Any, **options: Any) -> Call:
+    """A client call still lacking its ``then``."""
+    return lambda then: method(*args, then=then, **options)
+
+
+def part(steps: Steps) -> Call:
+    """``steps`` as a call, so that several can run at once; answers (None, the error that ended them)."""
+    return lambda then: run(steps, lambda error: then(None, error if isinstance(error, ApiError) else None))
+
+
+def pause(kernel: Kernel, delay: int) -> Call:
+    """A call that answers after ``delay`` ns."""
+    return lambda then: kernel.call_later(delay, then, None, None)
+
+
+def in_batches(calls: Sequence[Call]) -> Any:
+    """Make the calls in batches of 1, 2, 4 ... up to the first batch with a failure; gives the answers there are.
+
+    What refuses one object, such as a quota, would refuse the rest, too (slowStartBatch).
+    """
+    answers: list[Answer] = []
+    size = 1
+    while len(answers) < len(calls):
+        batch = yield calls[len(answers) : len(answers) + size]
+        answers += batch
+        if any(error is not None for _, error in batch):
+            break
+        size *= 2
+    return answers
+
+
+def run(steps: Steps, done: Callable[[Exception | None], object]) -> None:
+    """Run ``steps`` to its end, then call ``done(error)``; an ApiError that escapes it is passed, others are bugs."""
+    _resume(steps, None, done)
+
+
+def _resume(steps: Steps, answer: Any, done: Callable[[Exception | None], object]) -> None:
+    try:
+        wanted = steps.send(answer)
+    except StopIteration:
+        done(None)
+        return
+    except ApiError as error:
+        done(error)
+        return
+    if callable(wanted):
+        wanted(lambda result, error: _resume(steps, (result, error), done))
+    else:
+        _together(steps, wanted, done)
+
+
+def _together(steps: Steps, calls: Sequence[Call], done: Callable[[Exception | None], object]) -> None:
+    answers: list[Answer] = [(None, None)] * len(calls)
+    missing = len(calls)
+    if not missing:
+        _resume(steps, answers, done)
+
+    def collect(index: int) -> Then:
+        def then(result: Any, error: ApiError | None) -> None:
+            nonlocal missing
+            answers[index] = (result, error)
+            missing -= 1
+            if missing == 0:
+                _resume(steps, answers, done)
+
+        return then
+
+    for index, one in enumerate(calls):
+        one(collect(index))
+
+
+Key = Any
+
+
+class RateLimiter:
+    """How long a failed key waits: its own exponential back-off, or its turn in the token bucket if that is later."""
+
+    def __init__(self, kernel: Kernel, config: ControllersConfig) -> None:
+        self._kernel = kernel
+        self._base = config.base_delay
+        self._max = config.max_delay
+        self._failures: dict[Key, int] = {}
+        self._token_every = SECOND // config.qps
+        self._burst = config.burst
+        self._next_free = -self._burst * self._token_every  # when the next token becomes available, burst included
+
+    def delay(self, key: Key) -> int:
+        """Nanoseconds ``key`` has to wait after one more failure."""
+        failures = self._failures.get(key, 0)
+        self._failures[key] = failures + 1
+        own = min(self._base << min(failures, 40), self._max)
+        now = self._kernel.now
+        self._next_free = max(self._next_free, now - self._burst * self._token_every) + self._token_every
+        return max(own, self._next_free - now)
+
+    def failures(self, key: Key) -> int:
+        """How often ``key`` has failed since it was last forgotten."""
+        return self._failures.get(key, 0)
+
+    def forget(self, key: Key) -> None:
+        """``key`` has succeeded."""
+        self._failures.pop(key, None)
+
+
+class WorkQueue:
+    """Runs ``sync(key)`` for keys that were added, at most ``workers`` at once."""
+
+    def __init__(
+        self, kernel: Kernel, sync: Callable[[Key], Steps], config: ControllersConfig, workers: int | None = None
+    ) -> None:
+        self._kernel = kernel
+        self._sync = sync
+        self._free = workers or config.workers
+        self._limiter = RateLimiter(kernel, config)
+        self._waiting: deque[Key] = deque()
+        self._dirty: dict[Key, None] = {}
+        self._processing: dict[Key, None] = {}
+        self._delayed: dict[Key, Timer] = {}
+        self._scheduled = False
+
+    def add(self, key: Key) -> None:
+        """Sync ``key`` as soon as a worker is free."""
+        if key in self._dirty:
+            return
+        self._dirty[key] = None
+        if key not in self._processing:
+            self._waiting.append(key)
+            self._wake()
+
+    def add_after(self, key: Key, delay: int) -> None:
+        """Sync ``key`` after ``delay`` ns; the earliest of several wishes counts."""
+        if delay <= 0:
+            self.add(key)
+            return
+        due = self._kernel.now + delay
+        pending = self._delayed.get(key)
+        if pending is not None:
+            if pending.time <= due:
+                return
+            pending.cancel()
+        self._delayed[key] = self._kernel.call_at(due, self._due, key, priority=RECONCILE)
+
+    def add_rate_limited(self, key: Key) -> None:
+        """Sync ``key`` again after a failure, later each time."""
+        self.add_after(key, self._limiter.delay(key))
+
+    def forget(self, key: Key) -> None:
+        """Reset ``key``'s back-off."""
+        self._limiter.forget(key)
+
+    def _due(self, key: Key) -> None:
+        del self._delayed[key]
+        self.add(key)
+
+    def _wake(self) -> None:
+        if not self._scheduled and self._free and self._waiting:
+            self._scheduled = True
+            self._kernel.call_later(0, self._work, priority=RECONCILE)
+
+    def _work(self) -> None:
+        self._scheduled = False
+        while self._free and self._waiting:
+            key = self._waiting.popleft()
+            del self._dirty[key]
+            self._processing[key] = None
+            self._free -= 1
+            run(self._sync(key), self._done(key))
+
+    def _done(self, key: Key) -> Callable[[Exception | None], None]:
+        def done(error: Exception | None) -> None:
+            self._free += 1
+            del self._processing[key]
+            if error is None:
+                self._limiter.forget(key)
+            else:
+                self.add_rate_limited(key)
+            if key in self._dirty:
+                self._waiting.append(key)
+            self._wake()
+
+        return done
+
+
+# Waits that double with each failure of the same thing (client-go util/flowcontrol, Backoff).
+class Backoff:
+    """Each failure of a key doubles its wait, from ``first`` up to ``longest``.
+
+    A key that has not failed for more than twice ``longest`` starts at ``first`` again.
+    """
+
+    def __init__(self, kernel: Kernel, first: int, longest: int) -> None:
+        self._kernel = kernel
+        self._first = first
+        self._longest = longest
+        self._failed: dict[Hashable, tuple[int, int]] = {}
+        """When each key failed last, and how long it waits."""
+
+    def wait(self, key: Hashable) -> int:
+        """How long ``key`` waits after its last failure, 0 when that time is over."""
+        since, wait = self._failed.get(key, (0, 0))
+        return wait if self._kernel.now - since < wait else 0
+
+    def fail(self, key: Hashable) -> None:
+        """``key`` has failed."""
+        now = self._kernel.now
+        since, wait = self._failed.get(key, (now, 0))
+        is_over = now - since > 2 * self._longest
+        self._failed[key] = now, self._first if is_over or not wait else min(2 * wait, self._longest)

@@ -1,0 +1,1 @@
+"""The Job, CronJob and TTL-after-finished controllers."""

@@ -1,0 +1,174 @@
+"""The completion indexes of an Indexed Job: which are done, which have failed, which are next.
+
+From indexed_job_utils.go and success_policy.go in pkg/controller/job.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ksched.cluster.clock import Clock
+from ksched.cluster.controllers.common.pods import removal_order
+from ksched.cluster.controllers.jobs.failures import FAIL_INDEX, IGNORE, Failures, finish_time, is_failed, verdict
+from ksched.objects.apis.batch import Job
+from ksched.objects.core.pod import Container, EnvVar, Pod, PodSpec
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.wellknown import COMPLETION_INDEX
+
+
+# Sets of completion indexes in the form of a Job's status: ``0-2,5,7-8`` (pkg/controller/job/indexed_job_utils.go).
+def parse_indexes(text: str | None, completions: int) -> set[int]:
+    """The indexes below ``completions`` that ``text`` names; what cannot be read is left out."""
+    found: set[int] = set()
+    for part in (text or "").split(","):
+        first, _, last = part.partition("-")
+        if first.isdecimal() and (last or first).isdecimal():
+            found.update(range(int(first), min(int(last or first), completions - 1) + 1))
+    return found
+
+
+def format_indexes(indexes: Iterable[int]) -> str:
+    """Ascending, three or more neighbours as a range, two as a pair."""
+    parts: list[str] = []
+    start = previous = None
+    for index in [*sorted(indexes), None]:
+        if previous is not None and (index is None or index != previous + 1):
+            assert start is not None
+            joint = "," if previous == start + 1 else "-"
+            parts.append(str(start) if start == previous else f"{start}{joint}{previous}")
+            start = None
+        if start is None:
+            start = index
+        previous = index
+    return ",".join(parts)
+
+
+def completion_index(pod: Pod) -> int | None:
+    """The pod's completion index, None when it has none."""
+    text = pod.metadata.annotations.get(COMPLETION_INDEX, "")
+    return int(text) if text.isdecimal() else None
+
+
+_FAILURES = "batch.kubernetes.io/job-index-failure-count"
+_IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
+_VARIABLE = EnvVar(
+    name="JOB_COMPLETION_INDEX",
+    value_from={"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{COMPLETION_INDEX}']"}},
+)
+_specs: IdentityCache[PodSpec, PodSpec] = IdentityCache()
+
+
+def is_indexed(job: Job) -> bool:
+    """Whether each pod stands for one index."""
+    return job.spec.completion_mode == "Indexed"
+
+
+def valid_indexes(job: Job, pods: Iterable[Pod]) -> set[int]:
+    """The indexes of these pods, as far as the Job has them."""
+    indexes = (completion_index(pod) for pod in pods)
+    return {index for index in indexes if index is not None and index < (job.spec.completions or 0)}
+
+
+def has_failed_for_good(job: Job, pod: Pod) -> bool:
+    """Whether the index of a pod will not be tried again."""
+    if not is_failed(job, pod):
+        return False
+    action, _ = verdict(job, pod)
+    if action in (FAIL_INDEX, IGNORE):
+        return action == FAIL_INDEX
+    return _count(pod, _FAILURES) >= (job.spec.backoff_limit_per_index or 0)
+
+
+def matched_success_rule(job: Job, succeeded: set[int]) -> int | None:
+    """The number of the rule by which the Job has succeeded already."""
+    rules = (job.spec.success_policy or {}).get("rules", ()) if succeeded else ()
+    for number, rule in enumerate(rules):
+        wanted, count = rule.get("succeededIndexes"), rule.get("succeededCount")
+        if wanted is None:
+            if count is not None and len(succeeded) >= count:
+                return number
+            continue
+        required = parse_indexes(wanted, job.spec.completions or 0)
+        done = len(required & succeeded)
+        if required and (done == len(required) or (count is not None and done >= count)):
+            return number
+    return None
+
+
+def last_failures(job: Job, pods: Iterable[Pod], settled: set[int]) -> dict[int, Pod]:
+    """The pod that failed last, by index, for those that are to be tried again.
+
+    Such a pod keeps its finalizer until the next one has taken over its count of failures.
+    """
+    found: dict[int, Pod] = {}
+    for pod in pods:
+        index = completion_index(pod)
+        if index is None or index >= (job.spec.completions or 0) or index in settled or not is_failed(job, pod):
+            continue
+        known = found.get(index)
+        if known is None or _all_failures(pod) >= _all_failures(known):
+            found[index] = pod
+    return found
+
+
+def wait_for_index(failed: Pod | None, clock: Clock, first: int, longest: int) -> int:
+    """How long an index has to wait after its last failure."""
+    if failed is None:
+        return 0
+    failures = Failures(_all_failures(failed) + 1, finish_time(failed, clock))
+    return failures.wait(clock.kernel.now, first, longest)
+
+
+def failure_counts(job: Job, failed: Pod | None) -> dict[str, str]:
+    """The annotations by which the next pod of an index knows of the failures before it."""
+    if failed is None:
+        return {_FAILURES: "0"}
+    counted, ignored = _count(failed, _FAILURES), _count(failed, _IGNORED_FAILURES)
+    if verdict(job, failed)[0] == IGNORE:
+        ignored += 1
+    else:
+        counted += 1
+    return {_FAILURES: str(counted)} | ({_IGNORED_FAILURES: str(ignored)} if ignored else {})
+
+
+def surplus_by_index(job: Job, active: Iterable[Pod]) -> tuple[list[Pod], list[Pod]]:
+    """(pods without an index of their own, one pod for each index)."""
+    by_index: dict[int | None, list[Pod]] = {}
+    for pod in active:
+        index = completion_index(pod)
+        is_valid = index is not None and index < (job.spec.completions or 0)
+        by_index.setdefault(index if is_valid else None, []).append(pod)
+    surplus = by_index.pop(None, [])
+    kept = []
+    for index in sorted(index for index in by_index if index is not None):
+        pods = by_index[index]
+        *others, last = pods if len(pods) == 1 else removal_order(pods)
+        surplus += others
+        kept.append(last)
+    return surplus, kept
+
+
+def with_index_variable(spec: PodSpec) -> PodSpec:
+    """The spec whose containers learn their index from their environment; one for all pods of a template."""
+    known = _specs.get(spec)
+    if known is None:
+        changes = {"containers": tuple(map(_informed, spec.containers))}
+        if spec.init_containers:
+            changes["init_containers"] = tuple(map(_informed, spec.init_containers))
+        known = _specs.put(spec, spec.replaced(**changes))
+    return known
+
+
+def _informed(container: Container) -> Container:
+    if any(variable.name == _VARIABLE.name for variable in container.env):
+        return container
+    return container.replaced(env=(*container.env, _VARIABLE))
+
+
+def _count(pod: Pod, annotation: str) -> int:
+    text = pod.metadata.annotations.get(annotation, "")
+    return int(text) if text.isdecimal() else 0
+
+
+def _all_failures(pod: Pod) -> int:
+    return _count(pod, _FAILURES) + _count(pod, _IGNORED_FAILURES)

@@ -1,0 +1,387 @@
+"""The Job controller: runs pods until enough of them have succeeded (pkg/controller/job/job_controller.go).
+
+Pods of an Indexed Job get the index as annotation and label. Only where a cluster is modelled as a whole do they get
+an environment variable and a hostname for it, too: without those they share one spec, which saves time and memory.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.owned import Owned, raise_unless_gone
+from ksched.cluster.controllers.common.pods import (
+    controller_reference,
+    is_active,
+    is_finished,
+    is_terminating,
+    pod_from_template,
+    ready_since,
+    removal_order,
+)
+from ksched.cluster.controllers.common.status import set_condition
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.jobs import indexes
+from ksched.cluster.controllers.jobs.failures import FAIL_JOB, IGNORE, Failures, is_failed, verdict
+from ksched.cluster.controllers.jobs.indexes import parse_indexes
+from ksched.cluster.controllers.jobs.tracking import (
+    COMPONENT,
+    CRITERIA_MET,
+    FAILURE_TARGET,
+    JOB_FAILED,
+    TRACKING_FINALIZER,
+    JobSync,
+    Tracker,
+    finished_condition,
+    is_tracked,
+    remove_finalizer,
+)
+from ksched.objects.apis.batch import Job
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.meta import Condition, condition_of
+from ksched.objects.wellknown import COMPLETION_INDEX, SUCCEEDED
+from ksched.sim.kernel import SECOND
+
+MAX_PODS_PER_SYNC = 500
+SUSPENDED = "Suspended"
+_OWN_NAME = "kubernetes.io/job-controller"
+
+
+class JobController:
+    """Keys are ``namespace/name`` of Jobs."""
+
+    def __init__(self, context: Context) -> None:
+        self._client = context.client
+        self._clock = context.clock
+        self._events = context.events
+        self._config = context.config
+        self._is_whole = context.is_whole
+        self._jobs = context.informer(Job)
+        self._all_pods = context.informer(Pod)
+        self._failures: dict[str, Failures] = {}
+        self.queue = WorkQueue(context.kernel, self.sync, context.config)
+        self.orphans = WorkQueue(context.kernel, self.release, context.config)
+        self._pods = Owned(context, Pod, Job, self._enqueue_batched)
+        self._tracker = Tracker(context)
+        self._jobs.add_handler(self._job_added, self._job_updated, self._job_deleted)
+        self._all_pods.add_handler(None, self._pod_updated, self._pod_deleted)
+
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def _job_added(self, job: Job) -> None:
+        self.queue.add(job.key)
+
+    def _job_updated(self, old: Job, new: Job) -> None:
+        # Status updates, most of them the controller's own, are batched with the pod events that follow.
+        if old.metadata.generation == new.metadata.generation:
+            self._enqueue_batched(new.key)
+        else:
+            self.queue.add(new.key)
+
+    def _job_deleted(self, job: Job) -> None:
+        self.queue.add(job.key)
+        for pod in self._pods.of(job):
+            if is_tracked(pod):
+                self.orphans.add((pod.namespace, pod.name))
+
+    def _enqueue_batched(self, key: str) -> None:
+        self.queue.add_after(key, self._config.job_sync_batch)
+
+    def _pod_updated(self, old: Pod, new: Pod) -> None:
+        if is_tracked(new):
+            if new.metadata.controller is None or new.metadata.deletion_timestamp is not None:
+                self._release_if_orphan(new)
+        elif is_tracked(old):
+            self._pod_deleted(new)
+
+    def _pod_deleted(self, pod: Pod) -> None:
+        job = self._pods.owner_of(pod)
+        if job is not None:
+            self._tracker.finalizer_gone(job.key, pod)
+
+    def _release_if_orphan(self, pod: Pod) -> None:
+        if self._is_orphan(pod):
+            self.orphans.add((pod.namespace, pod.name))
+
+    def _is_orphan(self, pod: Pod) -> bool:
+        """Whether the Job of a pod that is held for it will not count it any more."""
+        owner = pod.metadata.controller
+        if owner is not None and owner.kind != Job.KIND:
+            return False
+        job = self._pods.owner_of(pod)
+        return job is None or (finished_condition(job) is not None and not _is_managed_elsewhere(job))
+
+    def release(self, key: tuple[str, str]) -> Steps:
+        """A pod must not stay because of a Job that will not count it any more."""
+        pod = self._all_pods.get(*key)
+        if pod is not None and is_tracked(pod) and self._is_orphan(pod):
+            _, error = yield remove_finalizer(self._client, pod)
+            raise_unless_gone(error)
+
+    # -- sync -------------------------------------------------------------------------------------------------
+
+    def sync(self, key: str) -> Steps:
+        """Bring one Job's pods and status to where its spec wants them."""
+        namespace, _, name = key.partition("/")
+        job = self._jobs.get(namespace, name)
+        if job is None or finished_condition(job) is not None:
+            self._failures.pop(key, None)
+            if job is None:
+                self._pods.forget(key)
+                self._tracker.forget(key)
+            return
+        if _is_managed_elsewhere(job):
+            return
+        may_act = self._pods.settled(key)
+        pods = yield from self._pods.claim(job)
+        sync = JobSync(job, pods)
+        self._count(sync)
+        sync.finished = self._outcome(sync)
+        failed: ApiError | None
+        if sync.finished is not None:
+            failed = yield from self._delete_all_active(sync, may_act)
+        else:
+            failed = yield from self._advance(sync, may_act)
+        yield from self._tracker.track(sync, lambda: self._note_failures(sync))
+        if failed is not None:
+            raise failed
+
+    def _count(self, sync: JobSync) -> None:
+        """Counters as they will be once the pods that have just ended are counted."""
+        job, status = sync.job, sync.job.status
+        sync.active_pods = [pod for pod in sync.pods if is_active(pod)]
+        sync.active, sync.ready = len(sync.active_pods), sum(ready_since(p) is not None for p in sync.active_pods)
+        sync.terminating = sum(map(is_terminating, sync.pods))
+        succeeded, failed = self._tracker.new_ends(sync)
+        sync.succeeded = (status.succeeded or 0) + len(succeeded) + len(sync.uncounted.succeeded)
+        if job.spec.pod_failure_policy is None:
+            counted = len(failed)
+        else:
+            counted = sum(verdict(job, pod)[0] != IGNORE for pod in failed)
+        sync.failed = (status.failed or 0) + counted + len(sync.uncounted.failed)
+        sync.failures = self._failures.get(job.key, Failures()).and_then(succeeded, failed, self._clock)
+        if status.start_time is None and not job.spec.suspend:
+            sync.status = sync.status.replaced(start_time=self._clock.timestamp())
+        if indexes.is_indexed(job):
+            self._count_indexes(sync)
+
+    def _count_indexes(self, sync: JobSync) -> None:
+        job, status = sync.job, sync.job.status
+        held = [pod for pod in sync.pods if is_tracked(pod)]
+        sync.succeeded_indexes = parse_indexes(status.completed_indexes, job.spec.completions or 0)
+        sync.succeeded_indexes |= indexes.valid_indexes(job, (p for p in held if p.status.phase == SUCCEEDED))
+        sync.succeeded = len(sync.succeeded_indexes)
+        if job.spec.backoff_limit_per_index is None:
+            return
+        failed = indexes.valid_indexes(job, (pod for pod in held if indexes.has_failed_for_good(job, pod)))
+        sync.failed_indexes = parse_indexes(status.failed_indexes, job.spec.completions or 0) | failed
+        settled = sync.succeeded_indexes | sync.failed_indexes | indexes.valid_indexes(job, sync.active_pods)
+        sync.last_failures = indexes.last_failures(job, self._tracker.held(sync), settled)
+
+    def _note_failures(self, sync: JobSync) -> None:
+        if sync.failures.number:
+            self._failures[sync.job.key] = sync.failures
+        else:
+            self._failures.pop(sync.job.key, None)
+
+    # -- how it ends ------------------------------------------------------------------------------------------
+
+    def _outcome(self, sync: JobSync) -> Condition | None:
+        """Why the Job is over although pods may still run: what was found before counts first."""
+        job = sync.job
+        for known in job.status.conditions:
+            if known.type in (CRITERIA_MET, FAILURE_TARGET) and known.status == "True":
+                final = known if known.type == CRITERIA_MET else known.replaced(type=JOB_FAILED)
+                now = self._clock.timestamp()
+                return final.replaced(last_probe_time=now, last_transition_time=now)
+        failure = self._failure(sync)
+        if failure is not None:
+            return self._condition(FAILURE_TARGET, *failure)
+        if job.spec.success_policy is not None:
+            rule = indexes.matched_success_rule(job, sync.succeeded_indexes)
+            if rule is not None:
+                return self._condition(CRITERIA_MET, "SuccessPolicy", f"Matched rules at index {rule}")
+        return None
+
+    def _failure(self, sync: JobSync) -> tuple[str, str] | None:
+        """(reason, message) if the Job has failed."""
+        job, spec = sync.job, sync.job.spec
+        if spec.pod_failure_policy is not None:
+            for pod in sync.pods:
+                action, message = verdict(job, pod) if is_failed(job, pod) else ("", "")
+                if action == FAIL_JOB:
+                    return "PodFailurePolicy", message
+        limit = 6 if spec.backoff_limit is None else spec.backoff_limit
+        if sync.failed > limit or _restarts_exceed(job, sync.pods, limit):
+            return "BackoffLimitExceeded", "Job has reached the specified backoff limit"
+        if spec.active_deadline_seconds is not None and not spec.suspend:
+            start = self._clock.parse(sync.status.start_time or self._clock.timestamp())
+            left = start + spec.active_deadline_seconds * SECOND - self._clock.kernel.now
+            if left <= 0:
+                return "DeadlineExceeded", "Job was active longer than specified deadline"
+            self.queue.add_after(job.key, left)
+        if sync.failed_indexes:
+            failed = len(sync.failed_indexes)
+            if spec.max_failed_indexes is not None and failed > spec.max_failed_indexes:
+                message = "Job has exceeded the specified maximal number of failed indexes"
+                return "MaxFailedIndexesExceeded", message
+            if failed + len(sync.succeeded_indexes) >= (spec.completions or 0):
+                return "FailedIndexes", "Job has failed indexes"
+        return None
+
+    def _condition(self, kind: str, reason: str, message: str, status: str = "True") -> Condition:
+        now = self._clock.timestamp()
+        fields = {"type": kind, "status": status, "last_probe_time": now, "last_transition_time": now}
+        return Condition(**fields, reason=reason, message=message)
+
+    def _delete_all_active(self, sync: JobSync, may_act: bool) -> Any:
+        answers = yield [call(self._client.delete, Pod, pod.namespace, pod.name) for pod in sync.active_pods]
+        self._pods.report_deletions(sync.job.key, sync.active_pods, answers)
+        failure = None
+        for pod, (_, error) in zip(sync.active_pods, answers, strict=True):
+            if error is not None and not error.is_not_found:
+                failure = error
+            else:
+                sync.note_deleted(pod)
+        if sync.active or not may_act:
+            sync.finished = None  # pods are left, or there may be some not seen yet
+        return failure
+
+    def _advance(self, sync: JobSync, may_act: bool) -> Any:
+        """Create or delete pods; the Job may turn out to be complete."""
+        completions = sync.job.spec.completions
+        failure = None
+        acts = may_act and sync.job.metadata.deletion_timestamp is None
+        if acts:
+            failure = yield from self._manage(sync)
+        if sync.active == 0 and sync.succeeded >= (1 if completions is None else completions):
+            message = "Reached expected number of succeeded pods"
+            sync.finished = self._condition(CRITERIA_MET, "CompletionsReached", message)
+        elif acts:
+            self._note_suspension(sync)
+        return failure
+
+    def _note_suspension(self, sync: JobSync) -> None:
+        is_suspended = bool(sync.job.spec.suspend)
+        known = condition_of(sync.status.conditions, SUSPENDED)
+        if (known is not None and known.status == "True") == is_suspended:
+            return
+        word = "suspended" if is_suspended else "resumed"
+        self._events.record(COMPONENT, sync.job, word.capitalize(), f"Job {word}")
+        new = self._condition(SUSPENDED, f"Job{word.capitalize()}", f"Job {word}", str(is_suspended))
+        now = self._clock.timestamp()
+        sync.status = sync.status.replaced(
+            conditions=set_condition(sync.status.conditions, new, now),
+            start_time=None if is_suspended else now,
+        )
+
+    # -- pods -------------------------------------------------------------------------------------------------
+
+    def _manage(self, sync: JobSync) -> Any:
+        """Delete surplus pods, or else create missing ones; the error if there was one."""
+        job, spec = sync.job, sync.job.spec
+        if spec.suspend:
+            return (yield from self._delete(sync, self._surplus(sync, len(sync.active_pods))))
+        parallelism = 1 if spec.parallelism is None else spec.parallelism
+        if spec.completions is None:
+            wanted = sync.active if sync.succeeded else parallelism
+        else:
+            wanted = max(min(spec.completions - sync.succeeded, parallelism), 0)
+        surplus = self._surplus(sync, max(sync.active - wanted, 0))[:MAX_PODS_PER_SYNC]
+        if surplus:
+            return (yield from self._delete(sync, surplus))
+        awaited = sync.terminating if spec.pod_replacement_policy == "Failed" else 0
+        missing = min(wanted - awaited - sync.active, MAX_PODS_PER_SYNC)
+        if missing <= 0:
+            return None
+        wait = 0
+        if spec.backoff_limit_per_index is None:
+            wait = sync.failures.wait(self._clock.kernel.now, self._config.job_backoff, self._config.job_max_backoff)
+        new = [] if wait else self._new_pods(sync, missing)
+        if not new:
+            if wait:
+                self.queue.add_after(job.key, max(wait, self._config.job_sync_batch))
+            return None
+        created, failure = yield from self._pods.create(job.key, new)
+        sync.active += created
+        return failure
+
+    def _surplus(self, sync: JobSync, at_least: int) -> list[Pod]:
+        """Pods to remove: those without an index of their own, then as many more as there are too many."""
+        surplus: list[Pod] = []
+        left = sync.active_pods
+        if indexes.is_indexed(sync.job):
+            surplus, left = indexes.surplus_by_index(sync.job, sync.active_pods)
+        more = at_least - len(surplus)
+        return surplus + removal_order(left)[:more] if more > 0 else surplus
+
+    def _new_pods(self, sync: JobSync, count: int) -> list[Pod]:
+        job, template = sync.job, sync.job.spec.template
+        reference = controller_reference(job)
+        finalizers = template.metadata.finalizers
+        if TRACKING_FINALIZER not in finalizers:
+            finalizers = (*finalizers, TRACKING_FINALIZER)
+        if not indexes.is_indexed(job):
+            return [pod_from_template(template, job, reference, finalizers=finalizers)] * count
+        made = []
+        for index in self._next_indexes(sync, count):
+            mark = {COMPLETION_INDEX: str(index)}
+            annotations = template.metadata.annotations | mark
+            if job.spec.backoff_limit_per_index is not None:
+                annotations |= indexes.failure_counts(job, sync.last_failures.get(index))
+            pod = pod_from_template(
+                template,
+                job,
+                reference,
+                finalizers=finalizers,
+                generate_name=f"{job.name}-{index}-",
+                labels=template.metadata.labels | mark,
+                annotations=annotations,
+            )
+            if self._is_whole:
+                spec = indexes.with_index_variable(pod.spec)
+                pod = pod.replaced(spec=spec.replaced(hostname=f"{job.name}-{index}"))
+            made.append(pod)
+        return made
+
+    def _next_indexes(self, sync: JobSync, count: int) -> list[int]:
+        """The first free indexes; of those that failed only the ones that have waited long enough."""
+        job = sync.job
+        taken = indexes.valid_indexes(job, sync.active_pods) | sync.succeeded_indexes | (sync.failed_indexes or set())
+        if job.spec.pod_replacement_policy == "Failed":
+            taken |= indexes.valid_indexes(job, filter(is_terminating, sync.pods))
+        free = [index for index in range(job.spec.completions or 0) if index not in taken][:count]
+        if not sync.last_failures:
+            return free
+        first, longest = self._config.job_backoff, self._config.job_max_backoff
+        waits = {i: indexes.wait_for_index(sync.last_failures.get(i), self._clock, first, longest) for i in free}
+        ready = [index for index, wait in waits.items() if not wait]
+        if waits and not ready:
+            self.queue.add_after(job.key, max(min(waits.values()), self._config.job_sync_batch))
+        return ready
+
+    def _delete(self, sync: JobSync, pods: list[Pod]) -> Any:
+        """Delete pods that are not wanted, which do not count as failed."""
+        yield [remove_finalizer(self._client, pod) for pod in pods]
+        gone, failure = yield from self._pods.delete(sync.job.key, pods)
+        for pod in gone:
+            sync.note_deleted(pod)
+        return failure
+
+
+def _is_managed_elsewhere(job: Job) -> bool:
+    """Whether another controller has been put in charge of the Job."""
+    return job.spec.managed_by not in (None, _OWN_NAME)
+
+
+def _restarts_exceed(job: Job, pods: list[Pod], limit: int) -> bool:
+    if job.spec.template.spec.restart_policy != "OnFailure":
+        return False
+    restarts = sum(
+        status.restart_count or 0
+        for pod in pods
+        if not is_finished(pod)
+        for status in (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    )
+    return restarts > 0 if limit == 0 else restarts >= limit

@@ -1,0 +1,269 @@
+"""How a Job counts its pods, so that none is lost or counted twice (trackJobStatusAndRemoveFinalizers).
+
+Pods carry a finalizer until they are counted: first the pod's uid is written to ``status.uncountedTerminatedPods``,
+then the finalizer goes, then the counter goes up. Only when all are counted is the Job Complete or Failed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.events import WARNING
+from ksched.cluster.controllers.common.pods import ready_since
+from ksched.cluster.controllers.common.status import without_finalizer
+from ksched.cluster.controllers.common.workqueue import Call, call
+from ksched.cluster.controllers.jobs.failures import IGNORE, Failures, is_failed, verdict
+from ksched.cluster.controllers.jobs.indexes import completion_index, format_indexes, is_indexed, valid_indexes
+from ksched.objects.apis.batch import Job, JobStatus, UncountedTerminatedPods
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.meta import Condition, condition_of
+from ksched.objects.wellknown import SUCCEEDED
+
+COMPONENT = "job-controller"
+TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
+MAX_UNCOUNTED = 500
+COMPLETE = "Complete"
+JOB_FAILED = "Failed"
+CRITERIA_MET = "SuccessCriteriaMet"
+FAILURE_TARGET = "FailureTarget"
+_NONE = UncountedTerminatedPods()
+
+
+def finished_condition(job: Job) -> Condition | None:
+    """The condition that says the job has ended, if it has."""
+    for condition in job.status.conditions:
+        if condition.type in (COMPLETE, JOB_FAILED) and condition.status == "True":
+            return condition
+    return None
+
+
+def is_tracked(pod: Pod) -> bool:
+    """Whether the pod is still to be counted."""
+    return TRACKING_FINALIZER in pod.metadata.finalizers
+
+
+class JobSync:
+    """One sync's own copy of a Job's status, and its counters as they will be when it has done its work.
+
+    ``finished``: why the Job is over. ``failed_indexes``: None unless each index has its own limit of failures;
+    ``last_failures``: the pod that failed last, by index, where another is to follow.
+    """
+
+    __slots__ = (
+        "active",
+        "active_pods",
+        "failed",
+        "failed_indexes",
+        "failures",
+        "finished",
+        "job",
+        "last_failures",
+        "pods",
+        "ready",
+        "status",
+        "succeeded",
+        "succeeded_indexes",
+        "terminating",
+    )
+
+    def __init__(self, job: Job, pods: list[Pod]) -> None:
+        self.job = job
+        self.pods = pods
+        self.status: JobStatus = job.status
+        self.active_pods: list[Pod] = []
+        self.active = self.ready = self.terminating = self.succeeded = self.failed = 0
+        self.succeeded_indexes: set[int] = set()
+        self.failed_indexes: set[int] | None = None
+        self.last_failures: dict[int, Pod] = {}
+        self.failures = Failures()
+        self.finished: Condition | None = None
+
+    @property
+    def uncounted(self) -> UncountedTerminatedPods:
+        """What the last sync that wrote left to count."""
+        return self.job.status.uncounted_terminated_pods or _NONE
+
+    def note_deleted(self, pod: Pod) -> None:
+        """An active pod is going."""
+        self.active -= 1
+        self.terminating += 1
+        self.ready -= ready_since(pod) is not None
+
+
+class Tracker:
+    """Counts pods that have ended; remembers by Job whose finalizers it removed and still sees."""
+
+    def __init__(self, context: Context) -> None:
+        self._client = context.client
+        self._events = context.events
+        self._going: dict[str, set[str]] = {}
+
+    def finalizer_gone(self, key: str, pod: Pod) -> None:
+        """The informer shows that the finalizer is gone, or it was not removed."""
+        self._going.get(key, set()).discard(pod.metadata.uid or "")
+
+    def forget(self, key: str) -> None:
+        """The Job is gone."""
+        self._going.pop(key, None)
+
+    def held(self, sync: JobSync) -> list[Pod]:
+        """The pods that still have their finalizer."""
+        going = self._going.get(sync.job.key, set())
+        return [pod for pod in sync.pods if is_tracked(pod) and pod.metadata.uid not in going]
+
+    def new_ends(self, sync: JobSync) -> tuple[list[Pod], list[Pod]]:
+        """(pods that succeeded, pods that failed) since the last sync that wrote."""
+        job, uncounted = sync.job, sync.uncounted
+        succeeded, failed = [], []
+        for pod in self.held(sync):
+            if is_indexed(job) and not valid_indexes(job, (pod,)):
+                continue
+            if pod.status.phase == SUCCEEDED:
+                if pod.metadata.uid not in uncounted.succeeded:
+                    succeeded.append(pod)
+            elif is_failed(job, pod) and pod.metadata.uid not in uncounted.failed:
+                failed.append(pod)
+        return succeeded, failed
+
+    def track(self, sync: JobSync, written: Callable[[], object]) -> Any:
+        """Note the pods that have ended, take their finalizers off, count them; ``written`` is called in between."""
+        job, key = sync.job, sync.job.key
+        pods = self.held(sync)
+        held = {pod.metadata.uid for pod in pods}
+        status = _counted(sync.status, held)
+        status, to_release, is_all = _noted(sync, status, pods)
+        status = status.replaced(active=sync.active, ready=sync.ready, terminating=sync.terminating)
+        finished = sync.finished
+        if finished is not None and finished.type != JOB_FAILED:
+            # What the Job will be is written before the finalizers go, so that it cannot be forgotten.
+            if condition_of(status.conditions, finished.type or "") is None:
+                status = status.replaced(conditions=(*status.conditions, finished))
+            finished = finished.replaced(type=COMPLETE if finished.type == CRITERIA_MET else JOB_FAILED)
+        if _differs(status, job.status):
+            job, status = yield from self._write(job, status)
+            written()
+        if to_release:
+            failure = yield from self._release(key, to_release, held)
+            status = _counted(status, held)
+            if failure is not None:
+                if _differs(status, job.status):
+                    yield from self._write(job, status)
+                raise failure
+        uncounted = status.uncounted_terminated_pods or _NONE
+        is_counted = is_all and not uncounted.succeeded and not uncounted.failed
+        if finished is not None and is_counted and not sync.terminating:
+            status = status.replaced(conditions=(*status.conditions, finished))
+            if finished.type == COMPLETE:
+                status = status.replaced(completion_time=finished.last_transition_time)
+        if _differs(status, job.status):
+            yield from self._write(job, status)
+            if finished is not None and status.conditions[-1] is finished:
+                self._report_end(job, finished)
+
+    def _report_end(self, job: Job, finished: Condition) -> None:
+        if finished.type == COMPLETE:
+            self._events.record(COMPONENT, job, "Completed", "Job completed")
+        else:
+            self._events.record(COMPONENT, job, finished.reason or "", finished.message or "", WARNING)
+
+    def _release(self, key: str, pods: Sequence[Pod], held: set[str | None]) -> Any:
+        """Take the finalizers off, and the pods out of ``held``; the error if there was one."""
+        self._going.setdefault(key, set()).update(pod.metadata.uid or "" for pod in pods)
+        answers = yield [remove_finalizer(self._client, pod) for pod in pods]
+        failure = None
+        for pod, (_, error) in zip(pods, answers, strict=True):
+            if error is not None:
+                self.finalizer_gone(key, pod)
+            if error is None or error.is_not_found:
+                held.discard(pod.metadata.uid)
+            else:
+                failure = error
+        return failure
+
+    def _write(self, job: Job, status: JobStatus) -> Any:
+        written, error = yield call(self._client.update_status, job.replaced(status=status))
+        if error is not None:
+            raise error
+        return written, written.status
+
+
+def _noted(sync: JobSync, status: JobStatus, pods: Sequence[Pod]) -> tuple[JobStatus, list[Pod], bool]:
+    """(status with the ended pods noted, pods whose finalizer can go, False when there were too many at once)."""
+    job, by_index = sync.job, is_indexed(sync.job)
+    uncounted = status.uncounted_terminated_pods or _NONE
+    succeeded, failed = list(uncounted.succeeded), list(uncounted.failed)
+    is_lost = sync.finished is not None and sync.finished.type != CRITERIA_MET
+    release, is_all = [], True
+    for pod in sorted(pods, key=lambda pod: completion_index(pod) or 0) if by_index else pods:
+        uid, has_failed = pod.metadata.uid or "", is_failed(job, pod)
+        if not _can_go(sync, pod, has_failed):
+            continue
+        release.append(pod)
+        if pod.status.phase == SUCCEEDED and uid not in failed:
+            if not by_index and uid not in succeeded:
+                succeeded.append(uid)
+        elif (has_failed or is_lost) and uid not in failed and _counts_as_failure(job, pod):
+            failed.append(uid)
+        if len(succeeded) + len(failed) >= MAX_UNCOUNTED:
+            is_all = False
+            break
+    noted = UncountedTerminatedPods.model_construct(succeeded=tuple(succeeded), failed=tuple(failed))
+    status = status.replaced(uncounted_terminated_pods=noted)
+    if by_index:
+        text = format_indexes(sync.succeeded_indexes)
+        status = status.replaced(succeeded=len(sync.succeeded_indexes), completed_indexes=text)
+        if sync.failed_indexes is not None:
+            status = status.replaced(failed_indexes=format_indexes(sync.failed_indexes))
+    return status, release, is_all
+
+
+def _counts_as_failure(job: Job, pod: Pod) -> bool:
+    if is_indexed(job) and not valid_indexes(job, (pod,)):
+        return False
+    return job.spec.pod_failure_policy is None or verdict(job, pod)[0] != IGNORE
+
+
+def _can_go(sync: JobSync, pod: Pod, has_failed: bool) -> bool:
+    """Whether the pod's finalizer may be removed now."""
+    if sync.finished is not None or sync.job.metadata.deletion_timestamp is not None:
+        return True
+    if pod.status.phase == SUCCEEDED:
+        return True
+    return has_failed and all(pod is not last for last in sync.last_failures.values())
+
+
+def _counted(status: JobStatus, held: set[str | None]) -> JobStatus:
+    """Move the noted pods that no longer have their finalizer into the counters."""
+    uncounted = status.uncounted_terminated_pods
+    if uncounted is None:
+        return status
+    succeeded = tuple(uid for uid in uncounted.succeeded if uid in held)
+    failed = tuple(uid for uid in uncounted.failed if uid in held)
+    if succeeded == uncounted.succeeded and failed == uncounted.failed:
+        return status
+    changes: dict[str, Any] = {
+        "uncounted_terminated_pods": uncounted.replaced(succeeded=succeeded, failed=failed),
+    }
+    for field, before, after in (("succeeded", uncounted.succeeded, succeeded), ("failed", uncounted.failed, failed)):
+        if len(before) != len(after):
+            changes[field] = (getattr(status, field) or 0) + len(before) - len(after)
+    return status.replaced(**changes)
+
+
+_COUNTERS = ("active", "ready", "terminating", "succeeded", "failed", "completed_indexes", "failed_indexes")
+
+
+def _differs(new: JobStatus, old: JobStatus) -> bool:
+    """Whether writing ``new`` says anything that ``old`` did not; an absent counter is not a zero one."""
+    if any(getattr(new, field) != getattr(old, field) for field in _COUNTERS):
+        return True
+    before, after = old.uncounted_terminated_pods or _NONE, new.uncounted_terminated_pods or _NONE
+    return new.conditions != old.conditions or after.succeeded != before.succeeded or after.failed != before.failed
+
+
+def remove_finalizer(client: Client, pod: Pod) -> Call:
+    """The call that lets the pod be deleted."""
+    return without_finalizer(client, pod, TRACKING_FINALIZER)

@@ -1,0 +1,86 @@
+"""Keeps what quotas say is used (pkg/controller/resourcequota).
+
+The api-server adds what is created; this controller notices what has gone, and what a new quota finds in place.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ksched.cluster.apiserver.admission.pod_resources import Amounts, add
+from ksched.cluster.apiserver.registry import resource_name
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.pods import is_finished
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.quota import covers, usage
+from ksched.objects.core.limits import ResourceQuota
+from ksched.objects.core.pod import Pod
+from ksched.objects.core.storage import PersistentVolumeClaim
+from ksched.objects.machinery.kind import Kind
+from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.machinery.quantity import Quantity
+
+Key = tuple[str, str]
+
+
+class ResourceQuotaController:
+    """Keys are (namespace, name) of quotas. Other objects are watched from the first quota on."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._client = context.client
+        self._quotas = context.informer(ResourceQuota)
+        self._watches = False
+        self.queue = WorkQueue(context.kernel, self.sync, context.config)
+        self._quotas.add_handler(self._quota_added, self._quota_updated)
+
+    def _quota_added(self, quota: ResourceQuota) -> None:
+        if not self._watches:
+            self._watches = True
+            for kind in self._kinds():
+                self._context.informer(kind.model).add_handler(on_update=self._updated, on_delete=self._gone)
+        self.queue.add((quota.namespace, quota.name))
+
+    def _quota_updated(self, old: ResourceQuota, new: ResourceQuota) -> None:
+        if old.spec.hard != new.spec.hard:
+            self.queue.add((new.namespace, new.name))
+
+    def _kinds(self) -> list[Kind[Any]]:
+        return [kind for kind in self._context.kinds() if kind.model.NAMESPACED and kind.name != "Event"]
+
+    def _updated(self, old: KubeObject, new: KubeObject) -> None:
+        """Of the changes of an object, the end of a pod and the size of a claim are of interest."""
+        ended = isinstance(new, Pod) and isinstance(old, Pod) and is_finished(new) and not is_finished(old)
+        if ended or (isinstance(new, PersistentVolumeClaim) and usage(old) != usage(new)):
+            self._gone(new)
+
+    def _gone(self, obj: KubeObject) -> None:
+        for quota in self._quotas.store.values():
+            if quota.namespace == obj.namespace:
+                self.queue.add((quota.namespace, quota.name))
+
+    def sync(self, key: Key) -> Steps:
+        """Sum up what the namespace's objects take."""
+        quota = self._quotas.get(*key)
+        if quota is None:
+            return
+        hard = quota.spec.hard
+        used: Amounts = {}
+        for kind in self._kinds():
+            if _concerns(kind, hard):
+                for obj in self._context.informer(kind.model).store.values():
+                    if obj.namespace == quota.namespace and covers(quota, obj):
+                        add(used, usage(obj))
+        status = quota.status.replaced(hard=hard, used={name: used.get(name, Quantity.of(0)) for name in hard})
+        if (status.hard, status.used) != (quota.status.hard, quota.status.used):
+            _, error = yield call(self._client.update_status, quota.replaced(status=status))
+            if error is not None and not error.is_not_found:
+                raise error
+
+
+def _concerns(kind: Kind[Any], hard: Amounts) -> bool:
+    """Whether a quota limits anything that objects of this kind take."""
+    name = resource_name(kind.model)
+    if f"count/{name}" in hard or name in hard or kind.model in (Pod, PersistentVolumeClaim):
+        return True
+    return name == "services" and any(limit.startswith("services.") for limit in hard)

@@ -1,0 +1,1 @@
+"""Controllers of node health: lifecycle, taints and taint-based eviction."""

@@ -1,0 +1,409 @@
+"""Sets nodes whose kubelet no longer reports to Unknown, and taints failing nodes so that their pods are evicted.
+
+Upstream: pkg/controller/nodelifecycle/node_lifecycle_controller.go. It checks all nodes every few seconds; here only
+when a node has changed or a heartbeat is overdue. Heartbeats are not simulated while a node works: a node without a
+lease counts as one that renews it. A node without a Ready condition is left alone, except in a whole cluster, where
+its kubelet is expected to report.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from enum import Enum
+from typing import Any
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.events import NORMAL, WARNING
+from ksched.cluster.controllers.common.owned import raise_unless_gone
+from ksched.cluster.controllers.common.status import set_pod_condition
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.config import ControllersConfig
+from ksched.cluster.controllers.nodes.taints import (
+    NOT_READY,
+    UNREACHABLE,
+    has_taint,
+    no_schedule_changes,
+    ready_status,
+    swap_taints,
+)
+from ksched.objects.apis.scheduling import Lease
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE
+from ksched.objects.machinery.meta import Condition, ObjectReference, condition_of
+from ksched.objects.wellknown import NODE_LEASES, REGION_LABEL, ZONE_LABEL
+from ksched.sim.kernel import SECOND
+
+# How fast the pods of failing nodes are evicted: one node of a zone after the other, slower the more of them fail.
+#
+# Upstream: pkg/controller/nodelifecycle/scheduler/rate_limited_queue.go, and handleDisruption in
+# node_lifecycle_controller.go. Where most nodes seem to have failed at once, the network is the likelier culprit.
+Zone = tuple[str, str]
+"""Region and zone of a node, "" where it has no such label."""
+
+
+class ZoneState(Enum):
+    """How many nodes of a zone are ready."""
+
+    INITIAL = "not looked at yet"
+    NORMAL = "most are"
+    PARTIAL_DISRUPTION = "too few are"
+    FULL_DISRUPTION = "none is"
+
+
+def zone_of(node: Node) -> Zone:
+    """The zone that counts for evictions."""
+    labels = node.metadata.labels
+    return labels.get(REGION_LABEL, ""), labels.get(ZONE_LABEL, "")
+
+
+class EvictionQueue:
+    """Nodes of one zone that wait to be tainted, as often as ``per_second`` allows: one at once, then evenly."""
+
+    def __init__(self, per_second: float) -> None:
+        self.state = ZoneState.INITIAL
+        self.waiting: dict[str, None] = {}
+        self._every = _interval(per_second)
+        self._next_free = 0
+
+    def set_rate(self, per_second: float, now: int) -> None:
+        """From now on so many nodes a second; a wait under way begins anew."""
+        every = _interval(per_second)
+        is_waiting = self._every is None or now < self._next_free
+        self._next_free = now + (every or 0) if is_waiting else now
+        self._every = every
+
+    def next_time(self, now: int) -> int | None:
+        """When the next node may be taken (ns); None while none waits or evictions are stopped."""
+        return max(self._next_free, now) if self.waiting and self._every is not None else None
+
+    def take(self, now: int) -> str:
+        """The node that has waited longest."""
+        assert self._every is not None
+        self._next_free = now + self._every
+        name = next(iter(self.waiting))
+        del self.waiting[name]
+        return name
+
+
+def _interval(per_second: float) -> int | None:
+    return int(SECOND / per_second) if per_second > 0 else None
+
+
+def state_of(ready: Sequence[bool], config: ControllersConfig) -> ZoneState:
+    """The state of a zone by which of its nodes are ready."""
+    failed = ready.count(False)
+    if failed and failed == len(ready):
+        return ZoneState.FULL_DISRUPTION
+    if failed > 2 and failed / len(ready) >= config.unhealthy_zone_threshold:
+        return ZoneState.PARTIAL_DISRUPTION
+    return ZoneState.NORMAL
+
+
+def rate_in(state: ZoneState, nodes: int, config: ControllersConfig) -> float:
+    """Nodes a second whose pods may be evicted in a zone of so many nodes."""
+    if state is not ZoneState.PARTIAL_DISRUPTION:
+        return config.node_eviction_rate
+    return config.secondary_node_eviction_rate if nodes > config.large_cluster_size_threshold else 0
+
+
+def adapt_rates(
+    zones: Mapping[Zone, EvictionQueue], ready: Mapping[Zone, Sequence[bool]], config: ControllersConfig, now: int
+) -> tuple[bool, bool]:
+    """Set each zone's state and rate; whether every node of the cluster has failed (now, before).
+
+    While all have, no pod is evicted: it is taken to be the controller that is cut off.
+    """
+    found = {zone: state_of(flags, config) for zone, flags in ready.items()}
+    all_fail = all(state is ZoneState.FULL_DISRUPTION for state in found.values())
+    all_failed = all(zones[zone].state is ZoneState.FULL_DISRUPTION for zone in found)
+    for zone, state in found.items():
+        queue = zones[zone]
+        if all_fail and not all_failed:
+            queue.set_rate(0, now)
+        elif not all_fail and (all_failed or queue.state is not state):
+            queue.set_rate(rate_in(state, len(ready[zone]), config), now)
+        queue.state = state
+    return all_fail, all_failed
+
+
+COMPONENT = "node-controller"
+EXCLUDED = "node.kubernetes.io/exclude-disruption"
+"""Label of nodes that do not count when it is judged how much of a zone has failed."""
+
+KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
+_REPEATED = (("beta.kubernetes.io/os", "kubernetes.io/os"), ("beta.kubernetes.io/arch", "kubernetes.io/arch"))
+"""Deprecated labels, and the label whose value each has."""
+
+_LOOK = "look"
+
+
+class NodeLifecycleController:
+    """Three queues: nodes whose NoSchedule taints may be out of date, the look at all nodes, and pods newly bound."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._kernel = context.kernel
+        self._clock = context.clock
+        self._client = context.client
+        self._config = context.config
+        self._nodes = context.informer(Node)
+        self._heard: dict[str, int] = {}
+        """By name of a node with a lease, when the lease was last seen to be renewed (ns)."""
+        self._zones: dict[Zone, EvictionQueue] = {}
+        self._known: dict[str, Node] = {}
+        self._bound_pods: WorkQueue | None = None
+        self.changed_nodes = WorkQueue(context.kernel, self.sync_node, context.config)
+        self.looks = WorkQueue(context.kernel, self.look, context.config, workers=1)
+        self.evictions = WorkQueue(context.kernel, self.evict_from, context.config, workers=1)
+        self._nodes.add_handler(self._node_changed, lambda old, new: self._node_changed(new), self._node_gone)
+        context.informer(Lease).add_handler(
+            self._lease_renewed, lambda old, new: self._lease_renewed(new), self._lease_gone
+        )
+
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def _node_changed(self, node: Node) -> None:
+        if self._context.looks_after(node):
+            self.changed_nodes.add(node.name)
+            self._look_at(self._kernel.now + 1)
+
+    def _node_gone(self, node: Node) -> None:
+        self._heard.pop(node.name, None)
+        if node.name in self._known:
+            self._look_at(self._kernel.now + 1)
+
+    def _lease_renewed(self, lease: Lease) -> None:
+        if lease.namespace == NODE_LEASES:
+            if lease.name not in self._heard:
+                self._look_at(self._kernel.now + self._config.node_monitor_grace_period)
+            self._heard[lease.name] = self._kernel.now
+
+    def _lease_gone(self, lease: Lease) -> None:
+        if lease.namespace == NODE_LEASES:
+            self._heard.pop(lease.name, None)
+
+    def _look_at(self, time: int) -> None:
+        """Look at all nodes at ``time`` or after it, when upstream's next period begins."""
+        period = self._config.node_monitor_period
+        self.looks.add_after(_LOOK, -(-time // period) * period - self._kernel.now)
+
+    def _given_up_at(self, node: Node) -> int | None:
+        """When the node will be Unknown unless it is heard of again; None: never."""
+        heard, patience = self._heard.get(node.name), self._config.node_monitor_grace_period
+        if ready_status(node) is None:
+            patience = self._config.node_startup_grace_period
+            if heard is None:
+                heard = self._clock.parse(node.metadata.creation_timestamp or "")
+        period = self._config.node_monitor_period
+        return None if heard is None else -(-heard // period) * period + patience + 1
+
+    # -- one node ---------------------------------------------------------------------------------------------
+
+    def sync_node(self, name: str) -> Steps:
+        """Bring the node's NoSchedule taints in line with its conditions, and its old labels with the new ones."""
+        node = self._nodes.get(None, name)
+        if node is None:
+            return
+        missing, outdated = no_schedule_changes(node)
+        yield from swap_taints(self._client, node, NO_SCHEDULE, missing, outdated, self._clock.timestamp())
+        labels = node.metadata.labels
+        repeated = {old: labels[new] for old, new in _REPEATED if new in labels and labels.get(old) != labels[new]}
+        if repeated:
+            _, error = yield call(self._client.patch, Node, None, name, lambda current: _labelled(current, repeated))
+            raise_unless_gone(error)
+
+    # -- all nodes --------------------------------------------------------------------------------------------
+
+    def look(self, key: str) -> Steps:
+        """Look at all nodes, and see how fast pods may be evicted."""
+        nodes = [node for node in self._nodes.list() if self._context.looks_after(node)]
+        yield from self._meet(nodes)
+        ready: dict[Zone, list[bool]] = {}
+        for node in self._nodes.store.values():
+            if not self._context.looks_after(node):
+                self._zone(node)
+                ready.setdefault(zone_of(node), []).append(True)
+        for node in nodes:
+            before = ready_status(node)
+            now = yield from self._health(node)
+            if EXCLUDED not in node.metadata.labels:
+                ready.setdefault(zone_of(node), []).append(now == "True")
+            if now is not None:
+                yield from self._mark_for_eviction(node, before)
+            if now != "True" and before == "True":
+                self._record(node, "NodeNotReady", f"Node {node.name} status is now: NodeNotReady")
+                yield from self._pods_are_not_ready(node.name)
+        all_fail, all_failed = adapt_rates(self._zones, ready, self._config, self._kernel.now)
+        if all_fail and not all_failed:
+            for node in nodes:
+                yield from self._spare(node)
+        elif all_failed and not all_fail:
+            self._heard = dict.fromkeys(self._heard, self._kernel.now)
+        self._plan()
+
+    def _meet(self, nodes: list[Node]) -> Any:
+        """Take note of nodes that are new, and of those that are gone."""
+        there = {node.name: node for node in nodes}
+        for name, node in there.items():
+            if name not in self._known:
+                self._record(node, "RegisteredNode", f"Registered Node {name} in Controller")
+                self._zone(node)
+                yield from self._spare(node)
+        for name, node in self._known.items():
+            if name not in there:
+                self._record(node, "RemovingNode", f"Removing Node {name} from Controller")
+        self._known = there
+
+    def _health(self, node: Node) -> Any:
+        """The node's Ready status, after it has been set to Unknown if nothing was heard of the node for too long."""
+        status, given_up = ready_status(node), self._given_up_at(node)
+        if given_up is None or status == "Unknown" or self._kernel.now < given_up:
+            return status
+        lost = node.replaced(status=node.status.replaced(conditions=self._unknown_conditions(node)))
+        _, error = yield call(self._client.update_status, lost)
+        if error is not None and not error.is_not_found:
+            raise error
+        return "Unknown"
+
+    def _unknown_conditions(self, node: Node) -> tuple[Condition, ...]:
+        now = self._clock.timestamp()
+        conditions = list(node.status.conditions)
+        for kind in KUBELET_CONDITIONS:
+            old = condition_of(conditions, kind)
+            if old is None:
+                conditions.append(
+                    Condition(
+                        type=kind,
+                        status="Unknown",
+                        last_heartbeat_time=node.metadata.creation_timestamp,
+                        last_transition_time=now,
+                        reason="NodeStatusNeverUpdated",
+                        message="Kubelet never posted node status.",
+                    )
+                )
+            elif old.status != "Unknown":
+                conditions[conditions.index(old)] = old.replaced(
+                    status="Unknown",
+                    last_transition_time=now,
+                    reason="NodeStatusUnknown",
+                    message="Kubelet stopped posting node status.",
+                )
+        return tuple(conditions)
+
+    def _mark_for_eviction(self, node: Node, status: str | None) -> Any:
+        """See to it that the node gets the NoExecute taint of its status, in its turn if it has neither yet."""
+        if status == "True":
+            yield from self._spare(node)
+            return
+        taint, opposite = _no_execute_keys(status)
+        if has_taint(node, opposite, NO_EXECUTE):
+            now = self._clock.timestamp()
+            yield from swap_taints(self._client, node, NO_EXECUTE, [taint], [opposite], now)
+        elif not has_taint(node, taint, NO_EXECUTE):
+            self._zone(node).waiting[node.name] = None
+
+    def _spare(self, node: Node) -> Any:
+        """The node is well again: its pods may stay."""
+        self._zone(node).waiting.pop(node.name, None)
+        for taint in (UNREACHABLE, NOT_READY):
+            yield from swap_taints(self._client, node, NO_EXECUTE, [], [taint], self._clock.timestamp())
+
+    def _zone(self, node: Node) -> EvictionQueue:
+        zone = zone_of(node)
+        queue = self._zones.get(zone)
+        if queue is None:
+            queue = self._zones[zone] = EvictionQueue(self._config.node_eviction_rate)
+        return queue
+
+    def _plan(self) -> None:
+        """Have the next look taken when a heartbeat will be overdue, and the next nodes tainted in their turn."""
+        awaited = (self._given_up_at(node) for node in self._known.values() if ready_status(node) != "Unknown")
+        times = [time for time in awaited if time is not None]
+        if times:
+            self._look_at(min(times))
+        for zone in self._zones:
+            self._plan_eviction(zone)
+
+    # -- evictions --------------------------------------------------------------------------------------------
+
+    def _plan_eviction(self, zone: Zone) -> None:
+        now = self._kernel.now
+        due = self._zones[zone].next_time(now)
+        if due is not None:
+            self.evictions.add_after(zone, due - now)
+
+    def evict_from(self, zone: Zone) -> Steps:
+        """Taint the next node of the zone, so that pods leave it."""
+        queue = self._zones[zone]
+        now = self._kernel.now
+        if queue.next_time(now) == now:
+            node = self._nodes.get(None, queue.take(now))
+            status = ready_status(node) if node is not None else None
+            if node is not None and status in ("False", "Unknown"):
+                taint, opposite = _no_execute_keys(status)
+                timestamp = self._clock.timestamp()
+                try:
+                    yield from swap_taints(self._client, node, NO_EXECUTE, [taint], [opposite], timestamp)
+                except ApiError:
+                    queue.waiting[node.name] = None
+                    raise
+        self._plan_eviction(zone)
+
+    # -- pods -------------------------------------------------------------------------------------------------
+
+    def _pods_are_not_ready(self, node_name: str) -> Any:
+        """Set the node's pods to not ready, as its kubelet does not report that any more."""
+        if self._bound_pods is None:
+            self._watch_pods()
+        for pod in (yield from self._context.pods_on(node_name)):
+            yield from self._pod_is_not_ready(pod)
+
+    def _watch_pods(self) -> None:
+        """From the first failure on, pods that are bound to failed nodes have to be found."""
+        self._bound_pods = queue = WorkQueue(self._kernel, self.sync_pod, self._config)
+
+        def updated(old: Pod, new: Pod) -> None:
+            if new.spec.node_name and new.spec.node_name != old.spec.node_name:
+                queue.add((new.namespace, new.name))
+
+        self._context.informer(Pod).add_handler(on_update=updated)
+
+    def sync_pod(self, key: tuple[str, str]) -> Steps:
+        """A pod that was bound to a node that has failed is not ready."""
+        pod = self._context.informer(Pod).get(*key)
+        node = self._nodes.get(None, pod.spec.node_name) if pod is not None else None
+        if pod is not None and node is not None and ready_status(node) in ("False", "Unknown"):
+            yield from self._pod_is_not_ready(pod)
+
+    def _pod_is_not_ready(self, pod: Pod) -> Any:
+        ready = condition_of(pod.status.conditions, "Ready")
+        if ready is None or ready.status == "False":
+            return
+
+        now = self._clock.timestamp()
+
+        def change(current: Pod) -> Pod:
+            known = condition_of(current.status.conditions, "Ready") or ready
+            return set_pod_condition(current, known.replaced(status="False"), now)
+
+        where = (Pod, pod.namespace, pod.name)
+        _, error = yield call(self._client.patch, *where, change, subresource="status", uid=pod.metadata.uid)
+        if error is None:
+            self._context.events.record(COMPONENT, pod, "NodeNotReady", "Node is not ready", WARNING)
+        elif not error.is_not_found and self._bound_pods is not None:
+            self._bound_pods.add_rate_limited((pod.namespace, pod.name))
+
+    def _record(self, node: Node, reason: str, message: str) -> None:
+        about = ObjectReference(kind="Node", name=node.name, uid=node.metadata.uid, api_version="v1")
+        self._context.events.record(COMPONENT, about, reason, message, NORMAL)
+
+
+def _no_execute_keys(status: str | None) -> tuple[str, str]:
+    """(the key of the taint for a Ready status other than True, the key that must not stand beside it)."""
+    return (NOT_READY, UNREACHABLE) if status == "False" else (UNREACHABLE, NOT_READY)
+
+
+def _labelled(node: Node, labels: dict[str, str]) -> Node:
+    return node.replaced(metadata=node.metadata.replaced(labels={**node.metadata.labels, **labels}))

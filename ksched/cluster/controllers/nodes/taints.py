@@ -1,0 +1,241 @@
+"""Evicts pods from nodes with NoExecute taints that they do not tolerate, or not for ever.
+
+Upstream: pkg/controller/tainteviction/taint_eviction.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.owned import raise_unless_gone
+from ksched.cluster.controllers.common.status import set_pod_condition
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.priorities import RECONCILE
+from ksched.objects.core.node import Node, Taint
+from ksched.objects.core.pod import Pod, Toleration
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, tolerates
+from ksched.objects.machinery.meta import Condition, ObjectReference, condition_of
+from ksched.objects.wellknown import DISRUPTION_TARGET
+from ksched.sim.kernel import SECOND, Timer
+
+# Taints that say of a node what its conditions say (pkg/controller/nodelifecycle, pkg/util/taints).
+NOT_READY: Final = "node.kubernetes.io/not-ready"
+UNREACHABLE: Final = "node.kubernetes.io/unreachable"
+UNSCHEDULABLE: Final = "node.kubernetes.io/unschedulable"
+OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
+
+KEYS_OF_CONDITIONS: Final = {
+    ("Ready", "False"): NOT_READY,
+    ("Ready", "Unknown"): UNREACHABLE,
+    ("MemoryPressure", "True"): "node.kubernetes.io/memory-pressure",
+    ("DiskPressure", "True"): "node.kubernetes.io/disk-pressure",
+    ("NetworkUnavailable", "True"): "node.kubernetes.io/network-unavailable",
+    ("PIDPressure", "True"): "node.kubernetes.io/pid-pressure",
+}
+"""The key of the taint for a condition in this state."""
+
+_MANAGED: Final = {*KEYS_OF_CONDITIONS.values(), UNSCHEDULABLE}
+
+
+def ready_status(node: Node) -> str | None:
+    """True, False or Unknown; None before the node's condition is reported."""
+    condition = condition_of(node.status.conditions, "Ready")
+    return condition.status if condition is not None else None
+
+
+def has_taint(node: Node, key: str, effect: str | None = None) -> bool:
+    """Whether the node has a taint of this key, and of this effect if one is given."""
+    return any(taint.key == key and effect in (None, taint.effect) for taint in node.spec.taints)
+
+
+def no_schedule_changes(node: Node) -> tuple[list[str], list[str]]:
+    """(keys of the NoSchedule taints the node lacks, of those it has without reason)."""
+    wanted = [
+        key
+        for condition in node.status.conditions
+        if (key := KEYS_OF_CONDITIONS.get((condition.type or "", condition.status or ""))) is not None
+    ]
+    if node.spec.unschedulable:
+        wanted.append(UNSCHEDULABLE)
+    there = [taint.key or "" for taint in node.spec.taints if taint.effect == NO_SCHEDULE and taint.key in _MANAGED]
+    return [key for key in wanted if key not in there], [key for key in there if key not in wanted]
+
+
+def swap_taints(client: Client, node: Node, effect: str, add: Iterable[str], remove: Collection[str], now: str) -> Any:
+    """Steps: first the new taints are written, then the old ones removed."""
+    new = [Taint(key=key, effect=effect, time_added=now) for key in add]
+    if new:
+        yield from _write(client, node, lambda taints: _with(taints, new))
+    if any(has_taint(node, key, effect) for key in remove):
+        yield from _write(
+            client, node, lambda taints: tuple(t for t in taints if t.effect != effect or t.key not in remove)
+        )
+
+
+def no_execute_taints(node: Node) -> tuple[Taint, ...]:
+    """The taints for which pods have to leave the node."""
+    return tuple(taint for taint in node.spec.taints if taint.effect == NO_EXECUTE)
+
+
+def _with(taints: tuple[Taint, ...], new: list[Taint]) -> tuple[Taint, ...]:
+    replaced = {(taint.key, taint.effect) for taint in new}
+    return (*(taint for taint in taints if (taint.key, taint.effect) not in replaced), *new)
+
+
+def _write(client: Client, node: Node, change: Any) -> Any:
+    def apply(current: Node) -> Node:
+        taints = change(current.spec.taints)
+        if taints == current.spec.taints:
+            return current
+        return current.replaced(spec=current.spec.replaced(taints=taints))
+
+    _, error = yield call(client.patch, Node, None, node.name, apply, uid=node.metadata.uid)
+    raise_unless_gone(error)
+
+
+COMPONENT = "taint-eviction-controller"
+Key = tuple[str, str, str | None]
+"""Namespace, name and uid: a pod that reuses the name of an evicted one must not be deleted in its place."""
+
+
+class _Eviction(NamedTuple):
+    """A planned eviction: the seconds that the pod tolerates run from ``since`` until ``timer`` fires."""
+
+    since: int
+    timer: Timer
+
+
+class TaintEvictionController:
+    """``queue`` holds the keys of pods that have to go now, ``nodes`` the names of nodes whose taints changed.
+
+    Pods are watched from the first such taint on.
+    """
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._kernel = context.kernel
+        self._client = context.client
+        self._taints: dict[str, tuple[Taint, ...]] = {}
+        """By name of the node."""
+        self._evictions: dict[Key, _Eviction] = {}
+        self._watches_pods = False
+        self.queue = WorkQueue(context.kernel, self.sync, context.config)
+        self.nodes = WorkQueue(context.kernel, self.sync_node, context.config)
+        context.informer(Node).add_handler(
+            self._node_changed, lambda old, new: self._node_changed(new), self._node_gone
+        )
+
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def _node_changed(self, node: Node) -> None:
+        taints = no_execute_taints(node)
+        if not self._context.looks_after(node):
+            # A trace that says when its nodes fail also says what becomes of their pods.
+            taints = tuple(taint for taint in taints if taint.key not in (NOT_READY, UNREACHABLE))
+        before = self._taints.get(node.name, ())
+        if taints == before:
+            return
+        if taints:
+            self._taints[node.name] = taints
+        else:
+            del self._taints[node.name]
+        if not self._watches_pods:
+            self._watches_pods = True
+            pods = self._context.informer(Pod)
+            pods.add_handler(on_update=self._pod_changed, on_delete=self._pod_gone)
+        self.nodes.add(node.name)
+
+    def _node_gone(self, node: Node) -> None:
+        self._taints.pop(node.name, None)
+
+    def _pod_changed(self, old: Pod, new: Pod) -> None:
+        if old.spec is not new.spec:
+            taints = self._taints.get(new.spec.node_name or "")
+            if taints:
+                self._consider(new, taints)
+
+    def _pod_gone(self, pod: Pod) -> None:
+        self._cancel((pod.namespace, pod.name, pod.metadata.uid))
+
+    # -- who has to go, and when ------------------------------------------------------------------------------
+
+    def sync_node(self, name: str) -> Steps:
+        """Look at the node's pods under its present taints."""
+        for pod in (yield from self._context.pods_on(name)):
+            self._consider(pod, self._taints.get(name, ()))
+
+    def _consider(self, pod: Pod, taints: Sequence[Taint]) -> None:
+        key = (pod.namespace, pod.name, pod.metadata.uid)
+        seconds = tolerated_for(taints, pod.spec.tolerations)
+        if seconds is None:
+            self._cancel(key)
+            return
+        if seconds == 0:
+            self._cancel(key)
+            self.queue.add(key)
+            return
+        planned = self._evictions.get(key)
+        since = self._kernel.now
+        if planned is not None:
+            if planned.since < since:
+                return  # a planned eviction keeps its time when taints change
+            self._cancel(key)
+        timer = self._kernel.call_at(since + seconds * SECOND, self._due, key, priority=RECONCILE)
+        self._evictions[key] = _Eviction(since, timer)
+
+    def _due(self, key: Key) -> None:
+        del self._evictions[key]
+        self.queue.add(key)
+
+    def _cancel(self, key: Key) -> None:
+        planned = self._evictions.pop(key, None)
+        if planned is not None:
+            planned.timer.cancel()
+            self._record(key, f"Cancelling deletion of Pod {key[0]}/{key[1]}")
+
+    # -- sync -------------------------------------------------------------------------------------------------
+
+    def sync(self, key: Key) -> Steps:
+        """Say in the pod's status why it goes, then delete it."""
+        self._record(key, f"Marking for deletion Pod {key[0]}/{key[1]}")
+        namespace, name, uid = key
+        pod, error = yield call(self._client.get, Pod, namespace, name)
+        if error is None and pod.metadata.uid == uid:
+            reason = Condition(
+                type=DISRUPTION_TARGET,
+                observed_generation=pod.metadata.generation,
+                status="True",
+                reason="DeletionByTaintManager",
+                message="Taint manager: deleting due to NoExecute taint",
+            )
+            now = self._context.clock.timestamp()
+            if set_pod_condition(pod, reason, now) is not pod:
+                change = partial(set_pod_condition, new=reason, now=now)
+                _, error = yield call(self._client.patch, Pod, namespace, name, change, subresource="status", uid=uid)
+            if error is None:
+                _, error = yield call(self._client.delete, Pod, namespace, name, uid=uid)
+        if error is not None and not error.is_not_found:
+            raise error
+
+    def _record(self, key: Key, message: str) -> None:
+        pod = ObjectReference(kind=Pod.KIND, namespace=key[0], name=key[1], api_version=Pod.API_VERSION)
+        self._context.events.record(COMPONENT, pod, "TaintManagerEviction", message)
+
+
+def tolerated_for(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> int | None:
+    """How many seconds a pod may stay under these taints; None: for ever.
+
+    Of the tolerations that cover a taint the first counts, and of all taints the shortest time.
+    """
+    seconds = []
+    for taint in taints:
+        covering = next((toleration for toleration in tolerations if tolerates(toleration, taint)), None)
+        if covering is None:
+            return 0
+        if covering.toleration_seconds is not None:
+            seconds.append(max(covering.toleration_seconds, 0))
+    return min(seconds, default=None)

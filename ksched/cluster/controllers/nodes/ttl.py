@@ -1,0 +1,53 @@
+"""Tells kubelets how long they may keep Secrets and ConfigMaps: longer in large clusters (pkg/controller/ttl)."""
+
+from __future__ import annotations
+
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.objects.core.node import Node
+
+ANNOTATION = "node.alpha.kubernetes.io/ttl"
+_STEPS = ((0, 100, 0), (90, 500, 15), (450, 1000, 30), (900, 2000, 60), (1800, None, 300))
+"""(fewest nodes, most nodes, seconds): the ranges overlap, so that a node more or less changes nothing."""
+
+
+class TTLController:
+    """Keys are names of nodes."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._client = context.client
+        self._nodes = context.informer(Node)
+        self._step = 0
+        self.queue = WorkQueue(context.kernel, self.sync, context.config)
+        self._nodes.add_handler(self._changed, lambda old, new: self._changed(new))
+
+    def _changed(self, node: Node) -> None:
+        if self._context.looks_after(node) and node.metadata.annotations.get(ANNOTATION) != self._seconds():
+            self.queue.add(node.name)
+
+    def _seconds(self) -> str:
+        """The time for a cluster of this size."""
+        nodes = len(self._nodes.store)
+        fewest, most, seconds = _STEPS[self._step]
+        while most is not None and nodes > most:
+            self._step += 1
+            fewest, most, seconds = _STEPS[self._step]
+        while nodes < fewest:
+            self._step -= 1
+            fewest, most, seconds = _STEPS[self._step]
+        return str(seconds)
+
+    def sync(self, name: str) -> Steps:
+        """Write the annotation."""
+        seconds = self._seconds()
+
+        def change(node: Node) -> Node:
+            annotations = node.metadata.annotations
+            if annotations.get(ANNOTATION) == seconds:
+                return node
+            return node.replaced(metadata=node.metadata.replaced(annotations={**annotations, ANNOTATION: seconds}))
+
+        _, error = yield call(self._client.patch, Node, None, name, change)
+        if error is not None and not error.is_not_found:
+            raise error

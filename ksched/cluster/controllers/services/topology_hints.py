@@ -1,0 +1,188 @@
+"""Hints of Services with ``topology-mode: Auto``: each zone gets endpoints in proportion to its processors.
+
+Rules: k8s.io/endpointslice/topologycache. Of zones that have an equal claim the first by name comes first.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import ceil
+from typing import NamedTuple
+
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.services.service_pods import Key
+from ksched.objects import CPU
+from ksched.objects.core.networking import Endpoint, EndpointHints, EndpointSlice, ForZone, Service
+from ksched.objects.core.node import Node
+from ksched.objects.wellknown import ZONE_LABEL
+
+ANNOTATIONS = ("service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode")
+"""The older one decides where both are there."""
+MOST_OVERLOAD = 0.2
+"""By how much more than its share of all requests an endpoint may get."""
+_CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+
+
+class Allocation(NamedTuple):
+    """How many endpoints a zone should have, and how many it may have at most."""
+
+    desired: float
+    most: int
+
+
+def is_auto(service: Service) -> bool:
+    """Whether endpoints are divided by zone."""
+    annotations = service.metadata.annotations
+    chosen = next((annotations[name] for name in ANNOTATIONS if name in annotations), "")
+    return chosen in ("Auto", "auto")
+
+
+class TopologyHints:
+    """Divides the endpoints of services among the zones of the cluster."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._nodes = context.informer(Node)
+        self._shares: dict[str, float] | None = None
+        self._is_stale = True
+        self._given: dict[tuple[Key, str], Mapping[str, int] | int] = {}
+        """By service and address family, how many endpoints each zone got; or of how many none got any."""
+
+    def node_changed(self) -> list[Key]:
+        """Nodes have changed: the services whose endpoints are now to be divided anew."""
+        self._is_stale = True
+        if not self._given:
+            return []
+        shares = self.shares()
+        return [key for (key, _), given in self._given.items() if _is_outdated(given, shares)]
+
+    def forget(self, key: Key) -> None:
+        """The service is gone, or its endpoints are no longer divided."""
+        for known in [known for known in self._given if known[0] == key]:
+            del self._given[known]
+
+    def shares(self) -> dict[str, float]:
+        """The part of all processors that each zone has; {} if that is unknown for a node, or there is one zone."""
+        if self._is_stale or self._shares is None:
+            self._is_stale, self._shares = False, _shares(filter(self._counts, self._nodes.list()))
+        return self._shares
+
+    def _counts(self, node: Node) -> bool:
+        ready = next((one.status for one in node.status.conditions if one.type == "Ready"), None)
+        is_ready = ready == "True" or (ready is None and not self._context.is_whole)
+        return is_ready and not any(label in node.metadata.labels for label in _CONTROL_PLANE)
+
+    def divide(
+        self, key: Key, family: str, changing: Sequence[EndpointSlice], unchanged: Sequence[EndpointSlice]
+    ) -> list[EndpointSlice]:
+        """The slices to write, with hints: those that change anyway, and others whose hints are wrong."""
+        total = sum(1 for one in (*changing, *unchanged) for _ in _ready(one))
+        allocations = allocate(self.shares(), total)
+        if allocations is None or any(not end.zone for one in changing for end in _ready(one)):
+            self._given[key, family] = total
+            return [*map(_without_hints, changing), *(_without_hints(one) for one in unchanged if _has_hints(one))]
+        held: Counter[str] = Counter()
+        redone = list(changing)
+        for one in unchanged:
+            hinted = _hints_of(one, held, allocations)
+            if hinted is None:
+                redone.append(one)
+            else:
+                held += hinted
+        at_home = held + Counter(end.zone or "" for one in redone for end in _ready(one))
+        moves = _moves(allocations, at_home)
+        made = [one.replaced(endpoints=tuple(_hinted(one, moves))) for one in redone]
+        self._given[key, family] = held + Counter(
+            end.hints.for_zones[0].name or "" for one in made for end in one.endpoints if end.hints is not None
+        )
+        return made
+
+
+def allocate(shares: Mapping[str, float], endpoints: int) -> dict[str, Allocation] | None:
+    """What each zone should have of so many endpoints; None if some endpoint would get too much to do."""
+    if not shares or len(shares) > endpoints:
+        return None
+    least = {zone: ceil(share * endpoints / (1 + MOST_OVERLOAD)) for zone, share in shares.items()}
+    spare = endpoints - sum(least.values())
+    if spare < 0:
+        return None
+    return {zone: Allocation(max(shares[zone] * endpoints, count), count + spare) for zone, count in least.items()}
+
+
+def _shares(nodes: Iterable[Node]) -> dict[str, float]:
+    processors: Counter[str] = Counter()
+    for node in nodes:
+        zone, cpu = node.metadata.labels.get(ZONE_LABEL), node.status.allocatable.get(CPU)
+        if not zone or not cpu:
+            return {}
+        processors[zone] += cpu.milli_value()
+    total = processors.total()
+    return {zone: processors[zone] / total for zone in sorted(processors)} if len(processors) > 1 else {}
+
+
+def _is_outdated(given: Mapping[str, int] | int, shares: Mapping[str, float]) -> bool:
+    if isinstance(given, int):
+        return allocate(shares, given) is not None
+    total = sum(given.values())
+    return not shares or any(given[zone] < ceil(total * share / (1 + MOST_OVERLOAD)) for zone, share in shares.items())
+
+
+def _moves(allocations: Mapping[str, Allocation], have: Mapping[str, int]) -> dict[str, list[str]]:
+    """By zone that has too many endpoints, the zones that get them."""
+    over = {zone: have[zone] - want.desired for zone, want in allocations.items() if have[zone] > want.desired}
+    short = {zone: want.desired - have[zone] for zone, want in allocations.items() if have[zone] < want.desired}
+    moves: dict[str, list[str]] = {}
+    while over and short:
+        giver, taker = max(over, key=over.__getitem__), max(short, key=short.__getitem__)
+        if min(over[giver], short[taker]) < 0.5 or max(over[giver], short[taker]) < 1:
+            break
+        moves.setdefault(giver, []).append(taker)
+        over[giver] -= 1
+        short[taker] -= 1
+    return moves
+
+
+def _hinted(one: EndpointSlice, moves: dict[str, list[str]]) -> Iterator[Endpoint]:
+    """The endpoints with a hint for their own zone, or for one that needs them more; takes these from ``moves``."""
+    for end in one.endpoints:
+        if not _is_ready(end):
+            yield _unhinted(end)
+            continue
+        zone = end.zone or ""
+        takers = moves.get(zone)
+        yield end.replaced(hints=EndpointHints(for_zones=(ForZone(name=takers.pop(0) if takers else zone),)))
+
+
+def _hints_of(
+    one: EndpointSlice, held: Mapping[str, int], allocations: Mapping[str, Allocation]
+) -> Counter[str] | None:
+    """How many endpoints of a slice are for each zone; None if it has to be written anew."""
+    found: Counter[str] = Counter()
+    for end in _ready(one):
+        zones = [zone.name or "" for zone in end.hints.for_zones] if end.hints is not None else []
+        if not zones or any(zone not in allocations for zone in zones):
+            return None
+        found.update(zones)
+    return None if any(count + held[zone] > allocations[zone].most for zone, count in found.items()) else found
+
+
+def _is_ready(end: Endpoint) -> bool:
+    return end.conditions is not None and bool(end.conditions.ready)
+
+
+def _ready(one: EndpointSlice) -> Iterator[Endpoint]:
+    return filter(_is_ready, one.endpoints)
+
+
+def _has_hints(one: EndpointSlice) -> bool:
+    return any(end.hints is not None for end in one.endpoints)
+
+
+def _without_hints(one: EndpointSlice) -> EndpointSlice:
+    return one.replaced(endpoints=tuple(map(_unhinted, one.endpoints))) if _has_hints(one) else one
+
+
+def _unhinted(end: Endpoint) -> Endpoint:
+    """The endpoint with no field ``hints``, rather than an empty one."""
+    return Endpoint(**{name: getattr(end, name) for name in end.model_fields_set if name != "hints"})

@@ -1,0 +1,377 @@
+"""Binds claims and volumes to each other, makes volumes for claims, and takes them back.
+
+Upstream: pkg/controller/volume/persistentvolume/pv_controller.go, v1.36, and in one with it what provisioners do that
+run beside it (kubernetes-csi/external-provisioner). Left out: recycling, and checks whether a wish for a certain volume
+makes sense. What a provisioner makes does not lessen any CSIStorageCapacity.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.events import NORMAL, WARNING
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.priorities import PERIODIC
+from ksched.objects.core.node import Node
+from ksched.objects.core.storage import (
+    CSINode,
+    CSIPersistentVolumeSource,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    PersistentVolumeSpec,
+    StorageClass,
+    VolumeNodeAffinity,
+)
+from ksched.objects.core.volume_claims import (
+    AVAILABLE,
+    BETA_CLASS,
+    BETA_STORAGE_PROVISIONER,
+    BIND_COMPLETED,
+    BOUND_BY_CONTROLLER,
+    NO_PROVISIONER,
+    PROVISIONED_BY,
+    SELECTED_NODE,
+    STORAGE,
+    STORAGE_PROVISIONER,
+    WAIT_FOR_FIRST_CONSUMER,
+    bound_to,
+    capacity,
+    class_of,
+    is_bound_to,
+    may_be_taken,
+    requested,
+    suits,
+)
+from ksched.objects.machinery.meta import ObjectMeta
+from ksched.objects.machinery.selectors import IN, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
+from ksched.sim.kernel import SECOND
+
+
+# The volume a CSI driver's provisioner makes for a claim (kubernetes-csi/external-provisioner, pkg/controller).
+def provisioned_volume(
+    claim: PersistentVolumeClaim, storage_class: StorageClass, node: Node | None, csi_node: CSINode | None
+) -> PersistentVolume:
+    """A volume of exactly the size asked for, reserved for the claim.
+
+    It can be reached from where the driver says the selected ``node`` is (the topology keys in its CSINode); a driver
+    without topology makes volumes that can be reached from everywhere. Without a selected node it can be reached from
+    all that the class allows.
+    """
+    name = f"pvc-{claim.metadata.uid}"
+    terms = _terms_of_node(storage_class, node, csi_node) if node is not None else _terms_of_class(storage_class)
+    spec = PersistentVolumeSpec(
+        capacity={STORAGE: requested(claim)},
+        access_modes=claim.spec.access_modes,
+        persistent_volume_reclaim_policy=storage_class.reclaim_policy or "Delete",
+        storage_class_name=class_of(claim),
+        volume_mode=claim.spec.volume_mode,
+        csi=CSIPersistentVolumeSource(driver=storage_class.provisioner, volume_handle=name),
+    )
+    if terms:
+        spec = spec.replaced(node_affinity=VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms)))
+    annotations = {PROVISIONED_BY: storage_class.provisioner or ""}
+    made = bound_to(PersistentVolume(metadata=ObjectMeta(name=name), spec=spec), claim)
+    return made.replaced(metadata=ObjectMeta(name=name, annotations=annotations))
+
+
+def _terms_of_node(storage_class: StorageClass, node: Node, csi_node: CSINode | None) -> tuple[NodeSelectorTerm, ...]:
+    drivers = csi_node.spec.drivers if csi_node is not None else ()
+    keys = next((driver.topology_keys for driver in drivers if driver.name == storage_class.provisioner), ())
+    labels = node.metadata.labels
+    return _term([(key, (labels[key],)) for key in keys if key in labels])
+
+
+def _terms_of_class(storage_class: StorageClass) -> tuple[NodeSelectorTerm, ...]:
+    return tuple(
+        made
+        for term in storage_class.allowed_topologies
+        for made in _term([(r.key or "", r.values) for r in term.match_label_expressions])
+    )
+
+
+def _term(labels: list[tuple[str, tuple[str, ...]]]) -> tuple[NodeSelectorTerm, ...]:
+    asked = tuple(NodeSelectorRequirement(key=key, operator=IN, values=values) for key, values in labels)
+    return (NodeSelectorTerm(match_expressions=asked),) if asked else ()
+
+
+BOUND, FAILED, LOST, PENDING, RELEASED = "Bound", "Failed", "Lost", "Pending", "Released"
+DELETE = "Delete"
+RESYNC = 15 * SECOND
+_ASKED = (
+    "Waiting for a volume to be created either by the external provisioner '{}' or manually by the system"
+    " administrator. If volume creation is delayed, please verify that the provisioner is running and correctly"
+    " registered."
+)
+
+
+class PersistentVolumeController:
+    """Keys are ("claim", namespace, name) and ("volume", "", name)."""
+
+    def __init__(self, context: Context) -> None:
+        self._client = context.client
+        self._events = context.events
+        self._is_whole = context.is_whole
+        self._kernel = context.kernel
+        self._delay = context.config.provisioning
+        self._volumes = context.informer(PersistentVolume)
+        self._claims = context.informer(PersistentVolumeClaim)
+        self._classes = context.informer(StorageClass)
+        self._nodes = context.informer(Node)
+        self._csi_nodes = context.informer(CSINode)
+        self._provisioning: dict[str, int] = {}
+        """By uid of the claim, when the volume being made for it will be there (ns)."""
+        self._looks_again = False
+        self.queue = WorkQueue(context.kernel, self.sync, context.config)
+        self._claims.add_handler(self._claim_changed, lambda old, new: self._claim_changed(new), self._claim_deleted)
+        self._volumes.add_handler(self._volume_changed, lambda old, new: self._volume_changed(new), self._volume_gone)
+        self._classes.add_handler(lambda new: self._look_at_pending())
+
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def _claim_changed(self, claim: PersistentVolumeClaim) -> None:
+        self.queue.add(("claim", claim.namespace, claim.name))
+
+    def _claim_deleted(self, claim: PersistentVolumeClaim) -> None:
+        self._provisioning.pop(claim.metadata.uid or "", None)
+        if claim.spec.volume_name:
+            self.queue.add(("volume", "", claim.spec.volume_name))
+
+    def _volume_changed(self, volume: PersistentVolume) -> None:
+        self.queue.add(("volume", "", volume.name))
+        if volume.spec.claim_ref is None:
+            self._look_at_pending()
+
+    def _volume_gone(self, volume: PersistentVolume) -> None:
+        ref = volume.spec.claim_ref
+        if ref is not None:
+            self.queue.add(("claim", ref.namespace or "", ref.name or ""))
+
+    def _look_at_pending(self) -> None:
+        """Sync the unbound claims now; upstream syncs every claim every 15 s."""
+        self._looks_again = False
+        for claim in self._claims.store.values():
+            if BIND_COMPLETED not in claim.metadata.annotations:
+                self._claim_changed(claim)
+
+    def _look_again(self) -> None:
+        """Come back to the claims that wait: each time an event says why."""
+        if self._is_whole and not self._looks_again:
+            self._looks_again = True
+            now = self._kernel.now
+            self._kernel.call_background(now + RESYNC - now % RESYNC, self._look_at_pending, priority=PERIODIC)
+
+    # -- sync -------------------------------------------------------------------------------------------------
+
+    def sync(self, key: tuple[str, str, str]) -> Steps:
+        """Bring one claim or volume closer to being bound."""
+        kind, namespace, name = key
+        if kind == "volume":
+            volume = self._volumes.get(None, name)
+            if volume is not None and volume.metadata.deletion_timestamp is None:
+                yield from self._sync_volume(volume)
+            return
+        claim = self._claims.get(namespace, name)
+        if claim is None or claim.metadata.deletion_timestamp is not None:
+            return
+        if BIND_COMPLETED in claim.metadata.annotations:
+            yield from self._sync_bound_claim(claim)
+        else:
+            yield from self._sync_unbound_claim(claim)
+
+    def _sync_unbound_claim(self, claim: PersistentVolumeClaim) -> Any:
+        wanted = claim.spec.volume_name
+        if wanted:
+            volume = self._volumes.get(None, wanted)
+            if volume is not None and (volume.spec.claim_ref is None or is_bound_to(volume, claim)):
+                yield from self._bind(volume, claim)
+                return
+        else:
+            found = self._best_volume(claim)
+            if found is not None:
+                yield from self._bind(found, claim)
+                return
+            if (yield from self._take_default_class(claim)):
+                return
+            if self._waits(claim):
+                self._record(claim, "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
+            else:
+                yield from self._provision(claim)
+        self._look_again()
+        yield from self._set_claim_phase(claim, PENDING)
+
+    def _sync_bound_claim(self, claim: PersistentVolumeClaim) -> Any:
+        volume = self._volumes.get(None, claim.spec.volume_name or "")
+        if volume is None or not (volume.spec.claim_ref is None or is_bound_to(volume, claim)):
+            yield from self._set_claim_phase(claim, LOST)
+        else:
+            yield from self._bind(volume, claim)
+
+    def _sync_volume(self, volume: PersistentVolume) -> Any:
+        ref = volume.spec.claim_ref
+        if ref is None or not ref.uid:
+            yield from self._set_volume_phase(volume, AVAILABLE)
+            if ref is not None:
+                self.queue.add(("claim", ref.namespace or "", ref.name or ""))
+            return
+        claim = self._claims.get(ref.namespace, ref.name or "")
+        if claim is None or claim.metadata.uid != ref.uid:
+            yield from self._reclaim(volume)
+        elif not claim.spec.volume_name:
+            self._claim_changed(claim)
+        elif claim.spec.volume_name == volume.name:
+            yield from self._set_volume_phase(volume, BOUND)
+
+    # -- matching and making ----------------------------------------------------------------------------------
+
+    def _best_volume(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
+        """A volume reserved for the claim; else the smallest that will do, unless that is the scheduler's business."""
+        fitting = [volume for volume in self._volumes.store.values() if suits(volume, claim)]
+        reserved = next((v for v in fitting if is_bound_to(v, claim) and class_of(v) == class_of(claim)), None)
+        if reserved is not None or self._class_waits(claim):
+            return reserved
+        return min((v for v in fitting if may_be_taken(v, claim)), key=capacity, default=None)
+
+    def _class_of(self, claim: PersistentVolumeClaim) -> StorageClass | None:
+        name = class_of(claim)
+        return self._classes.get(None, name) if name else None
+
+    def _class_waits(self, claim: PersistentVolumeClaim) -> bool:
+        found = self._class_of(claim)
+        return found is not None and found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
+
+    def _waits(self, claim: PersistentVolumeClaim) -> bool:
+        """Whether nothing is to be done before the scheduler has chosen a node for a pod with this claim."""
+        return self._class_waits(claim) and SELECTED_NODE not in claim.metadata.annotations
+
+    def _take_default_class(self, claim: PersistentVolumeClaim) -> Any:
+        """Whether the claim was without a class, and now has the one that became the default since."""
+        if claim.spec.storage_class_name is not None or BETA_CLASS in claim.metadata.annotations:
+            return False
+        marked = [found for found in self._classes.store.values() if _is_default(found)]
+        if not marked:
+            return False
+        newest = max(marked, key=lambda found: (found.metadata.creation_timestamp or "", found.name))
+        yield from self._update(claim.replaced(spec=claim.spec.replaced(storage_class_name=newest.name)))
+        return True
+
+    def _provision(self, claim: PersistentVolumeClaim) -> Any:
+        """Make a volume for the claim; the event of its creation leads to the binding."""
+        name, found = class_of(claim), self._class_of(claim)
+        if not name:
+            message = "no persistent volumes available for this claim and no storage class is set"
+            self._record(claim, "FailedBinding", message)
+            return
+        if found is None or found.provisioner in (None, "", NO_PROVISIONER):
+            no_plugin = f"no volume plugin matched name: {NO_PROVISIONER}"
+            message = f'storageclass.storage.k8s.io "{name}" not found' if found is None else no_plugin
+            self._record(claim, "ProvisioningFailed", message, WARNING)
+            return
+        if self._is_whole:
+            claim = yield from self._ask(found.provisioner or "", claim)
+        now = self._kernel.now
+        left = self._provisioning.setdefault(claim.metadata.uid or "", now + self._delay) - now
+        if left > 0:
+            self.queue.add_after(("claim", claim.namespace, claim.name), left)
+            return
+        node_name = claim.metadata.annotations.get(SELECTED_NODE)
+        node = self._nodes.get(None, node_name) if node_name else None
+        csi_node = self._csi_nodes.get(None, node_name) if node_name else None
+        _, error = yield call(self._client.create, provisioned_volume(claim, found, node, csi_node))
+        if error is not None and error.reason != "AlreadyExists":
+            raise error
+
+    def _ask(self, provisioner: str, claim: PersistentVolumeClaim) -> Any:
+        """Name the provisioner in the claim, as provisioners look only for that; the claim as it is then."""
+        if claim.metadata.annotations.get(STORAGE_PROVISIONER) != provisioner:
+            asked = dict.fromkeys((BETA_STORAGE_PROVISIONER, STORAGE_PROVISIONER), provisioner)
+            metadata = claim.metadata.replaced(annotations={**claim.metadata.annotations, **asked})
+            claim = yield from self._update(claim.replaced(metadata=metadata))
+        self._record(claim, "ExternalProvisioning", _ASKED.format(provisioner))
+        return claim
+
+    def _reclaim(self, volume: PersistentVolume) -> Any:
+        """The claim is gone for good: with reclaim policy Delete the volume goes too."""
+        ref = volume.spec.claim_ref
+        assert ref is not None
+        # The informer may be behind: ask again before doing what cannot be undone.
+        current, error = yield call(self._client.get, PersistentVolumeClaim, ref.namespace, ref.name or "")
+        if error is not None and not error.is_not_found:
+            raise error
+        if current is not None and current.metadata.uid == ref.uid:
+            return
+        if volume.status.phase == FAILED:
+            return
+        released = yield from self._set_volume_phase(volume, RELEASED)
+        if volume.spec.persistent_volume_reclaim_policy != DELETE:
+            return
+        problem = _why_not_deleted(volume)
+        if problem is None:
+            _, error = yield call(self._client.delete, PersistentVolume, None, volume.name, uid=volume.metadata.uid)
+            if error is not None and not error.is_not_found:
+                raise error
+        else:
+            yield from self._set_volume_phase(released, FAILED, problem)
+            self._record(volume, "VolumeFailedDelete", problem, WARNING)
+
+    # -- writing ----------------------------------------------------------------------------------------------
+
+    def _bind(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> Any:
+        """Volume first, then claim; a step already done is skipped, so a lost race is made good the next time."""
+        for_claim = bound_to(volume, claim)
+        if for_claim is not volume:
+            for_claim = yield from self._update(for_claim)
+        yield from self._set_volume_phase(for_claim, BOUND)
+        annotations = dict(claim.metadata.annotations) | {BIND_COMPLETED: "yes"}
+        if not claim.spec.volume_name:
+            annotations[BOUND_BY_CONTROLLER] = "yes"
+        if annotations != claim.metadata.annotations:
+            metadata = claim.metadata.replaced(annotations=annotations)
+            spec = claim.spec.replaced(volume_name=volume.name)
+            claim = yield from self._update(claim.replaced(metadata=metadata, spec=spec))
+        yield from self._set_claim_phase(claim, BOUND, for_claim)
+        self._provisioning.pop(claim.metadata.uid or "", None)
+
+    def _set_volume_phase(self, volume: PersistentVolume, phase: str, message: str | None = None) -> Any:
+        """The volume as it is then."""
+        if volume.status.phase == phase:
+            return volume
+        changes = {"phase": phase} if message is None else {"phase": phase, "message": message}
+        return (yield from self._update(volume.replaced(status=volume.status.replaced(**changes)), status=True))
+
+    def _set_claim_phase(self, claim: PersistentVolumeClaim, phase: str, volume: PersistentVolume | None = None) -> Any:
+        if claim.status.phase == phase:
+            return
+        changes: dict[str, Any] = {"phase": phase}
+        if volume is not None:
+            changes |= {"access_modes": volume.spec.access_modes, "capacity": volume.spec.capacity}
+        yield from self._update(claim.replaced(status=claim.status.replaced(**changes)), status=True)
+
+    def _update(self, obj: Any, *, status: bool = False) -> Any:
+        """Write ``obj``; a conflict ends the sync, and the queue retries it."""
+        write = self._client.update_status if status else self._client.update
+        result, error = yield call(write, obj)
+        if error is not None:
+            raise error
+        return result
+
+    def _record(
+        self, about: PersistentVolume | PersistentVolumeClaim, reason: str, message: str, kind: str = NORMAL
+    ) -> None:
+        self._events.record("persistentvolume-controller", about, reason, message, kind)
+
+
+def _is_default(storage_class: StorageClass) -> bool:
+    return storage_class.metadata.annotations.get("storageclass.kubernetes.io/is-default-class") == "true"
+
+
+def _why_not_deleted(volume: PersistentVolume) -> str | None:
+    """Why a volume that is not needed any more stays; None: its driver deletes it."""
+    if volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations:
+        return None
+    if volume.spec.host_path is None:
+        return f'error getting deleter volume plugin for volume "{volume.name}": no deletable volume plugin matched'
+    path = volume.spec.host_path.get("path", "")
+    if path.startswith("/tmp/") and path != "/tmp/":
+        return None
+    return f"host_path deleter only supports /tmp/.+ but received provided {path}"

@@ -1,0 +1,1 @@
+"""The processes inside containers: run time, speed, progress and resource usage."""

@@ -1,0 +1,147 @@
+"""What the containers of a pod do, said on the pod itself::
+
+    annotations:
+      ksched.dev/containers: "{main: {run: 30s, exit: [1, 0], memory: 200Mi}}"
+
+Without it a container runs until it is stopped, an init container ends at once, both with exit code 0.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from typing import Annotated, Any, Final, Literal, NamedTuple, Protocol
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+
+from ksched.documents import load_documents, validated
+from ksched.errors import InputError
+from ksched.objects.core.pod import Container, Pod
+from ksched.objects.machinery.quantity import Quantity
+from ksched.sim.delays import Duration, parse_duration
+
+
+# What containers use: how their runtime learns of it, and who else wants to know.
+class Used(NamedTuple):
+    """``cpu`` in millicores, ``memory`` and ``disk`` in bytes."""
+
+    cpu: int
+    memory: int
+    disk: int
+
+
+class Use(Protocol):
+    """The course of one container's use."""
+
+    def at(self, since: int) -> tuple[Used, int | None]:
+        """What it uses ``since`` ns after its start, and when that changes next (ns after its start; None: never)."""
+
+
+class Usage(Protocol):
+    """The cluster's source of what containers use, where their pods do not say it themselves."""
+
+    def of(self, pod: Pod, container: Container) -> Use:
+        """What a container uses that starts now."""
+
+    def changed(self, node: str, cpu: int, memory: int) -> None:
+        """Containers on ``node`` use so much more than before (millicores and bytes; less: negative)."""
+
+
+CONTAINERS: Final = "ksched.dev/containers"
+
+Span = tuple[int, int | None]
+"""From when to when (ns, None: for ever), counted from the start of the container."""
+
+
+def _spans(value: Any) -> tuple[Span, ...]:
+    """``always``, ``10s..40s``, ``60s..`` or a list of such."""
+    found: list[Span] = []
+    for text in value if isinstance(value, list | tuple) else [value]:
+        if isinstance(text, tuple):
+            found.append(text)
+            continue
+        begin, dots, end = str(text).partition("..")
+        if text != "always" and not dots:
+            raise ValueError(f"{text!r} is no span of time: write always, 10s..40s, or 60s.. for all that follows")
+        span = (0, None) if text == "always" else (parse_duration(begin or "0"), parse_duration(end) if end else None)
+        if span[1] is not None and span[1] <= span[0]:
+            raise ValueError(f"{text!r} ends before it begins")
+        if found and (found[-1][1] is None or found[-1][1] > span[0]):
+            raise ValueError(f"{text!r} begins before the span before it has ended")
+        found.append(span)
+    return tuple(found)
+
+
+def _amounts(value: Any, number: Callable[[Quantity], int] = Quantity.value) -> tuple[tuple[int, int], ...]:
+    """``200Mi``, or how much from when on: ``{0s: 100Mi, 60s: 1Gi}``."""
+    if isinstance(value, tuple):
+        return value
+    steps = value.items() if isinstance(value, Mapping) else [("0", value)]
+    return tuple(sorted((parse_duration(str(when)), number(Quantity.parse(str(amount)))) for when, amount in steps))
+
+
+def _millicores(value: Any) -> tuple[tuple[int, int], ...]:
+    return _amounts(value, Quantity.milli_value)
+
+
+Spans = Annotated[tuple[Span, ...], BeforeValidator(_spans)]
+Amounts = Annotated[tuple[tuple[int, int], ...], BeforeValidator(_amounts)]
+Millicores = Annotated[tuple[tuple[int, int], ...], BeforeValidator(_millicores)]
+Probed = Literal["startup", "readiness", "liveness"]
+
+
+class Behavior(BaseModel):
+    """What a container does each time it is started."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    run: Duration | None = Field(None, description="how long it runs; without it until it is stopped")
+    exit: int | tuple[int, ...] = Field(0, description="its exit code, or one per start, the last for all that follow")
+    stop: Duration | None = Field(
+        None, description="how long it goes on after SIGTERM; default: the runtime's `stop_container`"
+    )
+    fails: dict[Probed, Spans] = Field(
+        {}, description="when its probes fail, counted from its start: `{readiness: 0s..20s, liveness: 60s..}`"
+    )
+    cpu: Millicores = Field((), description="what it wants: `500m`, or from when on: `{0s: 2, 60s: 500m}`")
+    memory: Amounts = Field((), description="what it uses: `200Mi`, or from when on: `{0s: 100Mi, 60s: 1Gi}`")
+    disk: Amounts = Field((), description="what it writes to the node's disk, in the same way")
+    post_start: Duration = Field(0, description="how long its postStart hook takes")
+    pre_stop: Duration = Field(0, description="how long its preStop hook takes")
+
+    def process(self, attempt: int) -> tuple[int | None, int]:
+        """(how long it runs, how it ends) on the start after ``attempt`` others."""
+        return self.run, self.exit if isinstance(self.exit, int) else self.exit[min(attempt, len(self.exit) - 1)]
+
+    def at(self, since: int) -> tuple[Used, int | None]:
+        """See :class:`ksched.cluster.kubelet.execution.behavior.Use`."""
+        now = [
+            max(((when, amount) for when, amount in steps if when <= since), default=(0, 0))[1] for steps in self._use
+        ]
+        changes = [when for steps in self._use for when, _ in steps if when > since]
+        return Used(*now), min(changes, default=None)
+
+    @property
+    def _use(self) -> tuple[tuple[tuple[int, int], ...], ...]:
+        return self.cpu, self.memory, self.disk
+
+    @property
+    def says_use(self) -> bool:
+        """Whether it says what the container uses of anything."""
+        return any(self._use)
+
+
+def behavior_of(pod: Pod, container: Container) -> Behavior | None:
+    """What the pod says of the container, if anything. InputError if that cannot be read."""
+    text = pod.metadata.annotations.get(CONTAINERS)
+    return _read(text).get(container.name or "") if text else None
+
+
+@lru_cache(1024)
+def _read(text: str) -> Mapping[str, Behavior]:
+    where = f"annotation {CONTAINERS}"
+    documents = load_documents(text, where)
+    if len(documents) != 1 or not isinstance(documents[0].data, dict):
+        raise InputError("must map names of containers to what they do", where=where, hint="{main: {run: 30s}}")
+    (whole,) = documents
+    return {name: validated(Behavior, whole.part(given, (name,), name)) for name, given in whole.data.items()}

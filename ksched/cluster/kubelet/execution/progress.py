@@ -1,0 +1,201 @@
+"""Track the work of each attempt, so that a replacement pod runs only what its predecessors did not save.
+
+Times are read from the pod's clock: virtual time, or the work it has done where pods run at different speeds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from hashlib import blake2b
+from typing import Any
+
+from pydantic import BaseModel, ConfigDict, Field, SerializerFunctionWrapHandler, model_serializer
+
+from ksched.objects import Pod
+from ksched.objects.wellknown import QUEUE_LABEL, WORKLOAD_ANNOTATION
+from ksched.sim.delays import Duration
+from ksched.sim.kernel import Kernel
+
+
+# What a workload keeps of a run that is cut short: all up to its last checkpoint.
+class Checkpoints(BaseModel):
+    """Some workloads, and how often they write a checkpoint: those to which all that is given here applies."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    every: Duration = Field(
+        description="time between two checkpoints of a pod, as run time at full speed; 0: it loses nothing"
+    )
+    kind: str | None = Field(None, description="kind of the pods' controller, such as `Job`; `Pod` has none")
+    queue: str | None = Field(None, description="the queue that the trace names")
+    labels: dict[str, str] = Field({}, description="labels of the pods")
+    share: float = Field(1.0, gt=0, le=1, description="only this share of these workloads, drawn by seed")
+    restart: Duration = Field(0, description="how much longer a pod runs that goes on from a checkpoint")
+
+    @model_serializer(mode="wrap")
+    def _as_before(self, dumped: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Without what is not set and came later: runs are known by this."""
+        said: dict[str, Any] = dumped(self)
+        if not self.restart:
+            del said["restart"]
+        return said
+
+    def apply_to(self, pod: Pod, seed: int) -> bool:
+        """Whether the pod's workload is one of them."""
+        meta = pod.metadata
+        kind = "Pod" if meta.controller is None else meta.controller.kind
+        wanted = self.labels if self.queue is None else {QUEUE_LABEL: self.queue, **self.labels}
+        if self.kind not in (None, kind) or not wanted.items() <= meta.labels.items():
+            return False
+        if self.share == 1:
+            return True
+        name = meta.annotations.get(WORKLOAD_ANNOTATION, pod.key)
+        drawn = blake2b(f"{seed}/checkpoints/{self.every}/{name}".encode(), digest_size=7).digest()
+        return int.from_bytes(drawn) < self.share * (1 << 56)
+
+
+Work = tuple[str, int]
+"""A workload and the index of one of its replicas."""
+
+
+@dataclass(slots=True, eq=False)
+class _Run:
+    """One execution of a pod's process."""
+
+    pod: Pod
+    work: Work
+    since: int
+    done: int
+    """Work that had been saved when it started."""
+    left: int | None
+    """How long it has to run, including ``restart``; None until it is deleted."""
+    restart: int
+    was_current: bool
+    until: int | None = None
+    stopped_ns: int | None = None
+    """``until`` in virtual time."""
+    saved: int = 0
+    frozen: bool = False
+    """Whether it writes no more checkpoints."""
+
+
+class Progress:
+    """Work done by the processes of a cluster. Of several checkpoint rules, the first that matches applies.
+
+    ``clock`` reads a pod's clock by uid; the default is virtual time.
+    """
+
+    def __init__(
+        self, kernel: Kernel, rules: Sequence[Checkpoints], seed: int, clock: Callable[[str], int] | None = None
+    ) -> None:
+        self.is_current: Callable[[str], bool] = lambda uid: True
+        """Whether a pod is the latest attempt of its replica. A stalled kubelet may start one that was replaced."""
+        self.on_settled: Callable[[str, int, int, int | None], object] = lambda uid, useful, wasted, stopped: None
+        """Receives the useful and wasted work of each execution, and the virtual time at which it stopped (ns)."""
+        self._kernel = kernel
+        self._clock = clock or (lambda uid: kernel.now)
+        self._rules = rules
+        self._seed = seed
+        self._saved: dict[Work, int] = {}
+        self._runs: dict[str, _Run] = {}
+        self._latest: dict[Work, _Run] = {}
+
+    def start(self, pod: Pod, work: Work, run_ns: int | None) -> int | None:
+        """Start a pod's process, and return how long it has to run if all its work takes ``run_ns``."""
+        uid = pod.metadata.uid or ""
+        before = self._runs.get(uid)
+        if before is not None:
+            if before.until is None:
+                return before.left  # another container of the pod
+            self.lose(uid)
+        run = self._runs[uid] = _Run(pod, work, self._clock(uid), 0, None, 0, self.is_current(uid))
+        if run_ns is None:
+            return None
+        if run.was_current:
+            if work in self._latest:  # its predecessor still runs on an unreachable node
+                self._freeze(self._latest[work])
+            self._latest[work] = run
+        run.done = self._saved.get(work, 0)
+        run.restart = self._restart(pod) if run.done else 0
+        run.left = run_ns - run.done + run.restart
+        return run.left
+
+    def stop(self, uid: str) -> None:
+        """Note that a pod's process has exited or received a signal."""
+        run = self._runs.get(uid)
+        if run is not None and run.until is None:
+            run.until, run.stopped_ns = self._clock(uid), self._kernel.now
+
+    def is_executing(self, uid: str) -> bool:
+        """Test whether a pod's process is working toward its end."""
+        run = self._runs.get(uid)
+        return run is not None and run.until is None and run.left is not None and self._elapsed(run) < run.left
+
+    def is_done(self, uid: str) -> bool:
+        """Test whether a pod's process has done all its work."""
+        run = self._runs.get(uid)
+        return run is not None and self._elapsed(run) == run.left
+
+    def freeze(self, uid: str) -> None:
+        """Make a pod's latest checkpoint its last."""
+        if uid in self._runs:
+            self._freeze(self._runs[uid])
+
+    def lose(self, uid: str) -> int | None:
+        """Settle an interrupted pod.
+
+        Returns:
+            The work that its successor repeats, plus the restart overhead (ns); None if the pod did not run.
+        """
+        run = self._runs.get(uid)
+        if run is None:
+            return None
+        self._freeze(run)
+        self._settle(uid, run)
+        if run.left is None:
+            return 0
+        return self._worked(run) - run.saved + (self._restart(run.pod) if self._saved.get(run.work) else 0)
+
+    def end(self, uid: str) -> None:
+        """Settle a pod that keeps all its work: it completed, its user deleted it, or the simulation is over."""
+        run = self._runs.get(uid)
+        if run is not None:
+            self._save(run, self._worked(run))
+            self._saved.pop(run.work, None)
+            self._settle(uid, run)
+
+    def _settle(self, uid: str, run: _Run) -> None:
+        del self._runs[uid]
+        if self._latest.get(run.work) is run:
+            del self._latest[run.work]
+        elapsed = self._elapsed(run)
+        useful = elapsed if run.left is None else run.saved
+        self.on_settled(uid, useful, elapsed - useful, run.stopped_ns)
+
+    def _freeze(self, run: _Run) -> None:
+        rule = None if run.frozen else self._rule(run.pod)
+        run.frozen = True
+        if rule is not None and (run.was_current or self.is_current(run.pod.metadata.uid or "")):
+            worked = self._worked(run)
+            self._save(run, worked - worked % rule.every if rule.every else worked)
+
+    def _save(self, run: _Run, worked: int) -> None:
+        gain = run.done + worked - self._saved.get(run.work, 0)
+        if gain > 0 and run.left is not None:
+            run.saved += gain
+            self._saved[run.work] = run.done + worked
+
+    def _elapsed(self, run: _Run) -> int:
+        elapsed = (self._clock(run.pod.metadata.uid or "") if run.until is None else run.until) - run.since
+        return elapsed if run.left is None else min(elapsed, run.left)
+
+    def _worked(self, run: _Run) -> int:
+        return max(self._elapsed(run) - run.restart, 0)
+
+    def _restart(self, pod: Pod) -> int:
+        rule = self._rule(pod)
+        return 0 if rule is None else rule.restart
+
+    def _rule(self, pod: Pod) -> Checkpoints | None:
+        return next((rule for rule in self._rules if rule.apply_to(pod, self._seed)), None)

@@ -1,0 +1,341 @@
+"""How far the work of running pods has come, where their speed changes while they run.
+
+A pod's clock counts the work it has done, in ns of run time at speed 1. A process ends when its pod's clock reaches the
+mark that was set at its start; when the speed changes, only the time at which that happens moves. Clocks are whole
+numbers, so a pod that was slowed down and is alone again ends when a calculation by hand says.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from typing import Any, Final, NamedTuple, Protocol
+
+from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
+from ksched.cluster.priorities import END, PACE
+from ksched.errors import InputError, KschedError
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.gpu import node_devices
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.resources import CPU, MEMORY, allocatable_amounts, amount
+from ksched.sim.kernel import Kernel, Timer
+from ksched.tables.pod_view import PodView
+
+
+# What a model of run times is told: the pods that run on a node, and the node.
+class RunningPod(PodView):
+    """A pod that runs, as policies see it, and what it uses now."""
+
+    __slots__ = ("containers", "devices", "was_asked")
+
+    def __init__(self, pod: Pod) -> None:
+        super().__init__(pod)
+        self.containers: list[RuntimeContainer] = []
+        """Those that run now."""
+        self.devices = frozenset(self.device_indices)
+        """The GPUs it holds, by their number on the node."""
+        self.was_asked = False
+        """Whether :meth:`usage` has ever been called."""
+
+    def usage(self, resource: str) -> int:
+        """What its containers use now of ``cpu`` (millicores) or ``memory`` (bytes); of others, what it requests."""
+        self.was_asked = True
+        if resource not in (CPU, MEMORY):
+            return self.info.requests.get(resource, 0)
+        return sum(used(container, resource) for container in self.containers)
+
+
+class Machine:
+    """A node, and the pods that run on it now."""
+
+    def __init__(self, node: Node, pods: Sequence[RunningPod] = ()) -> None:
+        self.node = node
+        self.name = node.name
+        self.pods = pods
+        self._totals: dict[tuple[str, str], int] = {}
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The node's labels."""
+        return dict(self.node.metadata.labels)
+
+    @property
+    def gpu_model(self) -> str:
+        """The model of its GPUs; "" where it has none or does not say."""
+        found = _MODELS.get(self.node)
+        return _MODELS.put(self.node, node_devices(self.node).model) if found is None else found
+
+    def allocatable(self, resource: str) -> int:
+        """cpu in millicores, memory in bytes, else units; 0 where it has none."""
+        amounts = _AMOUNTS.get(self.node)
+        if amounts is None:
+            amounts = _AMOUNTS.put(self.node, dict(allocatable_amounts(self.node.status)))
+        return amounts.get(resource, 0)
+
+    def usage(self, resource: str) -> int:
+        """What all pods that run on it use together (:meth:`RunningPod.usage`)."""
+        return self._total("usage", resource)
+
+    def requested(self, resource: str) -> int:
+        """What all pods that run on it request together."""
+        return self._total("requests", resource)
+
+    def _total(self, what: str, resource: str) -> int:
+        total = self._totals.get((what, resource))
+        if total is None:
+            each = [pod.usage(resource) if what == "usage" else pod.info.requests.get(resource, 0) for pod in self.pods]
+            total = self._totals[what, resource] = sum(each)
+        return total
+
+
+class RunTimeModel(Protocol):
+    """How fast pods run. 1 is as fast as the trace or the manifest says, 0.5 takes twice as long.
+
+    It is asked again when a pod starts or stops on the node, and when one uses more or less than before. Equal
+    questions must have equal answers.
+    """
+
+    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
+        """A number above 0. ``neighbours`` are the other pods that run on the node."""
+
+
+def used(container: RuntimeContainer, resource: str) -> int:
+    """What a container uses of cpu or memory; what it requests where nothing says how much that is."""
+    if container.use is not None:
+        return container.cpu if resource == CPU else container.memory
+    request: Any = container.spec.resources.requests.get(resource)
+    return 0 if request is None else amount(resource, request)
+
+
+_MODELS: IdentityCache[Node, str] = IdentityCache(1 << 14)
+_AMOUNTS: IdentityCache[Node, dict[str, int]] = IdentityCache(1 << 14)
+
+
+UNIT: Final = 10**15
+"""A clock's ticks in one ns of work; speeds are whole numbers of ticks a ns."""
+
+
+class Ran(NamedTuple):
+    """A pod has run on ``node`` from ``begin`` to ``end``, and done ``work`` (ns). ``alone``: its speed there without
+    neighbours, as of the end."""
+
+    pod: RunningPod
+    node: str
+    begin: int
+    end: int
+    work: int
+    alone: float
+
+
+class _Process:
+    """``mark``: the pod's clock when its work is done, None for one without an end. ``then`` ends it."""
+
+    __slots__ = ("mark", "then")
+
+    def __init__(self, mark: int | None, then: Callable[[], object]) -> None:
+        self.mark = mark
+        self.then = then
+
+
+class _Run:
+    """A pod that runs. ``clock`` is that of ``since``; ``own`` is its speed on its node, ``pace`` what counts."""
+
+    __slots__ = ("began", "begin_clock", "clock", "node", "own", "pace", "processes", "since", "view")
+
+    def __init__(self, view: RunningPod, node: str, now: int, clock: int) -> None:
+        self.view = view
+        self.node = node
+        self.began = self.since = now
+        self.clock = self.begin_clock = clock
+        self.own = self.pace = 0
+        self.processes: dict[RuntimeContainer, _Process] = {}
+
+    def settle(self, now: int) -> None:
+        """Move the clock on to ``now``."""
+        self.clock += self.pace * (now - self.since)
+        self.since = now
+
+
+class Work:
+    """The work of all pods of a cluster. ``find_node`` gives the Node of a name, None if it has been deleted.
+
+    ``lockstep``: pods of a gang run as fast as its slowest. Each callback in ``on_stop`` is told of a :class:`Ran`.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        model: RunTimeModel,
+        find_node: Callable[[str], Node | None],
+        *,
+        lockstep: bool = False,
+    ) -> None:
+        self.on_stop: list[Callable[[Ran], object]] = []
+        self._kernel = kernel
+        self._model = model
+        self._find_node = find_node
+        self._lockstep = lockstep
+        self._runs: dict[str, _Run] = {}
+        """By uid."""
+        self._on_node: defaultdict[str, dict[str, _Run]] = defaultdict(dict)
+        self._gangs: defaultdict[tuple[str, str], dict[str, _Run]] = defaultdict(dict)
+        self._nodes: dict[str, Node] = {}
+        self._stopped: dict[str, int] = {}
+        """Clocks of pods that do not run now."""
+        self._due: dict[str, Timer] = {}
+        """Nodes whose pods' speeds are to be looked at, at this instant."""
+        self._reads_use = False
+        """Whether the model has ever asked what a pod uses. Until then it makes no difference."""
+
+    def begin(self, node: str, container: RuntimeContainer, run_ns: int | None, then: Callable[[], object]) -> None:
+        """A process starts that ends by ``then`` once its pod has done ``run_ns`` of work (None: never)."""
+        pod, now = container.sandbox.pod, self._kernel.now
+        uid = pod.metadata.uid or ""
+        run = self._runs.get(uid)
+        if run is None:
+            run = self._runs[uid] = _Run(RunningPod(pod), node, now, self._stopped.pop(uid, 0))
+            self._on_node[node][uid] = run
+            if self._lockstep and run.view.gang is not None:
+                self._gangs[run.view.namespace, run.view.gang][uid] = run
+        run.settle(now)
+        run.processes[container] = _Process(None if run_ns is None else run.clock + run_ns * UNIT, then)
+        run.view.containers.append(container)
+        self._look_soon(node)
+
+    def stop(self, container: RuntimeContainer) -> None:
+        """The process does no more work; nothing happens if it did none."""
+        uid = container.sandbox.pod.metadata.uid or ""
+        run = self._runs.get(uid)
+        if run is None or container not in run.processes:
+            return
+        run.settle(self._kernel.now)
+        if self.on_stop and len(run.processes) == 1:
+            self._tell(run)
+        del run.processes[container]
+        run.view.containers.remove(container)
+        self._look_soon(run.node)
+        if run.processes:
+            return
+        del self._runs[uid]
+        self._stopped[uid] = run.clock
+        del self._on_node[run.node][uid]
+        gang = (run.view.namespace, run.view.gang or "")
+        if self._gangs.get(gang, {}).pop(uid, None) is not None:
+            self._keep_step(gang)
+
+    def use_changed(self, node: str) -> None:
+        """Containers on the node use more or less than before."""
+        if self._reads_use and self._on_node.get(node):
+            self._look_soon(node)
+
+    def done(self, uid: str) -> int:
+        """How much work a pod has done since it first started (ns)."""
+        run = self._runs.get(uid)
+        if run is None:
+            return _ns(self._stopped.get(uid, 0))
+        run.settle(self._kernel.now)
+        return _ns(run.clock)
+
+    def forget(self, uid: str) -> None:
+        """The pod is gone for good."""
+        self._stopped.pop(uid, None)
+
+    # -- speeds -----------------------------------------------------------------------------------------------
+
+    def _look_soon(self, node: str) -> None:
+        """At the end of this instant, once for all that happens in it."""
+        due = self._due.get(node)
+        if due is None or not due.pending:
+            self._due[node] = self._kernel.call_later(0, self._look, node, priority=PACE)
+
+    def _look(self, node: str) -> None:
+        del self._due[node]
+        runs = self._on_node[node]
+        if not runs:
+            del self._on_node[node]
+            return
+        pods = [run.view for run in runs.values()]
+        machine = self._machine(node, pods)
+        gangs: dict[tuple[str, str], None] = {}
+        for place, run in enumerate(runs.values()):
+            run.own = self._speed(run.view, machine, pods[:place] + pods[place + 1 :])
+            if self._lockstep and run.view.gang is not None:
+                gangs[run.view.namespace, run.view.gang] = None
+            else:
+                self._run_at(run, run.own)
+        self._reads_use = self._reads_use or any(pod.was_asked for pod in pods)
+        for gang in gangs:
+            self._keep_step(gang)
+
+    def _keep_step(self, gang: tuple[str, str]) -> None:
+        """Let the pods of a gang run as fast as the slowest of them."""
+        members = self._gangs[gang]
+        if not members:
+            del self._gangs[gang]
+            return
+        slowest = min((run.own for run in members.values() if run.own), default=0)
+        for run in members.values():
+            if slowest:
+                self._run_at(run, slowest)
+
+    def _run_at(self, run: _Run, pace: int) -> None:
+        now, is_new = self._kernel.now, run.pace != pace
+        if is_new:
+            run.settle(now)
+            run.pace = pace
+        for container, process in run.processes.items():
+            if process.mark is None or not (is_new or container.process is None):
+                continue
+            if container.process is not None:
+                container.process.cancel()
+            left = process.mark - run.clock - pace * (now - run.since)
+            due = now + max((2 * left + pace) // (2 * pace), 0)  # the nearest ns
+            container.process = self._kernel.call_at(due, self._finished, run, process, priority=END)
+
+    def _finished(self, run: _Run, process: _Process) -> None:
+        run.settle(self._kernel.now)
+        assert process.mark is not None
+        run.clock = process.mark  # a ns is not exactly so much work
+        process.then()
+
+    def _speed(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> int:
+        return round(self._asked(pod, node, neighbours) * UNIT)
+
+    def _asked(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> float:
+        model, about = self._model, f"for pod {pod.key} on {node.name}"
+        try:
+            speed: Any = model.speed(pod, node, neighbours)
+            is_good = 1e-9 <= speed <= 1e9
+        except KschedError:
+            raise
+        except Exception as error:
+            raise InputError(
+                f"{type(model).__name__}.speed raised {type(error).__name__}: {error}, {about}",
+                where="run_time",
+            ) from error
+        if not is_good:
+            raise InputError(
+                f"{type(model).__name__}.speed gave {speed!r} {about}",
+                where="run_time",
+                hint="expected a number above 0: 1 is as fast as the trace says, 0.5 takes twice as long",
+            )
+        return float(speed)
+
+    def _machine(self, name: str, pods: list[RunningPod]) -> Machine:
+        node = self._find_node(name)
+        if node is None:
+            node = self._nodes[name]  # deleted, with pods that still run
+        else:
+            self._nodes[name] = node
+        return Machine(node, pods)
+
+    def _tell(self, run: _Run) -> None:
+        alone = self._asked(run.view, self._machine(run.node, [run.view]), [])
+        ran = Ran(run.view, run.node, run.began, self._kernel.now, _ns(run.clock - run.begin_clock), alone)
+        for heard in self.on_stop:
+            heard(ran)
+
+
+def _ns(clock: int) -> int:
+    return (clock + UNIT // 2) // UNIT

@@ -1,0 +1,1 @@
+"""The kubelet's duties toward its node: admission, status, eviction and images."""

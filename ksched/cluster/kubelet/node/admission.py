@@ -1,0 +1,153 @@
+"""Whether a node takes a pod that was bound to it: part of the scheduler's own rules, checked once more.
+
+Upstream: pkg/kubelet/lifecycle/predicate.go. Two schedulers, or one with an outdated picture, can bind more to a node
+than it holds; the kubelet then fails the pod with reason ``OutOf<resource>``.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Container, PodSpec
+from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated
+from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.selectors import node_selector_matches
+from ksched.objects.resources import PODS, allocatable_amounts, is_native, pod_requests
+
+_OUT_OF: Final = "OutOf"
+_ANY_ADDRESS: Final = "0.0.0.0"
+_RULES: Final = {
+    "NodeAffinity": "node(s) didn't match Pod's node affinity/selector",
+    "NodePorts": "node(s) didn't have free ports for the requested pod ports",
+    "TaintToleration": "node(s) had taints that the pod didn't tolerate",
+}
+"""Reasons for which a pod is refused, beside a lack of resources, and what upstream says of them."""
+
+Refusal = tuple[str, str]
+"""Reason and message."""
+Port = tuple[str, str, int]
+"""Address, protocol and number of a port of the node."""
+
+
+class Needs(NamedTuple):
+    """What a pod holds of its node while it is there."""
+
+    requests: Mapping[str, int]
+    ports: tuple[Port, ...]
+
+
+class Capacity:
+    """Resources, in the units of :func:`ksched.objects.resources.amount`, and ports of one node, and who has them."""
+
+    def __init__(self, node: Node) -> None:
+        self.used: dict[str, int] = {}
+        """What pods hold of each resource."""
+        self._pods = 0
+        self._ports: Counter[Port] = Counter()
+        self.update(node)
+
+    def update(self, node: Node) -> None:
+        """The node has changed."""
+        self.node = node
+        self.allocatable: Mapping[str, int] = allocatable_amounts(node.status)
+        self._repels = any(taint.effect == NO_EXECUTE for taint in node.spec.taints)
+
+    def refusal(self, spec: PodSpec, needs: Needs, *, is_static: bool = False) -> Refusal | None:
+        """Why a pod cannot run here, or None if it can."""
+        limit = self.allocatable.get(PODS)
+        if limit is not None and self._pods + 1 > limit:
+            return _out_of(PODS, 1, self._pods, limit)
+        for name, requested in needs.requests.items():
+            if requested == 0 or _is_served_by_devices(name, self.allocatable):
+                continue
+            used, capacity = self.used.get(name, 0), self.allocatable.get(name, 0)
+            if requested > capacity - used:
+                return _out_of(name, requested, used, capacity)
+        if (spec.node_selector or spec.affinity is not None) and not selects(spec, self.node):
+            return _broken("NodeAffinity")
+        if needs.ports and any(_collide(port, taken) for port in needs.ports for taken in self._ports):
+            return _broken("NodePorts")
+        if self._repels and not is_static and _is_repelled(spec, self.node):
+            return _broken("TaintToleration")
+        return None
+
+    def take(self, needs: Needs) -> None:
+        """A pod with these needs runs here."""
+        self._pods += 1
+        for name, requested in needs.requests.items():
+            self.used[name] = self.used.get(name, 0) + requested
+        if needs.ports:
+            self._ports.update(needs.ports)
+
+    def give_back(self, needs: Needs) -> None:
+        """It does no longer."""
+        self._pods -= 1
+        for name, requested in needs.requests.items():
+            self.used[name] -= requested
+        if needs.ports:
+            self._ports -= Counter(needs.ports)
+
+
+def _is_served_by_devices(name: str, allocatable: Mapping[str, int]) -> bool:
+    """Extended resources the node does not know are for the scheduler to judge (removeMissingExtendedResources)."""
+    return name not in allocatable and not is_native(name)
+
+
+def _out_of(name: str, requested: int, used: int, capacity: int) -> Refusal:
+    numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
+    return f"{_OUT_OF}{name}", f"Node didn't have enough resource: {name}, {numbers}"
+
+
+def _broken(rule: str) -> Refusal:
+    return rule, f"Predicate {rule} failed: {_RULES[rule]}"
+
+
+def is_refusal(reason: str | None) -> bool:
+    """Whether a pod with this reason failed because its node would not take it."""
+    return reason is not None and (reason.startswith(_OUT_OF) or reason in _RULES)
+
+
+def selects(spec: PodSpec, node: Node) -> bool:
+    """Whether the pod's node selector and required node affinity match the node."""
+    labels = node.metadata.labels
+    if any(labels.get(key) != value for key, value in spec.node_selector.items()):
+        return False
+    affinity = spec.affinity.node_affinity if spec.affinity is not None else None
+    required = affinity.required_during_scheduling_ignored_during_execution if affinity is not None else None
+    return required is None or node_selector_matches(required, labels, node.name)
+
+
+def _is_repelled(spec: PodSpec, node: Node) -> bool:
+    return find_untolerated(node.spec.taints, spec.tolerations, (NO_EXECUTE,)) is not None
+
+
+def _collide(port: Port, other: Port) -> bool:
+    return port[1:] == other[1:] and (port[0] == other[0] or _ANY_ADDRESS in (port[0], other[0]))
+
+
+_NEEDS: IdentityCache[tuple[Container, ...], tuple[PodSpec, Needs]] = IdentityCache()
+
+
+def needs_of(spec: PodSpec) -> Needs:
+    """What pods with this spec need, computed once per template: binding changes the spec, but not its containers."""
+    known = _NEEDS.get(spec.containers)
+    if known is not None:
+        other, needs = known
+        if other.init_containers is spec.init_containers and other.overhead is spec.overhead:
+            return needs
+    needs = Needs(dict(pod_requests(spec)), _host_ports(spec))
+    _NEEDS.put(spec.containers, (spec, needs))
+    return needs
+
+
+def _host_ports(spec: PodSpec) -> tuple[Port, ...]:
+    sidecars = [container for container in spec.init_containers if container.restart_policy == "Always"]
+    return tuple(
+        (port.host_ip or _ANY_ADDRESS, port.protocol or "TCP", port.host_port)
+        for container in (*sidecars, *spec.containers)
+        for port in container.ports
+        if port.host_port
+    )

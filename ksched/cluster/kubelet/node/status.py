@@ -1,0 +1,168 @@
+"""What a kubelet says of its node: how it is (pkg/kubelet/nodestatus).
+
+Heartbeats are not simulated: while a machine runs they would change nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING, Final
+
+from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.clock import Clock
+from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.priorities import KUBELET
+from ksched.objects.apis.scheduling import Lease, LeaseSpec
+from ksched.objects.core.node import Node
+from ksched.objects.machinery.meta import Condition, ObjectMeta, condition_of
+from ksched.objects.wellknown import NODE_LEASES
+from ksched.sim.kernel import SECOND
+
+if TYPE_CHECKING:
+    from ksched.cluster.kubelet.kubelet import Kubelet
+
+
+MEMORY_PRESSURE: Final = "MemoryPressure"
+DISK_PRESSURE: Final = "DiskPressure"
+_UPDATES: Final = 10 * SECOND
+_PRESSED: Final = {
+    MEMORY_PRESSURE: ("KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
+    DISK_PRESSURE: ("KubeletHasDiskPressure", "kubelet has disk pressure"),
+}
+_HEALTHY = (
+    ("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
+    ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
+    ("PIDPressure", "False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
+    ("Ready", "True", "KubeletReady", "kubelet is posting ready status"),
+)
+
+
+def is_given_up(node: Node) -> bool:
+    """Whether the node controller has set the node to Unknown because it did not hear of it."""
+    ready = condition_of(node.status.conditions, "Ready")
+    return ready is not None and ready.reason == "NodeStatusUnknown"
+
+
+def report_ready(client: Client | PersistentClient, clock: Clock, name: str) -> None:
+    """Say that the node is ready, unless its status says so already."""
+    now = clock.timestamp()
+
+    def change(node: Node) -> Node:
+        before = {condition.type: condition for condition in node.status.conditions}
+        if (ready := before.get("Ready")) is not None and ready.status == "True":
+            return node
+        for kind, status, reason, message in _HEALTHY:
+            before[kind] = _condition(kind, status, reason, message, now)
+        return node.replaced(status=node.status.replaced(conditions=tuple(before.values())))
+
+    client.patch(Node, None, name, change, subresource="status")
+
+
+def _condition(kind: str, status: str, reason: str, message: str, now: str) -> Condition:
+    return Condition(
+        type=kind, status=status, last_heartbeat_time=now, last_transition_time=now, reason=reason, message=message
+    )
+
+
+class NodeStatusManager:
+    """Reports the images and pressures of one node: every ten seconds, if something has changed."""
+
+    def __init__(self, kubelet: Kubelet, client: PersistentClient) -> None:
+        self.kubelet = kubelet
+        self._client = client
+        self._pressures: frozenset[str] = frozenset()
+        self._is_waiting = False
+
+    def clear_pressures(self, node: Node) -> None:
+        """Withdraw the pressures that were reported before the machine restarted."""
+        reported = (one.type for one in node.status.conditions if one.type in _PRESSED and one.status == "True")
+        self._pressures = frozenset(reported)
+        self.set_pressures(())
+
+    def images_changed(self) -> None:
+        """The node has another image, or one less."""
+        if not self._is_waiting:
+            self._is_waiting = True
+            kernel = self.kubelet.kernel
+            kernel.call_later(_UPDATES - kernel.now % _UPDATES, self._write_images, priority=KUBELET)
+
+    @awake
+    def _write_images(self) -> None:
+        self._is_waiting = False
+        if not self.kubelet.is_stopped:
+            images = self.kubelet.images.reported()
+            self._patch(lambda node: node.replaced(status=node.status.replaced(images=images)))
+
+    def set_pressures(self, pressures: Collection[str]) -> None:
+        """These are there now, no others."""
+        there = frozenset(pressures)
+        if there == self._pressures:
+            return
+        self._pressures = there
+        now = self.kubelet.clock.timestamp()
+
+        def change(node: Node) -> Node:
+            conditions = {condition.type: condition for condition in node.status.conditions}
+            for kind, status, reason, message in _HEALTHY:
+                if kind in there:
+                    status, (reason, message) = "True", _PRESSED[kind]
+                old = conditions.get(kind)
+                if old is None or old.status != status:
+                    conditions[kind] = _condition(kind, status, reason, message, now)
+            return node.replaced(status=node.status.replaced(conditions=tuple(conditions.values())))
+
+        self._patch(change)
+
+    def _patch(self, change: Callable[[Node], Node]) -> None:
+        self._client.patch(Node, None, self.kubelet.node_name, change, subresource="status")
+
+
+# Leases of nodes (pkg/kubelet/nodelease), written only when a node is no longer heard of, and when it is again.
+_LEASE_SECONDS = 40
+_RETRY = SECOND
+
+
+class Heartbeats:
+    """A lease that is not renewed expires; a node without one counts as one that renews it.
+
+    What was said of a node last is written until the api-server has it.
+    """
+
+    def __init__(self, client: Client, clock: Clock) -> None:
+        self._client = client
+        self._clock = clock
+        self._unsaid: dict[str, bool] = {}
+        """By node whose lease is being written: whether it is heard of."""
+
+    def stop(self, name: str) -> None:
+        """The node renews its lease for the last time."""
+        self._say(name, is_heard=False)
+
+    def go_on(self, name: str) -> None:
+        """The node renews its lease again."""
+        self._say(name, is_heard=True)
+
+    def _say(self, name: str, *, is_heard: bool) -> None:
+        is_writing = name in self._unsaid
+        self._unsaid[name] = is_heard
+        if not is_writing:
+            self._write(name)
+
+    def _write(self, name: str) -> None:
+        is_heard = self._unsaid[name]
+
+        def written(result: object, error: ApiError | None) -> None:
+            if error is not None and error.is_temporary:
+                self._client.api.kernel.call_later(_RETRY, self._write, name)
+            elif self._unsaid[name] != is_heard:
+                self._write(name)
+            else:
+                del self._unsaid[name]
+
+        if is_heard:
+            self._client.delete(Lease, NODE_LEASES, name, written)
+            return
+        now = self._clock.micro_timestamp()
+        spec = LeaseSpec(holder_identity=name, lease_duration_seconds=_LEASE_SECONDS, renew_time=now)
+        self._client.create(Lease(metadata=ObjectMeta(name=name, namespace=NODE_LEASES), spec=spec), written)

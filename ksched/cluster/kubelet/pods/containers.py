@@ -1,0 +1,141 @@
+"""What a kubelet remembers of one container of a pod over all its starts."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from ksched.cluster.kubelet.config import KubeletConfig
+from ksched.cluster.kubelet.pods.probes import Prober
+from ksched.cluster.kubelet.runtime.cri import EXITED, RUNNING, RuntimeContainer
+from ksched.objects.core.pod import Container
+from ksched.sim.kernel import SECOND
+
+MAIN: Final = 0
+INIT: Final = 1
+SIDECAR: Final = 2
+
+
+class ContainerRun:
+    """``now``: its latest start, ``last``: the one before. ``waiting``: why it is not started, and more about that."""
+
+    __slots__ = ("backoff", "backoff_since", "last", "now", "prober", "restarts", "role", "spec", "waiting")
+
+    def __init__(self, spec: Container, role: int) -> None:
+        self.spec = spec
+        self.role = role
+        self.now: RuntimeContainer | None = None
+        self.last: RuntimeContainer | None = None
+        self.restarts = 0
+        self.waiting: tuple[str, str] | None = None
+        self.prober: Prober | None = None
+        self.backoff = 0
+        self.backoff_since = 0
+
+    @property
+    def is_running(self) -> bool:
+        """Whether its process runs."""
+        return self.now is not None and self.now.state == RUNNING
+
+    @property
+    def has_exited(self) -> bool:
+        """Whether it was started and has ended."""
+        return self.now is not None and self.now.state == EXITED
+
+    @property
+    def is_started(self) -> bool:
+        """Whether it runs and has started up."""
+        return self.is_running and (self.prober is None or self.prober.started)
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether it runs and is ready; an init container is when it has succeeded."""
+        if self.role == INIT:
+            return self.has_exited and self.now is not None and self.now.exit_code == 0
+        return self.is_running and (self.prober is None or (self.prober.started and self.prober.ready))
+
+    def should_restart(self, policy: str | None) -> bool:
+        """Whether it is to be started again after it has ended (ShouldContainerBeRestarted)."""
+        assert self.now is not None
+        if self.role == SIDECAR:
+            return True
+        for rule in self.spec.restart_policy_rules:
+            codes = rule.exit_codes or {}
+            if (self.now.exit_code in codes.get("values", ())) is (codes.get("operator") == "In"):
+                return rule.action == "Restart"
+        policy = self.spec.restart_policy or policy
+        if self.role == INIT or policy == "OnFailure":
+            return self.now.exit_code != 0 and policy != "Never"
+        return policy != "Never"
+
+    def wait_ns(self, config: KubeletConfig, now: int) -> int:
+        """How long it has to wait before it is started once more (CrashLoopBackOff): 0 s, 10 s, 20 s ... 5 min.
+
+        The wait counts from its end, and begins anew when it had run long.
+        """
+        assert self.now is not None
+        finished = self.now.finished_ns
+        if self.backoff and finished - self.backoff_since >= config.backoff_reset:
+            self.backoff = 0
+        return max(finished + self.backoff - now, 0)
+
+    def restarted(self, config: KubeletConfig, now: int) -> None:
+        """It is started once more: next time it waits twice as long."""
+        self.backoff = min(max(2 * self.backoff, config.initial_backoff), config.max_backoff)
+        self.backoff_since = now
+
+
+def go_duration(ns: int) -> str:
+    """As Go writes it: 10s, 1m20s."""
+    minutes, seconds = divmod(ns // SECOND, 60)
+    return f"{minutes}m{seconds}s" if minutes else f"{seconds}s"
+
+
+# What is to be done next about a pod's containers (computePodActions in pkg/kubelet/kuberuntime).
+#
+# Init containers run one after the other; a sidecar only has to start up before the next one begins, and when it ends
+# later it is started again without holding up any other. Then all others are started, in order.
+class Actions(NamedTuple):
+    """Containers to start and to stop. ``is_over``: nothing is left that should run, so the pod has ended."""
+
+    start: list[ContainerRun]
+    stop: list[ContainerRun]
+    is_over: bool = False
+
+
+def next_actions(
+    init: Sequence[ContainerRun], main: list[ContainerRun], policy: str | None, *, has_initialized: bool
+) -> Actions:
+    """By the pod's restart ``policy``. ``has_initialized``: the main containers have been started before."""
+    start: list[ContainerRun] = []
+    stop: list[ContainerRun] = []
+    latest = max((number for number, run in enumerate(init) if run.now is not None), default=0) if init else 0
+    for number, run in enumerate(init):
+        has_passed = has_initialized or number < latest
+        if run.role == SIDECAR:
+            if run.now is None or run.now.state == EXITED:
+                start.append(run)
+            elif _has_failed(run):
+                stop.append(run)
+            if not has_passed and not run.is_started:
+                return Actions(start, stop)
+        elif not has_passed and not run.is_ready:
+            if run.now is None or (run.now.state == EXITED and run.should_restart(policy)):
+                start.append(run)
+            return Actions(start, stop, is_over=run.has_exited and run not in start)
+    keeps = False
+    for run in main:
+        now = run.now
+        if now is None or (now.state == EXITED and run.should_restart(policy)):
+            start.append(run)
+            keeps = True
+        elif now.state != EXITED:
+            keeps = True
+            if _has_failed(run):
+                stop.append(run)
+    return Actions(start, stop, is_over=not keeps)
+
+
+def _has_failed(run: ContainerRun) -> bool:
+    """Whether a probe says that the container is to be killed."""
+    return run.prober is not None and run.prober.failed is not None

@@ -1,0 +1,80 @@
+"""Pods that a kubelet runs by itself, and the mirror of each by which the api-server knows it.
+
+A mirror pod (pkg/kubelet/pod/mirror_client.go) only shows the status: when it is deleted it comes back, and the pod
+runs on.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from ksched.cluster.apiserver.client import PersistentClient
+from ksched.cluster.kubelet.node.admission import selects
+from ksched.cluster.kubelet.pods.worker import PodWorker
+from ksched.objects.core.pod import Pod
+from ksched.objects.kinds import default
+from ksched.objects.machinery.meta import OwnerReference
+from ksched.objects.manifests import parse
+from ksched.objects.wellknown import MIRROR_POD
+
+if TYPE_CHECKING:
+    from ksched.cluster.kubelet.kubelet import Kubelet
+
+HASH: Final = "kubernetes.io/config.hash"
+_SOURCE: Final = "kubernetes.io/config.source"
+
+
+class StaticPods:
+    """Those of one node."""
+
+    def __init__(self, kubelet: Kubelet, client: PersistentClient) -> None:
+        self._kubelet = kubelet
+        self._client = client
+        self._workers: dict[str, PodWorker] = {}
+        """By the hash that a pod and its mirror carry."""
+
+    def start(self, manifests: Iterable[Mapping[str, Any]]) -> None:
+        """Run the pods of these manifests that belong to this node."""
+        for manifest in manifests:
+            pod: Any = default(parse(manifest))
+            if selects(pod.spec, self._kubelet.capacity.node):
+                pod = self._placed(pod, manifest)
+                self._workers[pod.metadata.uid] = self._kubelet.run_static(pod)
+                self._create_mirror(pod)
+
+    def mirror_changed(self, mirror: Pod) -> None:
+        """The api-server has a mirror, or has changed it."""
+        worker = self._workers.get(mirror.metadata.annotations[MIRROR_POD])
+        if worker is None or mirror.metadata.deletion_timestamp is not None:
+            meta = mirror.metadata
+            self._client.delete(Pod, meta.namespace, mirror.name, uid=meta.uid, grace_seconds=0)
+            return
+        is_new = worker.mirror is None
+        worker.mirror = mirror
+        if is_new:
+            self._kubelet.statuses.report(worker)
+
+    def mirror_deleted(self, mirror: Pod) -> None:
+        """A mirror was deleted."""
+        worker = self._workers.get(mirror.metadata.annotations[MIRROR_POD])
+        if worker is not None:
+            worker.mirror = None
+            self._create_mirror(worker.pod)
+
+    def _placed(self, pod: Pod, manifest: Mapping[str, Any]) -> Pod:
+        node = self._kubelet.node_name
+        digest = hashlib.md5(json.dumps([manifest, node], sort_keys=True).encode(), usedforsecurity=False).hexdigest()
+        annotations = pod.metadata.annotations | {HASH: digest, _SOURCE: "file"}
+        meta = pod.metadata.replaced(name=f"{pod.name}-{node}", uid=digest, annotations=annotations)
+        return pod.replaced(metadata=meta, spec=pod.spec.replaced(node_name=node))
+
+    def _create_mirror(self, pod: Pod) -> None:
+        meta, node = pod.metadata, self._kubelet.capacity.node
+        owner = OwnerReference(api_version="v1", kind="Node", name=node.name, uid=node.metadata.uid, controller=True)
+        annotations = meta.annotations | {MIRROR_POD: meta.annotations[HASH]}
+        self._client.create(
+            pod.replaced(metadata=meta.replaced(uid=None, annotations=annotations, owner_references=(owner,)))
+        )

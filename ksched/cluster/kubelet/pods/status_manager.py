@@ -1,0 +1,121 @@
+"""Writes the statuses of a node's pods (pkg/kubelet/status/status_manager.go)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.pods.status import READY, rejected, status_writer
+from ksched.cluster.kubelet.pods.worker import PodWorker
+from ksched.cluster.priorities import KUBELET
+from ksched.objects.core.pod import Pod, PodStatus
+from ksched.objects.machinery.meta import condition_of
+from ksched.objects.wellknown import FINISHED, RUNNING
+from ksched.sim.kernel import SECOND
+
+if TYPE_CHECKING:
+    from ksched.cluster.kubelet.kubelet import Kubelet
+
+
+_SYNC_PERIOD: Final = 10 * SECOND
+"""How long a status that could not be written waits."""
+
+
+class StatusManager:
+    """One write at a time for each pod. ``addresses``: where those of new pods come from; None: they have none."""
+
+    def __init__(self, kubelet: Kubelet, client: Client, addresses: Iterator[str] | None) -> None:
+        self.kubelet = kubelet
+        self._client = client
+        self._addresses = addresses
+
+    def report(self, worker: PodWorker) -> None:
+        """Have the status written. Changes of one instant, or made while a write is under way, go as one."""
+        if worker.dirty:
+            return
+        worker.dirty = True
+        if not worker.in_flight:
+            self.kubelet.kernel.call_later(0, self._send, worker, priority=KUBELET)
+
+    @awake
+    def _send(self, worker: PodWorker) -> None:
+        if worker.is_gone:
+            return
+        worker.dirty = False
+        reported = worker.mirror if worker.is_static else worker.pod
+        if reported is None:
+            return  # once there is a mirror it is told all
+        worker.in_flight = True
+        status = self._status_of(worker)
+        meta = reported.metadata
+        self._client.patch(
+            Pod,
+            meta.namespace,
+            meta.name or "",
+            lambda current: current.replaced(status=status(current.status)),
+            lambda result, error: self._sent(worker, result, error),
+            subresource="status",
+            uid=meta.uid,
+        )
+
+    def _status_of(self, worker: PodWorker) -> Callable[[PodStatus], PodStatus]:
+        """A function that writes the worker's present state into a status."""
+        clock = self.kubelet.clock
+        if worker.is_refused:
+            assert worker.reason is not None
+            reason, message, now = *worker.reason, clock.timestamp()
+            return lambda current: rejected(current, reason, message, now)
+        runtime = None if self._addresses is None else self.kubelet.runtime.name
+        write = status_writer(worker, clock, runtime)
+        sandbox = worker.sandbox
+        if self._addresses is None or sandbox is None:
+            return write
+        if sandbox.address is None:
+            sandbox.address = next(self._addresses)
+        address = sandbox.address
+        return lambda current: write(current).replaced(pod_ip=address, pod_ips=[{"ip": address}])
+
+    @awake
+    def _sent(self, worker: PodWorker, pod: Pod | None, error: ApiError | None) -> None:
+        worker.in_flight = False
+        if error is not None:
+            if error.is_temporary:
+                worker.dirty = False
+                self.kubelet.kernel.call_later(_SYNC_PERIOD, self.report, worker, priority=KUBELET)
+            elif not error.is_not_found and error.code != 409:
+                where = f"kubelet {self.kubelet.node_name}"
+                raise RuntimeError(f"{where}: status of {worker.pod.key} was refused: {error}")
+            return  # deleted, or there is another by its name: the watch event follows
+        assert pod is not None
+        worker.written = int(pod.metadata.resource_version or 0)
+        if worker.dirty:
+            self._send(worker)
+        elif pod.metadata.deletion_timestamp is not None and pod.status.phase in FINISHED:
+            self.remove(pod)
+        else:
+            self.contradict(worker)
+
+    def contradict(self, worker: PodWorker) -> None:
+        """Report again if another client has written that the pod is not ready, as the node controller does once a
+        node is silent."""
+        status, version = worker.pod.status, worker.pod.metadata.resource_version
+        if status.phase != RUNNING or worker.in_flight or worker.dirty or int(version or 0) <= worker.written:
+            return
+        ready = condition_of(status.conditions, READY)
+        if ready is not None and ready.status == "False" and all(run.is_ready for run in worker.runs):
+            self.report(worker)
+
+    def remove(self, pod: Pod) -> None:
+        """Everything has stopped and is on record: the object can go."""
+        if self.kubelet.is_stopped:
+            return
+
+        def answered(result: object, error: ApiError | None) -> None:
+            if error is not None and error.is_temporary:
+                self.kubelet.kernel.call_later(_SYNC_PERIOD, self.remove, pod, priority=KUBELET)
+
+        meta = pod.metadata
+        self._client.delete(Pod, meta.namespace, meta.name or "", answered, uid=meta.uid, grace_seconds=0)

@@ -1,0 +1,273 @@
+"""One pod on its node: what runs is brought, step by step, to what its spec wants (pkg/kubelet/pod_workers.go).
+
+A round (:meth:`PodWorker.sync`) looks at all containers, decides what is to be done next (:mod:`pod_actions`) and does
+it in order. What happens during a round leads to another one.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.node.admission import Needs
+from ksched.cluster.kubelet.pods.containers import INIT, MAIN, SIDECAR, ContainerRun, next_actions
+from ksched.cluster.kubelet.pods.probes import Prober
+from ksched.cluster.kubelet.pods.transitions import StartRound, Stopping
+from ksched.cluster.kubelet.runtime.cri import CREATED, PodSandbox, RuntimeContainer
+from ksched.cluster.priorities import KUBELET
+from ksched.objects.core.pod import Pod
+from ksched.objects.machinery.meta import Condition
+from ksched.objects.wellknown import FAILED, PENDING, RUNNING, SUCCEEDED
+from ksched.sim.kernel import Timer
+
+if TYPE_CHECKING:
+    from ksched.cluster.kubelet.kubelet import Kubelet
+
+
+class StartUp(NamedTuple):
+    """When a pod got how far on its node, in virtual ns: it came, had its sandbox, had all its images, ran."""
+
+    bound_ns: int
+    sandbox_ns: int
+    images_ns: int
+    running_ns: int
+
+
+class PodWorker:
+    """``reason``: why the kubelet refused or ended the pod, with a text.
+
+    ``is_over``: nothing runs or ever will; ``is_gone``: the node has forgotten the pod.
+    """
+
+    __slots__ = (
+        "bound_ns",
+        "busy",
+        "condition",
+        "deadline",
+        "dirty",
+        "images_ns",
+        "in_flight",
+        "init",
+        "is_gone",
+        "is_over",
+        "is_refused",
+        "is_static",
+        "is_terminating",
+        "kubelet",
+        "main",
+        "mirror",
+        "needs",
+        "pod",
+        "reason",
+        "round",
+        "sandbox",
+        "sandbox_ns",
+        "start_time",
+        "started_up",
+        "stopping",
+        "sync_again",
+        "wake",
+        "written",
+    )
+
+    def __init__(self, kubelet: Kubelet, pod: Pod, start_time: str) -> None:
+        spec = pod.spec
+        self.kubelet = kubelet
+        self.pod = pod
+        self.start_time = start_time
+        self.main = [ContainerRun(container, MAIN) for container in spec.containers]
+        self.init = [
+            ContainerRun(container, SIDECAR if container.restart_policy == "Always" else INIT)
+            for container in spec.init_containers
+        ]
+        self.sandbox: PodSandbox | None = None
+        self.needs: Needs | None = None
+        """What it holds of the node's capacity, None once given back."""
+        self.reason: tuple[str, str] | None = None
+        self.condition: Condition | None = None
+        """One to report beside the usual ones: DisruptionTarget."""
+        self.is_static = self.is_refused = self.is_terminating = self.is_over = self.is_gone = False
+        self.started_up = False
+        self.mirror: Pod | None = None
+        """Of a static pod: what the api-server knows it by."""
+        self.stopping: Stopping | None = None
+        self.busy = self.sync_again = False
+        """A round is under way, and another is to follow."""
+        self.round: StartRound | None = None
+        self.wake: Timer | None = None
+        """For the next round that no event brings."""
+        self.deadline: Timer | None = None
+        """activeDeadlineSeconds."""
+        # The status manager's: there is something to write, and a write is under way.
+        self.dirty = self.in_flight = False
+        self.written = 0
+        """The revision of the last status that was written."""
+        self.bound_ns = self.sandbox_ns = self.images_ns = kubelet.kernel.now
+
+    @property
+    def runs(self) -> list[ContainerRun]:
+        """All containers, init containers first."""
+        return self.init + self.main if self.init else self.main
+
+    @property
+    def has_initialized(self) -> bool:
+        """Whether a main container has been started in this sandbox."""
+        return any(run.now is not None and run.now.sandbox is self.sandbox for run in self.main)
+
+    @property
+    def phase(self) -> str:
+        """The pod's phase (getPhase)."""
+        if self.is_over:
+            succeeded = self.reason is None and all(run.now is not None and run.now.exit_code == 0 for run in self.main)
+            return SUCCEEDED if succeeded else FAILED
+        for run in self.main:
+            if run.now is None or (run.now.state == CREATED and run.last is None):
+                return PENDING
+        return RUNNING
+
+    # -- a round ----------------------------------------------------------------------------------------------
+
+    def sync(self) -> None:
+        """Begin a round (SyncPod), or have another one follow that which is under way."""
+        if self.is_terminating:
+            return
+        if self.busy:
+            self.sync_again = True
+            return
+        has_initialized = bool(self.init) and self.has_initialized
+        policy = self.pod.spec.restart_policy
+        actions = next_actions(self.init, self.main, policy, has_initialized=has_initialized)
+        if actions.is_over:
+            self.terminate(self.pod.spec.termination_grace_period_seconds or 0)
+        elif actions.stop:
+            self.busy = True
+            self._kill(actions.stop[0])
+        elif actions.start:
+            self.busy = True
+            self.round = StartRound(self, actions.start)
+            self.round.begin()
+
+    def _kill(self, run: ContainerRun) -> None:
+        """End a container for its failed probe; whether it starts again is for the next round to say."""
+        prober, grace = run.prober, self.pod.spec.termination_grace_period_seconds
+        assert prober is not None and prober.failed is not None
+        probe = getattr(run.spec, f"{prober.failed}_probe")
+        if self.kubelet.on_event:
+            following = "" if self.pod.spec.restart_policy == "Never" else ", will be restarted"
+            message = f"Container {run.spec.name} failed {prober.failed} probe{following}"
+            self.kubelet.tell(self.pod, "Normal", "Killing", message)
+        own_grace = probe.termination_grace_period_seconds
+        Stopping(self.kubelet, [run], own_grace if own_grace is not None else grace or 0, self.end_round).go_on()
+
+    @awake
+    def end_round(self) -> None:
+        """Report what has come of it."""
+        if self.is_terminating:
+            return
+        self.busy = False
+        self.round = None
+        kubelet = self.kubelet
+        kubelet.statuses.report(self)
+        if not self.started_up and self.phase == RUNNING:
+            self.started_up = True
+            for heard in kubelet.on_start_up:
+                heard(self.pod, StartUp(self.bound_ns, self.sandbox_ns, self.images_ns, kubelet.kernel.now))
+        if self.sync_again:
+            self.sync_again = False
+            self.sync()
+
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def sync_in(self, delay: int) -> None:
+        """Begin a round after ``delay`` ns, unless one is due before."""
+        due = self.kubelet.kernel.now + delay
+        if self.wake is not None and self.wake.pending:
+            if self.wake.time <= due:
+                return
+            self.wake.cancel()
+        self.wake = self.kubelet.kernel.call_at(due, self._wake_up, priority=KUBELET)
+
+    @awake
+    def _wake_up(self) -> None:
+        self.sync()
+
+    def container_exited(self, container: RuntimeContainer) -> None:
+        """A container has ended, by itself or because it was stopped."""
+        for run in self.runs:
+            if run.prober is not None and run.now is container:
+                run.prober.stop()
+        if not self.busy:
+            self.kubelet.statuses.report(self)
+            self.sync()
+        else:
+            self.sync_again = True
+
+    @awake
+    def probed(self, prober: Prober) -> None:
+        """A probe has another result than before."""
+        if prober.failed is not None and self.kubelet.on_event:
+            self.kubelet.tell(self.pod, "Warning", "Unhealthy", f"{prober.failed.capitalize()} probe failed")
+        if not self.busy:
+            self.kubelet.statuses.report(self)
+        if prober.failed is not None or self.init:
+            self.sync()
+
+    # -- the end ----------------------------------------------------------------------------------------------
+
+    def terminate(self, grace_seconds: int) -> None:
+        """Stop what runs within the grace period and start nothing any more; said again, it can only be shorter."""
+        if self.stopping is not None:
+            self.stopping.shorten(grace_seconds)
+        if self.is_terminating:
+            return
+        self.is_terminating = True
+        if self.round is not None:
+            self.round.is_cancelled = True
+        self.cancel_timers()
+        running = []
+        for run in self.runs:
+            if run.is_running:
+                running.append(run)
+            elif run.now is not None and run.now.state == CREATED:
+                self.kubelet.runtime.remove_container(run.now)
+                run.now, run.last = run.last, None
+        if running:
+            self.stopping = Stopping(self.kubelet, running, grace_seconds, self._all_stopped)
+            self.stopping.go_on()
+        else:
+            self._all_stopped()
+
+    def end_for(self, reason: str, message: str, grace_seconds: int, condition: Condition | None = None) -> None:
+        """The kubelet ends the pod, which fails with this reason."""
+        self.reason, self.condition = (reason, message), condition
+        self.terminate(grace_seconds)
+
+    def cancel_timers(self) -> None:
+        """Nothing is to happen by itself any more."""
+        if self.wake is not None:
+            self.wake.cancel()
+        if self.deadline is not None:
+            self.deadline.cancel()
+        for run in self.runs:
+            if run.prober is not None:
+                run.prober.stop()
+
+    def remove_containers(self) -> None:
+        """Leave nothing of them on the disk; those that run are killed."""
+        for run in self.runs:
+            for container in (run.now, run.last):
+                if container is not None:
+                    self.kubelet.runtime.remove_container(container)
+
+    def _all_stopped(self) -> None:
+        self.stopping = None
+        if self.sandbox is None:
+            self._end()
+        else:
+            self.kubelet.runtime.stop_pod_sandbox(self.sandbox, self._end)
+
+    @awake
+    def _end(self) -> None:
+        self.is_over = True
+        self.kubelet.give_back(self)
+        self.kubelet.statuses.report(self)

@@ -1,0 +1,160 @@
+"""The image registry: where all nodes pull from, over a bandwidth they share."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+from bisect import bisect_right
+from collections.abc import Callable
+from functools import lru_cache
+from itertools import accumulate
+from statistics import NormalDist
+from typing import Final
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from ksched.cluster.kubelet.config import Amount
+from ksched.cluster.kubelet.runtime.cri import Image, Layer
+from ksched.cluster.priorities import KUBELET
+from ksched.sim.fair_share import UNLIMITED, FairShare, Transfer
+from ksched.sim.kernel import Kernel
+
+# Which images there are and how large: drawn by name and seed, since neither traces nor manifests say.
+_STANDARD: Final = NormalDist()
+_OWN_LAYERS: Final = (0.6, 0.3, 0.1)
+"""Parts of an image's own bytes: one large layer, as the dependencies of a program are, and smaller ones."""
+
+
+class ImagesConfig(BaseModel):
+    """Images with layers and sizes. Without this key an image has no size and every node has it.
+
+    An image is a base that others share and three layers of its own.
+    """
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    number: int = Field(
+        0, ge=0, description="so many images share the workloads of a trace; 0: all pods have the same one."
+    )
+    popularity: float = Field(
+        1.0,
+        ge=0,
+        le=10,
+        description="how unevenly workloads share them: the k-th image is drawn with weight 1/k to this power.",
+    )
+    median: Amount = Field(200 << 20, gt=0, description="median size, in bytes.")
+    sigma: float = Field(
+        1.0, ge=0, le=5, description="deviation of the logarithm of sizes: at 1 one in ten is 3.6 times the median."
+    )
+    bases: int = Field(5, ge=1, description="so many bases are shared by all images, each a fifth of a median image.")
+    node_bandwidth: Amount | None = Field(None, gt=0, description="bytes/s a node can download; without it no limit.")
+    registry_bandwidth: Amount | None = Field(
+        None, gt=0, description="bytes/s the registry sends in all, shared fairly; without it no limit."
+    )
+    unpack: Amount | None = Field(None, gt=0, description="bytes/s a node unpacks; without it that takes no time.")
+    disk: Amount = Field(
+        100 << 30, gt=0, description="bytes for images and containers on nodes that state no ephemeral-storage."
+    )
+
+
+def share(*what: object) -> float:
+    """A number above 0 and below 1 that is drawn for ``what``, by hash."""
+    digest = hashlib.blake2b("/".join(map(str, what)).encode(), digest_size=8).digest()
+    return (int.from_bytes(digest, "big") + 0.5) / 2**64
+
+
+class Catalog:
+    """The images of one run."""
+
+    def __init__(self, config: ImagesConfig, seed: int) -> None:
+        self._config = config
+        self._seed = seed
+        self.image = lru_cache(None)(self._image)
+        """An image by its name."""
+        weights = [1 / k**config.popularity for k in range(1, config.number + 1)]
+        total = sum(weights)
+        self._until = [weight / total for weight in accumulate(weights)]
+
+    def name_for(self, workload: str) -> str:
+        """The image of a trace's workload."""
+        number = bisect_right(self._until, share(self._seed, "workload", workload))
+        return f"registry.local/image-{min(number, len(self._until) - 1):04}:v1"
+
+    def _image(self, name: str) -> Image:
+        config = self._config
+        base = int(share(self._seed, "base", name) * config.bases)
+        deviations = _STANDARD.inv_cdf(share(self._seed, "size", name))
+        size = config.median * math.exp(config.sigma * deviations)
+        of_base = config.median // 5
+        own = max(size - of_base, 1)
+        layers = [Layer(f"base-{base}", of_base)]
+        layers += [Layer(f"{name}-{number}", int(own * part)) for number, part in enumerate(_OWN_LAYERS)]
+        return Image(name, tuple(layers))
+
+
+class Registry:
+    """``cluster.registry``. Set ``bandwidth_factor`` to slow it down and ``is_out`` to break it, at any time::
+
+    cluster.registry.bandwidth_factor = 0.1
+    """
+
+    def __init__(self, kernel: Kernel, config: ImagesConfig | None = None, seed: int = 0) -> None:
+        """Without ``config`` images have no size, and what a pull takes is for the container runtime to say."""
+        self.catalog = None if config is None else Catalog(config, seed)
+        self.unpack = None if config is None else config.unpack
+        """Bytes/s that a node unpacks."""
+        self.disk = (config or ImagesConfig()).disk
+        """Bytes for images and containers on nodes that do not say."""
+        self.bandwidth: float = (config and config.registry_bandwidth) or UNLIMITED
+        """Bytes/s it sends in all when nothing is wrong."""
+        self._node_bandwidth: float = (config and config.node_bandwidth) or UNLIMITED
+        self._factor = 1.0
+        self._is_out = False
+        self._sending = FairShare(kernel, self.bandwidth, priority=KUBELET)
+        self._failures: dict[Transfer, Callable[[str], object]] = {}
+
+    @property
+    def bandwidth_factor(self) -> float:
+        """What part of its bandwidth the registry has left: 1 is all, 0.1 a tenth."""
+        return self._factor
+
+    @bandwidth_factor.setter
+    def bandwidth_factor(self, factor: float) -> None:
+        if not factor > 0:
+            raise ValueError(f"a bandwidth factor must be above 0, got {factor}; is_out = True makes pulls fail")
+        self._factor = factor
+        self._sending.set_limit(self.bandwidth * factor)
+
+    @property
+    def is_out(self) -> bool:
+        """Whether the registry is down: pulls under way fail, and so do new ones."""
+        return self._is_out
+
+    @is_out.setter
+    def is_out(self, is_out: bool) -> None:
+        self._is_out = is_out
+        failures, self._failures = (self._failures, {}) if is_out else ({}, self._failures)
+        for transfer, failed in failures.items():
+            self._sending.cancel(transfer)
+            failed("connection reset by peer")
+
+    def image_of(self, workload: str) -> str:
+        """The image that a workload of a trace has."""
+        assert self.catalog is not None
+        return self.catalog.name_for(workload)
+
+    def download(self, node: str, size: int, done: Callable[[], object], failed: Callable[[str], object]) -> None:
+        """Send ``size`` bytes to a node; one of ``done()`` and ``failed(why)`` follows."""
+        if self._is_out:
+            failed("connection refused")
+            return
+
+        def arrived() -> None:
+            if transfer is not None:
+                del self._failures[transfer]
+            done()
+
+        transfer: Transfer | None = None
+        transfer = self._sending.send(node, size, self._node_bandwidth, arrived)
+        if transfer is not None:
+            self._failures[transfer] = failed

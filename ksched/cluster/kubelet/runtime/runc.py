@@ -1,0 +1,181 @@
+"""runc, the low-level runtime: one process per container, by the four operations of the OCI runtime specification."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from ksched.cluster.kubelet.execution.behavior import Used, behavior_of
+from ksched.cluster.kubelet.runtime.cri import CREATED, EXITED, RUNNING, START_ERROR, RuntimeContainer
+from ksched.cluster.kubelet.runtime.host import Host
+from ksched.cluster.priorities import END
+from ksched.errors import InputError
+from ksched.objects.machinery.quantity import Quantity
+
+SIGTERM: Final = 15
+SIGKILL: Final = 9
+KILLED: Final = 128 + SIGKILL
+"""Exit code of a process that was killed."""
+_NOT_STARTED: Final = 128
+
+
+class Runc:
+    """Runs the processes of one node. ``exited`` is called when one has ended, ``used`` when one uses more or less
+    memory or disk."""
+
+    def __init__(
+        self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object] = lambda: None
+    ) -> None:
+        self.node = host.node
+        self._kernel = host.kernel
+        self._processes = host.processes
+        self._usage = host.processes.usage
+        self._sigterm_exit_code = host.config.sigterm_exit_code
+        self._after_sigterm = host.sampler(host.config.stop_container, "stop_container")
+        self.disk = 0
+        """Bytes that all containers have written."""
+        self._exited = exited
+        self._used = used
+
+    def create(self, container: RuntimeContainer) -> None:
+        """Prepare everything but the process."""
+        container.state = CREATED
+
+    def start(self, container: RuntimeContainer) -> None:
+        """Start the process, which ends by itself if that is what it does."""
+        container.state = RUNNING
+        container.started_ns = self._kernel.now
+        pod, spec = container.sandbox.pod, container.spec
+        try:
+            container.behavior = behavior_of(pod, spec)
+        except InputError as error:
+            container.message = str(error)
+            self._end(container, _NOT_STARTED, START_ERROR)
+            return
+        run_ns, exit_code = self._processes.start(pod, spec)
+        behavior = container.behavior
+        if behavior is not None:
+            declared, exit_code = behavior.process(container.attempt)
+            run_ns = run_ns if declared is None else declared
+            container.use = behavior if behavior.says_use else None
+        if container.use is None and self._usage is not None:
+            container.use = self._usage.of(pod, spec)
+        self._let_run(container, run_ns, exit_code)
+        if container.use is not None:
+            self._use(container)
+
+    def kill(self, container: RuntimeContainer, signal: int) -> None:
+        """Send a signal. On SIGTERM a process stops what it does and ends after a while, on SIGKILL at once."""
+        if container.state != RUNNING:
+            return
+        _cancel(container)
+        self._processes.stop(container.sandbox.pod)
+        if signal == SIGKILL:
+            self._end(container, KILLED)
+            return
+        behavior = container.behavior
+        delay = behavior.stop if behavior is not None and behavior.stop is not None else self._after_sigterm()
+        if delay:
+            container.process = self._kernel.call_later(
+                delay, self._end, container, self._sigterm_exit_code, priority=END
+            )
+        else:
+            self._end(container, self._sigterm_exit_code)
+
+    def delete(self, container: RuntimeContainer) -> None:
+        """Remove what is left of it; the process has ended or ends now, and no exit is reported."""
+        _cancel(container)
+        if container.state == RUNNING:
+            self._processes.stop(container.sandbox.pod)
+        container.state = EXITED
+        if container.use is not None:
+            self._now_uses(container, _NOTHING)
+
+    def _let_run(self, container: RuntimeContainer, run_ns: int | None, exit_code: int) -> None:
+        """Its process ends by itself after ``run_ns`` (None: never)."""
+        if run_ns is not None:
+            container.process = self._kernel.call_later(run_ns, self._end, container, exit_code, priority=END)
+
+    def _end(self, container: RuntimeContainer, exit_code: int, reason: str | None = None) -> None:
+        self._processes.stop(container.sandbox.pod)
+        container.process = None
+        container.state = EXITED
+        container.finished_ns = self._kernel.now
+        container.exit_code = exit_code
+        container.reason = reason
+        if container.use is not None:
+            _cancel(container)
+            self._now_uses(container, Used(0, 0, container.disk))  # what it has written stays
+        self._exited(container)
+
+    def _use(self, container: RuntimeContainer) -> None:
+        """Take what the container uses from now on, until that changes. Beyond its memory limit it is killed."""
+        assert container.use is not None
+        since = self._kernel.now - container.started_ns
+        now, change = container.use.at(since)
+        limit: Quantity | None = container.spec.resources.limits.get("memory")
+        if limit is not None and now.memory > limit.value():
+            _cancel(container)
+            self._end(container, KILLED, "OOMKilled")
+            return
+        if change is not None:
+            container.change = self._kernel.call_later(change - since, self._use, container, priority=END)
+        self._now_uses(container, now)
+
+    def _now_uses(self, container: RuntimeContainer, now: Used) -> None:
+        before = Used(container.cpu, container.memory, container.disk)
+        if now == before:
+            return
+        container.cpu, container.memory, container.disk = now
+        self.disk += now.disk - before.disk
+        if self._usage is not None:
+            self._usage.changed(self.node, now.cpu - before.cpu, now.memory - before.memory)
+        self._used()
+
+
+def _cancel(container: RuntimeContainer) -> None:
+    """Cancel what its process would do by itself."""
+    if container.process is not None:
+        container.process.cancel()
+        container.process = None
+    if container.change is not None:
+        container.change.cancel()
+        container.change = None
+
+
+_NOTHING: Final = Used(0, 0, 0)
+
+
+# runc on a node where a pod's speed depends on the node and on what else runs there.
+class PacedRunc(Runc):
+    """Processes end once their work is done, not after a fixed time (:class:`ksched.cluster.kubelet.execution.work.Work`)."""
+
+    def __init__(
+        self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object] = lambda: None
+    ) -> None:
+        assert host.processes.work is not None
+        self._work = host.processes.work
+        super().__init__(host, exited, partial(self._use_changed, used))
+
+    def _use_changed(self, then: Callable[[], object]) -> None:
+        self._work.use_changed(self.node)
+        then()
+
+    def _let_run(self, container: RuntimeContainer, run_ns: int | None, exit_code: int) -> None:
+        self._work.begin(self.node, container, run_ns, partial(self._end, container, exit_code))
+
+    def kill(self, container: RuntimeContainer, signal: int) -> None:
+        """See :class:`Runc`: from SIGTERM on it works no more."""
+        if container.state == RUNNING:
+            self._work.stop(container)
+        super().kill(container, signal)
+
+    def delete(self, container: RuntimeContainer) -> None:
+        """See :class:`Runc`."""
+        self._work.stop(container)
+        super().delete(container)
+
+    def _end(self, container: RuntimeContainer, exit_code: int, reason: str | None = None) -> None:
+        self._work.stop(container)
+        super()._end(container, exit_code, reason)

@@ -1,0 +1,280 @@
+"""Asking one plugin about one pod on one table, outside any profile, in a form that compares by ``==``.
+
+Answers are keyed by node name, so that an answer about permuted nodes or about some of them compares with the whole.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import math
+import threading
+import time
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from ksched.framework.batch_plan import Batch, checked_rows
+from ksched.framework.configure.registry import PluginClass
+from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
+from ksched.framework.decide.columns import FilterColumn, ScoreColumn
+from ksched.framework.decide.invoke import call_plugin
+from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
+from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
+from ksched.framework.decide.signatures import local_wants_score
+from ksched.framework.decide.verdicts import Verdicts
+from ksched.framework.listers import Listers
+from ksched.framework.protocols import has_method
+from ksched.framework.queue import QueuedPod
+from ksched.objects import KubeObject, Node, Pod
+from ksched.tables import NodeTable, NodeView, PodView
+from ksched.tables.arrays import AnyArray, BoolArray, IntArray
+from ksched.tables.factories import make_table
+
+SEED = 20240501
+NOW = 1_700_000_000_000_000_000
+
+Verdict = tuple[str, tuple[str, ...]] | None
+"""(code, reasons), None where the node passes."""
+
+
+@dataclass
+class Answer:
+    """Everything a plugin said about a pod; a missing extension point is None."""
+
+    pre_filter: PreFilterOutcome | None = None
+    filter: dict[str, Verdict] | None = None
+    raw: dict[str, int | float] | None = None
+
+    def only(self, names: Sequence[str]) -> Answer:
+        """The part about some nodes."""
+        kept = Answer(self.pre_filter)
+        kept.filter = {name: self.filter[name] for name in names} if self.filter is not None else None
+        kept.raw = {name: self.raw[name] for name in names if name in self.raw} if self.raw is not None else None
+        return kept
+
+
+class CallArgs(NamedTuple):
+    """The first two arguments of a plugin's methods: the cycle, and the pod as the plugin may see it."""
+
+    cycle: Cycle
+    pod: PodView
+
+
+class Probe:
+    """One instance of a plugin, and how the framework would call it."""
+
+    def __init__(self, plugin: Any, objects: Listers | None = None) -> None:
+        self.plugin = plugin
+        self.objects = objects if objects is not None else Listers()
+        self.node_local: bool = bool(getattr(plugin, "node_local", False))
+
+    @classmethod
+    def of(cls, found: PluginClass, args: dict[str, Any] | None) -> Probe:
+        """A fresh instance with validated ``args``."""
+        return cls(found.make(args))
+
+    def has(self, *methods: str) -> bool:
+        """Whether the plugin has one of ``methods``."""
+        return any(has_method(self.plugin, method) for method in methods)
+
+    def args(self, table: NodeTable, pod: PodView) -> CallArgs:
+        """A new cycle and the pod as the plugin may see it."""
+        if self.node_local:
+            name = self.plugin.name
+            return CallArgs(NodeLocalCycle(name), NodeLocalPod(pod, name, dict(pod.labels)))
+        cycle = Cycle(table, pod, now=NOW, seed=SEED, objects=self.objects)
+        cycle.plugin = self.plugin.name
+        return CallArgs(cycle, pod)
+
+    @np.errstate(divide="ignore", invalid="ignore")  # what comes of it is judged by its value
+    def answer(self, table: NodeTable, pod: PodView, rows: IntArray | None = None) -> Answer:
+        """All of PreFilter, Filter, PreScore and Score over ``rows`` (None: all nodes)."""
+        args = self.args(table, pod)
+        answer = Answer()
+        answer.pre_filter = self.pre_filter(args)
+        view = NodeView(table, rows)
+        passing = np.ones(len(view), dtype=np.bool_)
+        if answer.pre_filter is not None and answer.pre_filter.status is not None:
+            return answer
+        if self.has("filter") and not (answer.pre_filter and answer.pre_filter.skipped):
+            codes, answer.filter = self.filter(args, view)
+            passing = codes == 0
+        if self.has("score"):
+            # What is not node-local is asked about feasible rows only; everything else about any.
+            chosen = view if self.node_local else NodeView(table, view.rows[passing])
+            if self._wants_score(table, args, chosen):
+                raw = raw_scores_of(self.plugin, args, chosen)
+                answer.raw = dict(zip(chosen.names.tolist(), _comparable(raw), strict=True))
+        return answer
+
+    def _wants_score(self, table: NodeTable, args: CallArgs, nodes: NodeView) -> bool:
+        if isinstance(args.cycle, NodeLocalCycle) and isinstance(args.pod, NodeLocalPod):
+            return local_wants_score(self.plugin, args.cycle, args.pod, table)
+        return wants_score(self.plugin, args, nodes)
+
+    def pre_filter(self, args: CallArgs) -> PreFilterOutcome | None:
+        """What PreFilter says, None without one."""
+        if not self.has("pre_filter"):
+            return None
+        return merge([(self.plugin, call_plugin(self.plugin, "pre_filter", *args))])
+
+    def filter(self, args: CallArgs, view: NodeView) -> tuple[np.ndarray[Any, Any], dict[str, Verdict]]:
+        """Verdict ids (0 passes) and verdicts by node name."""
+        verdicts = Verdicts()
+        encoded = verdicts.encode(self.plugin, 0, call_plugin(self.plugin, "filter", *args, view), len(view))
+        codes = encoded if encoded is not None else np.zeros(len(view), dtype=np.int32)
+        return codes, _by_name(view, codes, verdicts)
+
+    @np.errstate(divide="ignore", invalid="ignore")
+    def normalized(self, table: NodeTable, pod: PodView, rows: IntArray) -> dict[str, int] | None:
+        """Scores of exactly ``rows`` after normalisation; PluginError outside 0..100. None if Score is skipped."""
+        args = self.args(table, pod)
+        self.pre_filter(args)
+        if not self.has("score") or not len(rows) or not wants_score(self.plugin, args, NodeView(table, rows)):
+            return None
+        nodes = NodeView(table, rows)
+        scores = normalized(self.plugin, args, nodes, raw_scores_of(self.plugin, args, nodes))
+        return dict(zip(table.names()[rows].tolist(), scores.tolist(), strict=True))
+
+    @np.errstate(divide="ignore", invalid="ignore")
+    def raw(self, table: NodeTable, pod: PodView, rows: IntArray) -> dict[str, int | float]:
+        """Raw scores of ``rows``."""
+        args = self.args(table, pod)
+        self.pre_filter(args)
+        wants_score(self.plugin, args, NodeView(table, rows))
+        scores = raw_scores_of(self.plugin, args, NodeView(table, rows))
+        return dict(zip(table.names()[rows].tolist(), scores.tolist(), strict=True))
+
+    def signature(self, table: NodeTable, pod: PodView) -> Hashable:
+        """The plugin's narrowed signature, or everything a node-local plugin may see of a pod."""
+        if self.has("signature"):
+            key: Hashable = call_plugin(self.plugin, "signature", self.args(table, pod).pod)
+            return key
+        return (id(pod.info), pod.priority, pod.namespace, tuple(sorted(pod.labels.items())))
+
+
+def ask(
+    plugin: Any,
+    pod: Pod,
+    nodes: Iterable[Node],
+    placed: Iterable[tuple[Pod, str]] = (),
+    objects: Iterable[KubeObject] = (),
+) -> Answer:
+    """What ``plugin`` (an instance) says about ``pod`` on ``nodes`` with ``placed`` pods on the nodes named.
+
+    ``objects`` are the other objects of the cluster: claims, volumes, services ...
+    """
+    return Probe(plugin, Listers(objects)).answer(make_table(nodes, placed), PodView(pod))
+
+
+class CachedColumns:
+    """A node-local plugin's cached columns for one pod, refreshed as the framework refreshes them."""
+
+    def __init__(self, probe: Probe, table: NodeTable, pod: PodView) -> None:
+        self._probe = probe
+        self._table = table
+        args = probe.args(table, pod)
+        assert isinstance(args.cycle, NodeLocalCycle) and isinstance(args.pod, NodeLocalPod)
+        outcome = probe.pre_filter(args)
+        stopped = outcome is not None and (outcome.status is not None or bool(outcome.skipped))
+        self._verdicts = Verdicts()
+        self._filter = (
+            FilterColumn(table, probe.plugin, args.pod, args.cycle, self._verdicts, 0)
+            if probe.has("filter") and not stopped
+            else None
+        )
+        rejected = outcome is not None and outcome.status is not None
+        scores = probe.has("score") and not rejected and wants_score(probe.plugin, args, NodeView(table))
+        self._score = ScoreColumn(table, probe.plugin, args.pod, args.cycle) if scores else None
+
+    @np.errstate(divide="ignore", invalid="ignore")
+    def answer(self) -> Answer:
+        """The refreshed columns in the form of :meth:`Probe.answer`, without PreFilter."""
+        view = NodeView(self._table)
+        answer = Answer()
+        if self._filter is not None:
+            self._filter.refresh()
+            answer.filter = _by_name(view, self._filter.codes, self._verdicts)
+        if self._score is not None:
+            self._score.refresh()
+            answer.raw = dict(zip(view.names.tolist(), _comparable(self._score.raw), strict=True))
+        return answer
+
+
+def _by_name(view: NodeView, codes: np.ndarray[Any, Any], verdicts: Verdicts) -> dict[str, Verdict]:
+    return {
+        name: (verdicts[code].code.value, tuple(sorted(verdicts[code].reasons))) if code else None
+        for name, code in zip(view.names.tolist(), codes.tolist(), strict=True)
+    }
+
+
+def _comparable(raw: AnyArray) -> list[int | float]:
+    """Scores as plain numbers; NaN, which equals nothing, as one and the same object, so that answers compare."""
+    return [math.nan if score != score else score for score in raw.tolist()]
+
+
+# Asking a Place plugin for a plan outside any profile.
+def waiting(table: NodeTable, pods: Sequence[PodView]) -> Batch:
+    """``pods`` as a batch; a node can run each that has enough of what it requests."""
+
+    def fitting(pod: PodView) -> BoolArray:
+        nodes = NodeView(table)
+        passes = nodes.free("pods") > 0
+        for resource, amount in pod.requests.items():
+            passes &= (nodes.free(resource) >= amount) | (amount == 0)
+        return passes
+
+    return Batch([("active", QueuedPod(pod, NOW)) for pod in pods], NOW, fitting)
+
+
+@np.errstate(divide="ignore", invalid="ignore")
+def planned(plugin: Any, table: NodeTable, pods: Batch) -> list[int]:
+    """The rows ``plugin`` plans for the pods; PluginError if that is no plan."""
+    cycle = Cycle(table, pods[0], now=NOW, seed=SEED)
+    cycle.plugin = plugin.name
+    return checked_rows(plugin, call_plugin(plugin, "place", cycle, pods, NodeView(table)), len(pods), table.n)
+
+
+# Telling an endless loop in a plugin: an exception is raised in it where one call takes too long.
+TOO_LONG_S = 20.0
+"""A call takes milliseconds."""
+
+
+class TakesTooLong(Exception):
+    """Raised inside a call that does not end."""
+
+    def __str__(self) -> str:
+        return f"no answer after {TOO_LONG_S:.0f} s: an endless loop?"
+
+
+class Patience:
+    """Watches one call after the other."""
+
+    def __init__(self) -> None:
+        self.begun = time.monotonic()
+        self._done = threading.Event()
+
+    def next(self) -> None:
+        """A call is over, another begins."""
+        self.begun = time.monotonic()
+
+    def _watch(self, thread: int) -> None:
+        while not self._done.wait(min(1.0, TOO_LONG_S / 4)):
+            if time.monotonic() - self.begun > TOO_LONG_S:
+                ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(TakesTooLong))
+                return
+
+    @classmethod
+    @contextmanager
+    def watching(cls) -> Iterator[Patience]:
+        """Raise :class:`TakesTooLong` in this thread if one call inside takes too long."""
+        patience = cls()
+        watcher = threading.Thread(target=patience._watch, args=(threading.get_ident(),), daemon=True)
+        watcher.start()
+        try:
+            yield patience
+        finally:
+            patience._done.set()

@@ -1,0 +1,104 @@
+"""What breaks no rule of the contract and is still, most often, a mistake: searches for it, as those in ``clauses``."""
+
+from __future__ import annotations
+
+import io
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import redirect_stdout
+from pathlib import Path
+from typing import TextIO
+
+from ksched.contract.clauses import Subject
+from ksched.contract.clusters import complete_node
+from ksched.contract.snapshots import kept_state
+from ksched.errors import KschedError
+from ksched.framework.mistakes import definition, line_of, misspelt
+from ksched.tables import NodeView, PodView
+from ksched.tables.factories import make_pod, make_table
+
+Doubt = Callable[[Subject], Iterator[str]]
+
+
+def the_opposite(subject: Subject) -> Iterator[str]:
+    """A filter that wants nodes without room most often means the opposite."""
+    probe = subject.probe()
+    if not probe.has("filter"):
+        return
+    empty = complete_node()
+    full = make_pod("full", cpu=4, memory="16Gi", gpu_milli=1000, requests={"example.com/fpga": 1})
+    asking = [make_pod("a", cpu=1, memory="1Gi"), make_pod("b", cpu=2, memory="2Gi", gpu_milli=1000)]
+    passing = []
+    for placed in ((), ((full, "all"),)):
+        table = make_table([empty], placed)
+        for pod in map(PodView, asking):
+            try:
+                args = probe.args(table, pod)
+                outcome = probe.pre_filter(args)
+                if outcome is not None and (outcome.status is not None or outcome.skipped):
+                    return
+                codes, _ = probe.filter(args, NodeView(table))
+            except KschedError:
+                return
+            passing.append(bool(codes[0] == 0))
+    if passing == [False, False, True, True]:
+        place = line_of(type(probe.plugin), "filter")
+        yield (
+            f"filter rejects an empty node and lets a full one pass{place}: a bool array has True for the nodes to "
+            "keep, {reason: array} for the nodes to reject"
+        )
+
+
+def never_undone(subject: Subject) -> Iterator[str]:
+    """What Reserve remembers has to be forgotten where binding fails."""
+    probe = subject.probe()
+    if not probe.has("reserve") or probe.has("unreserve"):
+        return
+    table, pod = make_table([complete_node()]), PodView(make_pod())
+    before = kept_state(probe.plugin)
+    try:
+        probe.plugin.reserve(probe.args(table, pod).cycle, pod, "all")
+    except Exception:  # the clause on Reserve reports it
+        return
+    if kept_state(probe.plugin) != before:
+        place = line_of(type(probe.plugin), "reserve")
+        yield (
+            f"reserve remembers something{place}, and nothing takes it back when the pod is not bound after all: write "
+            f"{definition('unreserve')}"
+        )
+
+
+def misnamed(subject: Subject) -> Iterator[str]:
+    """A name near one of the contract's."""
+    return misspelt(subject.found.cls)
+
+
+DOUBTS: tuple[Doubt, ...] = (misnamed, the_opposite, never_undone)
+
+
+class Printed(io.TextIOBase):
+    """Standard output while a plugin is checked: shows the first ``lines`` it prints and notes where it does."""
+
+    def __init__(self, shown: TextIO, lines: int) -> None:
+        self._shown = shown
+        self._left = lines
+        self.place = ""
+
+    def write(self, text: str) -> int:
+        """Called by ``print``, whose caller is the frame above."""
+        if not self.place:
+            code, line = sys._getframe(1).f_code, sys._getframe(1).f_lineno
+            self.place = f"{code.co_qualname}, {Path(code.co_filename).name}:{line}"
+        if self._left > 0:
+            self._shown.write(text)
+        self._left -= text.count("\n")
+        return len(text)
+
+    def doubt(self) -> str | None:
+        """What to tell the author, None if nothing was printed."""
+        return f"it prints ({self.place}), and a run asks it thousands of times" if self.place else None
+
+
+def printing(lines: int = 5) -> redirect_stdout[Printed]:
+    """To be entered around the check of a plugin; so many lines that it prints are shown."""
+    return redirect_stdout(Printed(sys.stdout, lines))

@@ -1,0 +1,1 @@
+"""Optional features of a cluster."""

@@ -1,0 +1,1 @@
+"""Node groups, the cluster-autoscaler, Karpenter and the descheduler."""

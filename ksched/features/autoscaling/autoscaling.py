@@ -1,0 +1,62 @@
+"""Puts together what ``autoscaling:`` asks for, over one cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ksched.cluster.apiserver.server import ApiServer
+from ksched.cluster.clock import Clock
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.cluster_autoscaler.autoscaler import ClusterAutoscaler
+from ksched.features.autoscaling.descheduler.descheduler import Descheduler
+from ksched.features.autoscaling.karpenter.karpenter import Karpenter
+from ksched.features.autoscaling.karpenter.options import KarpenterOptions
+from ksched.features.autoscaling.options import AutoscalingOptions
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.framework import SchedulerConfiguration
+from ksched.objects.core.node import Node
+from ksched.sim.streams import Streams
+
+
+class Autoscaling:
+    """Node groups, who scales them, and the descheduler.
+
+    ``configuration`` is the scheduler's: whether a pod fits is asked of the same filters. ``shapes`` are what the nodes
+    of each group are like, ``strategies`` the descheduler's plugins.
+    """
+
+    def __init__(
+        self,
+        api: ApiServer,
+        clock: Clock,
+        streams: Streams,
+        options: AutoscalingOptions,
+        configuration: SchedulerConfiguration,
+        shapes: Mapping[str, Node],
+        strategies: Sequence[Any] = (),
+    ) -> None:
+        self.cloud = Cloud(clock.kernel, api.client("cloud-controller-manager"), streams, options.groups, shapes)
+        self.scaler: ClusterAutoscaler | Karpenter | None = None
+        if options.scaler is not None:
+            client = api.client(options.scaler.kind)
+            snapshot = ClusterSnapshot(client, configuration, seed=streams.seed, on_change=self._changed)
+            if isinstance(options.scaler, KarpenterOptions):
+                self.scaler = Karpenter(clock, client, snapshot, self.cloud, options.scaler)
+            else:
+                self.scaler = ClusterAutoscaler(clock, client, streams, snapshot, self.cloud, options.scaler)
+        self.cloud.changed.append(self._changed)
+        self.descheduler: Descheduler | None = None
+        if options.descheduler is not None:
+            client = api.client("descheduler")
+            snapshot = ClusterSnapshot(client, configuration, seed=streams.seed)
+            self.descheduler = Descheduler(clock, client, snapshot, options.descheduler, strategies)
+
+    def _changed(self) -> None:
+        if self.scaler is not None:
+            self.scaler.changed()
+
+    @property
+    def may_help(self) -> bool:
+        """Whether a pod that waits may still get a node that is not there yet."""
+        return bool(self.cloud.upcoming()) or (self.scaler is not None and self.scaler.is_waiting)

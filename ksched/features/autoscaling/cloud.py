@@ -1,0 +1,150 @@
+"""The cloud that node groups are bought from: machines that are ordered, join as Nodes, and are returned."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.priorities import ADD_NODE
+from ksched.features.autoscaling.options import NodeGroup
+from ksched.objects.core.node import Node
+from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.sim.delays import Sampler
+from ksched.sim.kernel import Kernel, Timer
+from ksched.sim.streams import Streams
+
+GROUP_LABEL = "ksched.dev/node-group"
+"""Label with the name of a node's group."""
+
+
+@dataclass(slots=True, eq=False)
+class Machine:
+    """One machine, from its order to its return. Times are ns of virtual time."""
+
+    name: str
+    group: str
+    ordered: int
+    joining: Timer | None
+    """Until it is there."""
+    returned: int | None = None
+
+
+class Cloud:
+    """Machines by group. ``shapes`` are Nodes without a name, one a group; ``changed`` is told what comes and goes.
+
+    How long a machine takes to start follows from its name and the seed, so that policies compared on one seed wait
+    equally long for the first, second ... node of a group.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        client: Client,
+        streams: Streams,
+        groups: Mapping[str, NodeGroup],
+        shapes: Mapping[str, Node],
+    ) -> None:
+        self.groups = groups
+        self.machines: list[Machine] = []
+        """All there ever were, in order."""
+        self.present: dict[str, Machine] = {}
+        """Those that were ordered and not returned, by name."""
+        self.changed: list[Callable[[], object]] = []
+        self._kernel = kernel
+        self._client = PersistentClient(client)
+        self._streams = streams
+        self._shapes = shapes
+        self._numbers = dict.fromkeys(groups, 0)
+        self._sizes = dict.fromkeys(groups, 0)
+        client.informer(Node, on_delete=self._left)
+
+    def at_start(self) -> list[Node]:
+        """The nodes that are there from the beginning; to be called once."""
+        return [
+            self.node(name, self._add(name, joining=None).name)
+            for name, group in self.groups.items()
+            for _ in range(group.at_start)
+        ]
+
+    def node(self, group: str, name: str) -> Node:
+        """A node as those of ``group`` are."""
+        shape = self._shapes[group]
+        labels = shape.metadata.labels | {HOSTNAME_LABEL: name, GROUP_LABEL: group}
+        return shape.replaced(metadata=shape.metadata.replaced(name=name, labels=labels))
+
+    def size(self, group: str) -> int:
+        """Machines of a group, ordered ones included."""
+        return self._sizes[group]
+
+    def room(self, group: str) -> int:
+        """How many more nodes the group may have."""
+        return self.groups[group].max - self.size(group)
+
+    def spare(self, group: str) -> int:
+        """How many nodes the group can lose."""
+        return self.size(group) - self.groups[group].min
+
+    def upcoming(self) -> list[Machine]:
+        """Machines that were ordered and are not there yet."""
+        return [machine for machine in self.present.values() if machine.joining is not None]
+
+    def group_of(self, node_name: str) -> str | None:
+        """The group of a node, None if it is not for sale."""
+        machine = self.present.get(node_name)
+        return None if machine is None else machine.group
+
+    def price(self, group: str) -> float:
+        """Per node and hour."""
+        return self.groups[group].price
+
+    def order(self, group: str, number: int = 1) -> list[str]:
+        """Buy machines; each joins the cluster once it has started. Returns their names."""
+        assert 0 <= number <= self.room(group), f"{group} has no room for {number} more"
+        names = []
+        for _ in range(number):
+            name = f"{group}-{self._numbers[group]}"
+            delay = Sampler(self.groups[group].start_up, self._streams, f"node-group/{name}")()
+            joining = self._kernel.call_later(delay, self._join, name, priority=ADD_NODE)
+            names.append(self._add(group, joining).name)
+        self._tell()
+        return names
+
+    def give_back(self, name: str) -> None:
+        """Return a machine, or cancel its order. It is paid for up to now."""
+        machine = self._returned(name)
+        if machine.joining is not None:
+            machine.joining.cancel()
+        else:
+            self._client.delete(Node, None, name)
+        self._tell()
+
+    def _left(self, node: Node) -> None:
+        """A Node is gone. If that was not done here, its machine has failed for good."""
+        if node.name in self.present:
+            self._returned(node.name)
+            self._tell()
+
+    def _returned(self, name: str) -> Machine:
+        machine = self.present.pop(name)
+        machine.returned = self._kernel.now
+        self._sizes[machine.group] -= 1
+        return machine
+
+    def _add(self, group: str, joining: Timer | None) -> Machine:
+        machine = Machine(f"{group}-{self._numbers[group]}", group, self._kernel.now, joining)
+        self._numbers[group] += 1
+        self.machines.append(machine)
+        self._sizes[group] += 1
+        self.present[machine.name] = machine
+        return machine
+
+    def _join(self, name: str) -> None:
+        machine = self.present[name]
+        machine.joining = None
+        self._client.create(self.node(machine.group, name))
+        self._tell()
+
+    def _tell(self) -> None:
+        for changed in self.changed:
+            changed()

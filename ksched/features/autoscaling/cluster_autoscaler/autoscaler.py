@@ -1,0 +1,121 @@
+"""The cluster-autoscaler's loop (cluster-autoscaler/core/static_autoscaler.go)."""
+
+from __future__ import annotations
+
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.clock import Clock
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
+from ksched.features.autoscaling.cluster_autoscaler.scale_down import ScaleDown
+from ksched.features.autoscaling.cluster_autoscaler.scale_up import Estimator, Market, best, without_room
+from ksched.features.autoscaling.rounds import Rounds
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.sim.kernel import HOUR, SECOND
+from ksched.sim.streams import Streams
+from ksched.tables import PodView
+
+_NEW = 2 * SECOND
+"""Where all pods that wait are younger, there may be more to come."""
+_NEW_WITH_GPU = 30 * SECOND
+_BACKOFF_RESET = 3 * HOUR
+"""So long after a group's last failure the next one counts as the first."""
+_UNLIMITED = 1000
+"""Nodes that one scale-up may add."""
+
+
+class ClusterAutoscaler:
+    """Looks at the cluster every ``scan_interval``: adds nodes for pods that wait, removes unneeded ones."""
+
+    def __init__(
+        self,
+        clock: Clock,
+        client: Client,
+        streams: Streams,
+        snapshot: ClusterSnapshot,
+        cloud: Cloud,
+        options: ClusterAutoscalerOptions,
+    ) -> None:
+        self._clock = clock
+        self._kernel = clock.kernel
+        self._streams = streams
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._options = options
+        self._backoff: dict[str, tuple[int, int]] = {}
+        """By group: until when it is left alone, and how long that was."""
+        self._estimator = Estimator(snapshot, cloud)
+        self.scale_down = ScaleDown(clock.kernel, client, snapshot, cloud, options)
+        self._rounds = Rounds(clock.kernel, options.scan_interval, self._look)
+        self.changed = self._rounds.changed
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether pods may still get a node although none is on its way.
+
+        A group that has failed so often that its back-off is the longest is not hoped for.
+        """
+        now, longest = self._kernel.now, self._options.max_node_group_backoff_duration
+        comes_back = any(until > now and wait < longest for until, wait in self._backoff.values())
+        return self._rounds.is_due or (comes_back and any(self._to_help()))
+
+    def _look(self) -> int | None:
+        now = self._kernel.now
+        again = [self._give_up_late()]
+        with self._snapshot.trying():
+            for machine in self._cloud.upcoming():
+                self._snapshot.add_node(self._cloud.node(machine.group, machine.name))
+            pods = without_room(self._snapshot, self._to_help())
+            if pods and all(self._is_new(pod) for pod in pods):
+                return now + self._options.scan_interval
+            if pods and self._scale_up(pods):
+                delay = self._options.scale_down_delay_after_add
+                self.scale_down.quiet_until = max(self.scale_down.quiet_until, now + delay)
+            elif pods:
+                again += [until for until, _ in self._backoff.values() if until > now]
+            if self._options.scale_down_enabled:
+                again.append(self.scale_down.look())
+        return min([time for time in again if time is not None], default=None)
+
+    def _to_help(self) -> list[PodView]:
+        """Pods that wait and deserve a node."""
+        cutoff = self._options.expendable_pods_priority_cutoff
+        return [pod for pod in self._snapshot.waiting() if pod.priority >= cutoff]
+
+    def _is_new(self, pod: PodView) -> bool:
+        age = self._kernel.now - self._clock.parse(pod.pod.metadata.creation_timestamp or "")
+        return age < (_NEW if pod.gpu is None else _NEW_WITH_GPU)
+
+    def _scale_up(self, pods: list[PodView]) -> bool:
+        """Order nodes of the group that the expander chooses; False where none would help."""
+        cloud, options = self._cloud, self._options
+        there = self._snapshot.table.n
+        most = min(_UNLIMITED, options.max_nodes_total - there) if options.max_nodes_total else _UNLIMITED
+        now = self._kernel.now
+        groups = [name for name in cloud.groups if cloud.room(name) and self._backoff.get(name, (0, 0))[0] <= now]
+        found = list(self._estimator.options(groups, pods, most)) if most > 0 else []
+        if not found:
+            return False
+        shapes = {option.group: cloud.node(option.group, "") for option in found}
+        prices = {option.group: cloud.price(option.group) for option in found}
+        market = Market(shapes, prices, options.priorities, there)
+        chosen = best(options.expander, found, market, self._draw)
+        cloud.order(chosen.group, chosen.nodes)
+        return True
+
+    def _draw(self, number: int) -> int:
+        return int(self._streams.generator("cluster-autoscaler/expander").integers(number))
+
+    def _give_up_late(self) -> int | None:
+        """Cancel nodes that take too long, and leave their group alone; returns when the next is due."""
+        now, options = self._kernel.now, self._options
+        late = [one for one in self._cloud.upcoming() if one.ordered + options.max_node_provision_time <= now]
+        for machine in late:
+            self._cloud.give_back(machine.name)
+        for group in dict.fromkeys(machine.group for machine in late):
+            until, wait = self._backoff.get(group, (0, 0))
+            if not wait or until - wait + _BACKOFF_RESET < now:
+                wait = options.initial_node_group_backoff_duration
+            elif until < now:  # nodes that were ordered together do not count one by one
+                wait = min(2 * wait, options.max_node_group_backoff_duration)
+            self._backoff[group] = (now + wait, wait)
+        return min((one.ordered + options.max_node_provision_time for one in self._cloud.upcoming()), default=None)

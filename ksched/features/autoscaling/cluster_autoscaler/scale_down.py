@@ -1,0 +1,238 @@
+"""Which nodes are unneeded, since when, and how they are removed (cluster-autoscaler/core/scaledown)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from enum import Enum
+from typing import NamedTuple
+
+from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
+from ksched.features.autoscaling.drain import Drain, taint
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_daemon, is_mirror, local_volumes
+from ksched.framework.listers import Listers
+from ksched.objects import CPU, MEMORY
+from ksched.objects.core.pod import Pod
+from ksched.objects.gpu import GPU_MILLI
+from ksched.objects.machinery.meta import condition_of
+from ksched.sim.kernel import Kernel
+from ksched.tables import PodView
+
+# Which pods keep the cluster-autoscaler from removing their node (cluster-autoscaler/simulator/drainability/rules).
+SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+"""Annotation of a pod: "true" lets it go whatever it is, "false" keeps it."""
+SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
+"""Annotation with the names of volumes, by commas, whose content may be lost."""
+_REPLICATED = ("ReplicationController", "Job", "ReplicaSet", "StatefulSet")
+_SYSTEM = "kube-system"
+
+
+class Verdict(Enum):
+    """What the removal of its node means for a pod."""
+
+    STAYS = "goes with the node, nobody has to find a place for it"
+    MOVES = "is evicted and needs another place"
+    BLOCKS = "keeps the node"
+
+
+def verdict(pod: Pod, objects: Listers, options: ClusterAutoscalerOptions) -> Verdict:
+    """The first rule that says anything decides, in upstream's order."""
+    if is_mirror(pod) or is_daemon(pod) or pod.metadata.deletion_timestamp is not None:
+        return Verdict.STAYS
+    safe = pod.metadata.annotations.get(SAFE_TO_EVICT)
+    if safe == "true":
+        return Verdict.MOVES
+    owner = pod.metadata.controller
+    if owner is None or (options.skip_nodes_with_custom_controller_pods and owner.kind not in _REPLICATED):
+        return Verdict.BLOCKS
+    budgets = list(budgets_of(objects, pod))
+    if options.skip_nodes_with_system_pods and pod.namespace == _SYSTEM and not budgets:
+        return Verdict.BLOCKS
+    if safe == "false":
+        return Verdict.BLOCKS
+    if options.skip_nodes_with_local_storage:
+        safe_volumes = pod.metadata.annotations.get(SAFE_VOLUMES, "").split(",")
+        if any(volume not in safe_volumes for volume in local_volumes(pod)):
+            return Verdict.BLOCKS
+    if any((budget.status.disruptions_allowed or 0) < 1 for budget in budgets):
+        return Verdict.BLOCKS
+    return Verdict.MOVES
+
+
+TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
+"""Key of the taint on a node that is being removed."""
+DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+"""Annotation of a node that stays."""
+
+
+class Unneeded(NamedTuple):
+    """A node that could go: since when, and the pods that have to move."""
+
+    since: int
+    pods: tuple[PodView, ...]
+
+
+class ScaleDown:
+    """Keeps the list of unneeded nodes, and removes those that were on it long enough."""
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        client: Client,
+        snapshot: ClusterSnapshot,
+        cloud: Cloud,
+        options: ClusterAutoscalerOptions,
+    ) -> None:
+        self.unneeded: dict[str, Unneeded] = {}
+        self.going: dict[str, bool] = {}
+        """Nodes that are being removed, and whether their pods have to move."""
+        self.quiet_until = 0
+        """No node is removed before this."""
+        self._kernel = kernel
+        self._client = client
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._options = options
+        self._recheck: dict[str, int] = {}
+        """When nodes are looked at again whose pods had nowhere to go."""
+
+    def look(self) -> int | None:
+        """Find unneeded nodes and begin to remove what is due; returns when there may be more to do.
+
+        To be called inside ``snapshot.trying()``: the pods of an unneeded node are put elsewhere before the next node
+        is looked at, as they would be.
+        """
+        now, before = self._kernel.now, self.unneeded
+        self._recheck = {name: until for name, until in self._recheck.items() if until > now}
+        self.unneeded = {}
+        places = {name for name in self._snapshot.table.index if self._is_here(name) and name not in self.going}
+        for name in self._candidates(before):
+            pods = self._find_places(name, places)
+            if pods is not None:
+                places.discard(name)
+                self.unneeded[name] = Unneeded(before[name].since if name in before else now, pods)
+        if now >= self.quiet_until:
+            self._remove_due()
+        due = [max(one.since + self._patience(name) + 1, self.quiet_until) for name, one in self.unneeded.items()]
+        return min([time for time in (*due, *self._recheck.values()) if time > now], default=None)
+
+    def _patience(self, name: str) -> int:
+        """How long a node has to be unneeded."""
+        ready = condition_of(self._snapshot.table.nodes[self._snapshot.table.index[name]].status.conditions, "Ready")
+        is_ready = ready is None or ready.status == "True"
+        return self._options.scale_down_unneeded_time if is_ready else self._options.scale_down_unready_time
+
+    def _is_here(self, name: str) -> bool:
+        """Whether a node of the snapshot is there, and not only tried or on its way."""
+        node = self._snapshot.table.nodes[self._snapshot.table.index[name]]
+        return node.metadata.uid is not None
+
+    def _candidates(self, before: dict[str, Unneeded]) -> list[str]:
+        """Nodes of groups that are hardly used: empty ones first, then those that were unneeded before."""
+        found = [
+            name
+            for name in self._snapshot.table.index
+            if self._is_here(name)
+            and self._cloud.group_of(name) is not None
+            and name not in self.going
+            and name not in self._recheck
+            and self._may_go(name)
+        ]
+        return sorted(found, key=lambda name: (any(self._movable(name)), name not in before))
+
+    def _may_go(self, name: str) -> bool:
+        table = self._snapshot.table
+        row = table.index[name]
+        if table.nodes[row].metadata.annotations.get(DISABLED) == "true":
+            return False
+        return self.utilization(name) <= self._options.scale_down_utilization_threshold
+
+    def utilization(self, name: str) -> float:
+        """The share of a node that is requested: of its GPUs if it has any, else the larger of cpu and memory."""
+        table = self._snapshot.table
+        row = table.index[name]
+
+        def share(resource: str) -> float | None:
+            number = table.resources.get(resource)
+            offered = 0 if number is None else int(table.allocatable[number, row])
+            return int(table.requested[number, row]) / offered if offered else None
+
+        of_gpus = share(GPU_MILLI)
+        return max(share(CPU) or 0.0, share(MEMORY) or 0.0) if of_gpus is None else of_gpus
+
+    def _movable(self, name: str) -> Iterator[PodView]:
+        """Pods that would have to move, or keep the node."""
+        cutoff = self._options.expendable_pods_priority_cutoff
+        for pod in self._snapshot.pods_on(name):
+            if pod.priority >= cutoff and self._verdict(pod) is not Verdict.STAYS:
+                yield pod
+
+    def _verdict(self, pod: PodView) -> Verdict:
+        return verdict(pod.pod, self._snapshot.objects, self._options)
+
+    def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
+        """Put the node's pods on others; None, and nothing happens, if one cannot go or has nowhere to go."""
+        pods = tuple(self._movable(name))
+        if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods):
+            self._recheck[name] = self._kernel.now + self._options.unremovable_node_recheck_timeout
+            return None
+        others = places - {name}
+        with self._snapshot.trying() as keep:
+            for pod in pods:
+                self._snapshot.take_off(pod)
+            if all(self._snapshot.place(pod, others) is not None for pod in pods):
+                keep()
+                return pods
+        self._recheck[name] = self._kernel.now + self._options.unremovable_node_recheck_timeout
+        return None
+
+    # -- removal ----------------------------------------------------------------------------------------------
+
+    def _remove_due(self) -> None:
+        """Taint what was unneeded long enough: empty nodes in bulk, one at a time of those with pods."""
+        options, now = self._options, self._kernel.now
+        leaving = Counter(self._cloud.group_of(name) for name in self.going)
+        due = [name for name, one in self.unneeded.items() if one.since + self._patience(name) < now]
+        for name in sorted(due, key=lambda name: bool(self.unneeded[name].pods)):
+            group, drain = self._cloud.group_of(name) or "", bool(self.unneeded[name].pods)
+            if len(self.going) >= options.max_scale_down_parallelism:
+                break
+            if drain and sum(self.going.values()) >= options.max_drain_parallelism:
+                break
+            if self._cloud.spare(group) <= leaving[group]:
+                continue
+            leaving[group] += 1
+            self.going[name] = drain
+            del self.unneeded[name]
+            self.quiet_until = max(self.quiet_until, now + options.scale_down_delay_after_delete)
+            taint(self._client, name, TO_BE_DELETED, on=True)
+            self._kernel.call_later(options.node_delete_delay_after_taint, self._empty, name)
+
+    def _empty(self, name: str) -> None:
+        """The taint is known by now: see what runs there, and evict it."""
+        pods = list(self._movable(name))
+        if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods) or (pods and not self.going[name]):
+            self._emptied(name, False)  # a pod came in the meantime
+            return
+        Drain(
+            self._kernel,
+            self._client,
+            self._snapshot,
+            pods,
+            lambda gone: self._emptied(name, gone),
+            grace=self._options.max_graceful_termination,
+            patience=self._options.max_pod_eviction_time,
+        )
+
+    def _emptied(self, name: str, gone: bool) -> None:
+        del self.going[name]
+        if self._cloud.group_of(name) is None:
+            return
+        if gone:
+            self._cloud.give_back(name)
+            return
+        taint(PersistentClient(self._client), name, TO_BE_DELETED, on=False)
+        delay = self._options.scale_down_delay_after_failure
+        self.quiet_until = max(self.quiet_until, self._kernel.now + delay)

@@ -1,0 +1,216 @@
+"""How many nodes of which group would make room for the pods that wait (cluster-autoscaler/estimator)."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.samples import Samples, kind_of
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.features.autoscaling.trials import Trials
+from ksched.objects import CPU, MEMORY, allocatable_amounts
+from ksched.objects.core.node import Node
+from ksched.tables import PodView
+
+# Which node group grows, where several would help (cluster-autoscaler/expander).
+_GIB = 1 << 30
+_CPU_PRICE, _GIB_PRICE = 0.033174, 0.004446
+"""What an hour of a core and of a GiB is worth; the price of an option is held against that of its pods."""
+_STABILIZING = (500, 500 * (1 << 20))
+"""Millicores and bytes of a pod that is added on both sides, so that options for tiny pods can be told apart."""
+_PREFERRED = ((2, 1000), (6, 2000), (20, 4000), (60, 8000), (200, 16000))
+"""Millicores of the node that suits a cluster of up to so many nodes; more than the last want 32 cores."""
+
+
+class Option(NamedTuple):
+    """``nodes`` more nodes of ``group`` make room for ``pods``."""
+
+    group: str
+    nodes: int
+    pods: Sequence[PodView]
+
+
+class Market(NamedTuple):
+    """What expanders know beside the options: a node of each group, its price, priorities, the size of the cluster."""
+
+    shapes: Mapping[str, Node]
+    prices: Mapping[str, float]
+    priorities: Mapping[int, Sequence[str]]
+    nodes: int
+
+
+def best(names: Sequence[str], options: Sequence[Option], market: Market, draw: Callable[[int], int]) -> Option:
+    """The choice of several expanders, each among those that the one before left; what is left then is drawn."""
+    for name in names:
+        if name in _EXPANDERS and len(options) > 1:
+            options = _EXPANDERS[name](options, market)
+    return options[draw(len(options)) if len(options) > 1 else 0]
+
+
+def _least(options: Sequence[Option], cost: Callable[[Option], float]) -> list[Option]:
+    costs = [cost(option) for option in options]
+    return [option for option, one in zip(options, costs, strict=True) if one == min(costs)]
+
+
+def _most_pods(options: Sequence[Option], market: Market) -> list[Option]:
+    return _least(options, lambda option: -len(option.pods))
+
+
+def _least_nodes(options: Sequence[Option], market: Market) -> list[Option]:
+    return _least(options, lambda option: option.nodes)
+
+
+def _least_waste(options: Sequence[Option], market: Market) -> list[Option]:
+    """Least idle cpu and memory, as shares of what is added."""
+
+    def waste(option: Option) -> float:
+        offered = allocatable_amounts(market.shapes[option.group].status)
+        idle = 0.0
+        for resource in (CPU, MEMORY):
+            added = offered.get(resource, 0) * option.nodes
+            asked = sum(pod.requests.get(resource, 0) for pod in option.pods)
+            idle += (added - asked) / added if added else 0.0
+        return idle
+
+    return _least(options, waste)
+
+
+def _price(options: Sequence[Option], market: Market) -> list[Option]:
+    """Well spent money, on nodes of a size that suits the cluster (cluster-autoscaler/proposals/pricing.md)."""
+    preferred = next((cpu for nodes, cpu in _PREFERRED if market.nodes <= nodes), 32000)
+    stabilizing = _worth(*_STABILIZING)
+
+    def score(option: Option) -> float:
+        nodes = market.prices[option.group] * option.nodes
+        pods = sum(_worth(pod.requests.get(CPU, 0), pod.requests.get(MEMORY, 0)) for pod in option.pods)
+        amounts = allocatable_amounts(market.shapes[option.group].status)
+        cpu = max(amounts.get(CPU, 0), 1)
+        unfitness = max(preferred / cpu, cpu / preferred)
+        suppressed = (unfitness - 1) * (1 - math.tanh((option.nodes - 1) / 15)) + 1
+        if any("gpu" in resource for resource in amounts):
+            suppressed = 1000.0  # dear nodes are for pods that nothing else can run
+        return suppressed * (nodes + stabilizing) / (pods + stabilizing)
+
+    return _least(options, score)
+
+
+def _worth(cpu_milli: int, memory_b: int) -> float:
+    return cpu_milli / 1000 * _CPU_PRICE + memory_b / _GIB * _GIB_PRICE
+
+
+def _priority(options: Sequence[Option], market: Market) -> Sequence[Option]:
+    """Groups whose name matches a pattern of the highest priority; all where no name matches any."""
+    for _, patterns in sorted(market.priorities.items(), reverse=True):
+        found = [option for option in options if any(re.search(pattern, option.group) for pattern in patterns)]
+        if found:
+            return found
+    return options
+
+
+_EXPANDERS: dict[str, Callable[[Sequence[Option], Market], Sequence[Option]]] = {
+    "most-pods": _most_pods,
+    "least-nodes": _least_nodes,
+    "least-waste": _least_waste,
+    "price": _price,
+    "priority": _priority,
+}
+"""``random`` is what happens to those that are left."""
+
+
+Alike = Sequence[PodView]
+"""Pods that no filter can tell apart: if one fits nowhere, none does."""
+
+
+def alike(pods: Iterable[PodView]) -> list[Alike]:
+    """Pods by what filters see of them, each kind in the place of its first pod."""
+    kinds: dict[Hashable, list[PodView]] = {}
+    for pod in pods:
+        kinds.setdefault(kind_of(pod), []).append(pod)
+    return list(kinds.values())
+
+
+def without_room(snapshot: ClusterSnapshot, pods: Sequence[PodView]) -> list[PodView]:
+    """Those that fit on no node there is; the others are placed in the snapshot, pods of high priority first."""
+    left: list[PodView] = []
+    for kind in alike(sorted(pods, key=lambda pod: -pod.priority)):
+        placed = 0
+        while placed < len(kind) and snapshot.place(kind[placed]) is not None:
+            placed += 1
+        left += kind[placed:]
+    return left
+
+
+class Estimator:
+    """What each group could do for pods that wait."""
+
+    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._apart = snapshot.apart()
+        self._samples = Samples(snapshot, cloud)
+
+    def options(self, groups: Iterable[str], pods: Sequence[PodView], most: int) -> Iterator[Option]:
+        """The options that ``groups`` are, with at most ``most`` new nodes."""
+        kinds = [(kind, self._samples.groups_for(kind[0])) for kind in alike(pods)]
+        for group in groups:
+            fitting = [(kind, helped_by) for kind, helped_by in kinds if helped_by is None or group in helped_by]
+            # Where no pod minds what runs elsewhere, a table without the rest of the cluster is enough.
+            trials = self._snapshot if any(helped_by is None for _, helped_by in fitting) else self._apart
+            estimate = _Estimate(self._snapshot, trials, self._cloud, group, min(self._cloud.room(group), most))
+            option = estimate.of([kind for kind, _ in fitting])
+            if option.nodes:
+                yield option
+
+
+class _Estimate:
+    """First-fit decreasing over new nodes of one group, with the scheduler's filters."""
+
+    def __init__(self, snapshot: ClusterSnapshot, trials: Trials, cloud: Cloud, group: str, most: int) -> None:
+        self._trials = trials
+        self._cloud = cloud
+        self._group = group
+        self._most = most
+        like = next((name for name in snapshot.table.index if cloud.group_of(name) == group), None)
+        self._own = snapshot.own_pods(like)
+        self._new: dict[str, None] = {}
+        """Names of the new nodes, in order."""
+        self._used: set[str] = set()
+        self._pods: list[PodView] = []
+
+    def of(self, kinds: Iterable[Alike]) -> Option:
+        """The nodes it takes for pods of these kinds, and which of them get a place."""
+        node = self._cloud.node(self._group, self._group)
+        with self._trials.trying():
+            for pods in sorted(kinds, key=lambda pods: -_share(pods[0], node)):
+                self._pack(pods)
+        return Option(self._group, len(self._used), self._pods)
+
+    def _pack(self, pods: Alike) -> None:
+        """Fill the nodes there are, then more, until a pod does not fit on an empty one."""
+        number = 0
+        while number < len(pods):
+            if self._new and self._place(pods[number]):
+                number += 1
+                continue
+            if len(self._new) == self._most or (self._new and next(reversed(self._new)) not in self._used):
+                return
+            name = f"{self._group}-new-{len(self._new)}"
+            self._trials.add_node(self._cloud.node(self._group, name), self._own)
+            self._new[name] = None
+
+    def _place(self, pod: PodView) -> bool:
+        node = self._trials.place(pod, self._new)
+        if node is None:
+            return False
+        self._used.add(node)
+        self._pods.append(pod)
+        return True
+
+
+def _share(pod: PodView, node: Node) -> float:
+    """What the pod takes of a node, cpu and memory added up."""
+    offered = allocatable_amounts(node.status)
+    return sum(pod.requests.get(name, 0) / offered[name] for name in (CPU, MEMORY) if offered.get(name))

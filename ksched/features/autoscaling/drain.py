@@ -1,0 +1,101 @@
+"""Emptying a node: its pods are evicted, as their disruption budgets allow, and it is waited for their end."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.objects.core.node import Node, Taint
+from ksched.objects.core.tolerations import NO_SCHEDULE
+from ksched.sim.kernel import SECOND, Kernel
+from ksched.tables import PodView
+
+RETRY = 10 * SECOND
+"""After this a refused eviction is tried again."""
+LOOK = 5 * SECOND
+"""How often it is looked whether the pods are gone."""
+HEADROOM = 30 * SECOND
+"""How much longer than its grace period a pod may take."""
+_GRACE_S = 30
+
+
+class Drain:
+    """Evicts ``pods`` of one node, then calls ``done(all are gone)``.
+
+    None of them gets longer than ``grace`` to end, and what no budget allows within ``patience`` is given up. Without
+    them each gets the time it asks for, and nothing is given up.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        client: Client,
+        snapshot: ClusterSnapshot,
+        pods: Iterable[PodView],
+        done: Callable[[bool], object],
+        *,
+        grace: int | None = None,
+        patience: int | None = None,
+    ) -> None:
+        self._kernel = kernel
+        self._client = client
+        self._snapshot = snapshot
+        self._done = done
+        self._grace = grace
+        self._give_up = None if patience is None else kernel.now + patience
+        self._left = {pod.uid: pod for pod in pods}
+        """Pods whose eviction is not accepted yet."""
+        self._going = dict(self._left)
+        self._failed = False
+        for pod in list(self._left.values()):
+            self._evict(pod)
+        if not self._left:
+            self._wait()
+
+    def _evict(self, pod: PodView) -> None:
+        own = pod.pod.spec.termination_grace_period_seconds
+        seconds = _GRACE_S if own is None else own
+        if self._grace is not None:
+            seconds = min(seconds, self._grace // SECOND)
+
+        def answered(result: object, error: ApiError | None) -> None:
+            if error is None or error.is_not_found or error.is_conflict:
+                del self._left[pod.uid]
+            elif self._give_up is None or self._kernel.now + RETRY < self._give_up:
+                self._kernel.call_later(RETRY, self._evict, pod)
+                return
+            else:
+                del self._left[pod.uid]
+                self._failed = True
+            if not self._left:
+                self._wait()
+
+        self._client.evict(pod.namespace, pod.name, answered, uid=pod.uid, grace_seconds=seconds)
+
+    def _wait(self) -> None:
+        """All evictions were answered: see whether the pods are gone, for as long as they may take."""
+        self._until = None if self._grace is None else self._kernel.now + self._grace + HEADROOM
+        self._look()
+
+    def _look(self) -> None:
+        if self._failed:
+            self._done(False)
+        elif not any(self._snapshot.table.node_of(uid) for uid in self._going):
+            self._done(True)
+        elif self._until is not None and self._kernel.now >= self._until:
+            self._done(False)
+        else:
+            self._kernel.call_later(LOOK, self._look)
+
+
+def taint(client: Client | PersistentClient, node_name: str, key: str, *, on: bool) -> None:
+    """Put a NoSchedule taint on a node, or take it off."""
+
+    def change(node: Node) -> Node:
+        others = tuple(one for one in node.spec.taints if one.key != key)
+        added = (Taint(key=key, effect=NO_SCHEDULE),) if on else ()
+        return node.replaced(spec=node.spec.replaced(taints=(*others, *added)))
+
+    client.patch(Node, None, node_name, change)

@@ -1,0 +1,172 @@
+"""Which nodes Karpenter would do without, or replace by a cheaper one (pkg/controllers/disruption)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.karpenter.options import KarpenterOptions
+from ksched.features.autoscaling.karpenter.packing import Claim, Packing
+from ksched.features.autoscaling.samples import Samples
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_of_node
+from ksched.objects.core.pod import Pod
+from ksched.objects.wellknown import DELETION_COST
+from ksched.tables import PodView
+
+DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
+"""Annotation of pods and nodes: "true" keeps the node."""
+_MOST_AT_ONCE = 100
+"""Nodes that are looked at together."""
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """A node that may be disrupted, and the pods that would have to move."""
+
+    name: str
+    pool: str
+    group: str
+    price: float
+    pods: tuple[PodView, ...]
+    cost: float
+    """Of the disruption: 1, and what the eviction of each pod costs."""
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether nothing is lost with the node but the node."""
+        return self.cost <= 1
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """Do without ``nodes``, once a machine of ``replacement`` is there if one is named."""
+
+    nodes: tuple[str, ...]
+    replacement: str | None = None
+
+
+class Consolidation:
+    """Finds commands: first empty nodes, then several nodes at once, then one."""
+
+    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, samples: Samples) -> None:
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._options = options
+        self._samples = samples
+
+    def candidate(self, name: str) -> Candidate | None:
+        """The node as a candidate, None if it, or one of its pods, must not be disrupted."""
+        group = self._cloud.group_of(name)
+        pool = None if group is None else self._options.pool_of(group)
+        if group is None or pool is None or self._cloud.spare(group) <= 0:
+            return None
+        snapshot = self._snapshot
+        if snapshot.table.nodes[snapshot.table.index[name]].metadata.annotations.get(DO_NOT_DISRUPT) == "true":
+            return None
+        pods = tuple(pod for pod in snapshot.pods_on(name) if not is_of_node(pod.pod) and not pod.terminating)
+        if any(self._keeps_node(pod.pod) for pod in pods):
+            return None
+        cost = 1 + sum(max(0.0, eviction_cost(pod)) for pod in pods)
+        return Candidate(name, pool, group, self._cloud.price(group), pods, cost)
+
+    def _keeps_node(self, pod: Pod) -> bool:
+        budgets = budgets_of(self._snapshot.objects, pod)
+        return pod.metadata.annotations.get(DO_NOT_DISRUPT) == "true" or any(
+            (budget.status.disruptions_allowed or 0) < 1 for budget in budgets
+        )
+
+    def find(
+        self, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
+    ) -> Command | None:
+        """The best command, if there is any.
+
+        ``allowed``: how many nodes each pool can lose now; ``places``: nodes that pods may move to.
+        """
+        by_worth = sorted(candidates, key=lambda one: -one.price / one.cost)
+        empty = _within([one for one in by_worth if one.is_empty], allowed)
+        if empty:
+            return Command(tuple(one.name for one in empty))
+        used = _within([one for one in by_worth if self._may_move(one)], allowed)
+        several = self._several(used[:_MOST_AT_ONCE], places)
+        if several is not None:
+            return several
+        return next((found for one in used if (found := self._without([one], places)) is not None), None)
+
+    def still_holds(
+        self, command: Command, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
+    ) -> Command | None:
+        """What is left of a command some time later: those of its nodes that are still empty, all, or nothing."""
+        there = _within([one for one in candidates if one.name in command.nodes], allowed)
+        if command.replacement is None and there and all(one.is_empty for one in there):
+            return Command(tuple(one.name for one in there))
+        if len(there) < len(command.nodes):
+            return None
+        found = self._without(there, places)
+        return command if found is not None and found.replacement == command.replacement else None
+
+    def _may_move(self, one: Candidate) -> bool:
+        return self._options.node_pools[one.pool].consolidation_policy != "WhenEmpty"
+
+    def _several(self, candidates: Sequence[Candidate], places: Collection[str]) -> Command | None:
+        """The largest number of the first candidates that can go together, by bisection."""
+        low, high, found = 2, len(candidates), None
+        while low <= high:
+            middle = (low + high) // 2
+            command = self._without(candidates[:middle], places)
+            if command is None:
+                high = middle - 1
+            else:
+                low, found = middle + 1, command
+        return found
+
+    def _without(self, candidates: Sequence[Candidate], places: Collection[str]) -> Command | None:
+        """What it takes to do without these nodes; None if their pods need more than one machine that costs less."""
+        names = tuple(one.name for one in candidates)
+        moving = [pod for one in candidates for pod in one.pods]
+        with self._snapshot.trying():
+            for pod in moving:
+                self._snapshot.take_off(pod)
+            packing = Packing(self._snapshot, self._cloud, self._options, self._samples, most=1)
+            packing.place(moving, set(places).difference(names))
+            if packing.left:
+                return None
+            if not packing.claims:
+                return Command(names)
+            (claim,) = packing.claims
+            return Command(names, claim.groups[0]) if self._is_cheaper(claim, candidates) else None
+
+    def _is_cheaper(self, claim: Claim, candidates: Sequence[Candidate]) -> bool:
+        """Whether a new machine saves money, and is not of a kind of which one could just stay."""
+        most = sum(one.price for one in candidates)
+        if len(candidates) > 1:
+            alike = [one.price for one in candidates if one.group in claim.groups and self._could_be(claim, one.group)]
+            most = min([most, *alike])
+        return self._cloud.price(claim.groups[0]) < most
+
+    def _could_be(self, claim: Claim, group: str) -> bool:
+        """Whether all pods of the claim fit on a machine of this group, too."""
+        with self._snapshot.trying():
+            for pod in claim.pods:
+                self._snapshot.take_off(pod)
+            self._snapshot.change_node(self._cloud.node(group, claim.name))
+            return all(self._snapshot.place(pod, [claim.name]) is not None for pod in claim.pods)
+
+
+def eviction_cost(pod: PodView) -> float:
+    """What it costs to evict a pod: 1, more or less by its deletion cost and its priority."""
+    cost = 1.0 + pod.priority / 2**25
+    with suppress(ValueError):  # an annotation that is no number says nothing
+        cost += float(pod.annotations.get(DELETION_COST, "0")) / 2**27
+    return min(max(cost, -10.0), 10.0)
+
+
+def _within(candidates: Sequence[Candidate], allowed: Mapping[str, int]) -> list[Candidate]:
+    """The candidates, in order, as long as their pools can lose one more."""
+    left, chosen = dict(allowed), []
+    for one in candidates:
+        if left[one.pool] > 0:
+            left[one.pool] -= 1
+            chosen.append(one)
+    return chosen

@@ -1,0 +1,103 @@
+"""Options of Karpenter, with the defaults of its release 1.14 (pkg/apis/v1/nodepool.go, pkg/operator/options)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, field_validator
+
+from ksched.objects.machinery.quantity import Quantity
+from ksched.sim.delays import Duration
+from ksched.sim.kernel import HOUR, SECOND
+
+_BUDGET = re.compile(r"(100|[0-9]{1,2})%|[0-9]+")
+
+
+class NodePool(BaseModel):
+    """A NodePool: which instance types (node groups) may be launched together, and how its nodes are disrupted."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    groups: tuple[str, ...] = Field((), description="its node groups; default: all that no other pool names")
+    weight: int = Field(0, ge=0, le=100, description="pools of higher weight are tried first")
+    limits: dict[str, str | int | float] = Field(
+        default_factory=dict, description="what its nodes may offer together: `{cpu: 1000, nodes: 20}`"
+    )
+    consolidation_policy: Literal["WhenEmpty", "WhenEmptyOrUnderutilized"] = Field(
+        "WhenEmptyOrUnderutilized", description="which nodes may be removed or replaced to save money"
+    )
+    consolidate_after: Duration | None = Field(
+        0, description="only once no pod came to the node or left it for so long; `Never`: not at all"
+    )
+    budgets: tuple[str, ...] = Field(
+        ("10%",), description="how many of its nodes may be going at once; the least counts"
+    )
+    expire_after: Duration | None = Field(720 * HOUR, description="a node of this age is replaced; `Never`: none is")
+
+    @field_validator("consolidate_after", "expire_after", mode="before")
+    @classmethod
+    def _never(cls, value: Any) -> Any:
+        return None if value == "Never" else value
+
+    @field_validator("budgets", mode="before")
+    @classmethod
+    def _numbers(cls, value: Any) -> Any:
+        return tuple(str(one) for one in value) if isinstance(value, list | tuple) else value
+
+    @field_validator("budgets")
+    @classmethod
+    def _budgets(cls, value: tuple[str, ...]) -> tuple[str, ...]:
+        for budget in value:
+            if not _BUDGET.fullmatch(budget):
+                raise ValueError(f"{budget!r} is no budget: write a number of nodes, or a share such as 10%")
+        return value
+
+    @field_validator("limits")
+    @classmethod
+    def _amounts(cls, value: dict[str, Any]) -> dict[str, Any]:
+        for amount in value.values():
+            Quantity.parse(amount)
+        return value
+
+    def may_go(self, nodes: int) -> int:
+        """How many of ``nodes`` the budgets let go at once; a share is rounded up."""
+        shares = [-(-int(one[:-1]) * nodes // 100) if one.endswith("%") else int(one) for one in self.budgets]
+        return min([nodes, *shares])
+
+
+class KarpenterOptions(BaseModel):
+    """Karpenter's settings and its NodePools."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    kind: Literal["karpenter"] = Field("karpenter", description="who scales")
+    batch_idle_duration: Duration = Field(
+        1 * SECOND, description="pods that wait are looked at together once no other came for so long"
+    )
+    batch_max_duration: Duration = Field(10 * SECOND, description="but after this in any case")
+    pools: dict[str, NodePool] = Field(
+        default_factory=dict, description="NodePools by name; default: one called `default` with all groups"
+    )
+
+    @property
+    def node_pools(self) -> dict[str, NodePool]:
+        """The NodePools there are."""
+        return self.pools or {"default": NodePool()}
+
+    def check_groups(self, groups: Collection[str]) -> None:
+        """ValueError where a pool names a group that is not there, or two pools have the same."""
+        named = [group for pool in self.pools.values() for group in pool.groups]
+        for group in named:
+            if group not in groups:
+                raise ValueError(f"there is no node group {group!r}; there are: {', '.join(groups)}")
+            if named.count(group) > 1:
+                raise ValueError(f"node group {group!r} is in two pools")
+        if sum(not pool.groups for pool in self.pools.values()) > 1:
+            raise ValueError("only one pool can have all the groups that no other names: give the others 'groups'")
+
+    def pool_of(self, group: str) -> str | None:
+        """The pool a node group is in."""
+        named = (name for name, pool in self.node_pools.items() if group in pool.groups)
+        return next(named, next((name for name, pool in self.node_pools.items() if not pool.groups), None))

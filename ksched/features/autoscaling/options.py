@@ -1,0 +1,111 @@
+"""What can be set about node groups and those who scale them: the key ``autoscaling:`` of an experiment file."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, NonNegativeFloat, NonNegativeInt, model_validator
+
+from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
+from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
+from ksched.features.autoscaling.karpenter.options import KarpenterOptions
+from ksched.objects.core.node import Taint
+from ksched.objects.core.tolerations import TAINT_EFFECTS
+from ksched.objects.machinery.quantity import Quantity
+from ksched.sim.delays import Constant, Delay
+from ksched.sim.kernel import MINUTE
+
+
+class GroupTaint(BaseModel):
+    """A taint of a group's nodes."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    key: str = Field(description="its key")
+    value: str | None = Field(None, description="its value")
+    effect: str = Field("NoSchedule", description="`NoSchedule`, `PreferNoSchedule` or `NoExecute`")
+
+    @model_validator(mode="after")
+    def _known(self) -> GroupTaint:
+        if self.effect not in TAINT_EFFECTS:
+            raise ValueError(f"effect {self.effect!r} is none of {', '.join(TAINT_EFFECTS)}")
+        return self
+
+    def as_taint(self) -> Taint:
+        """The same as nodes have it."""
+        return Taint(key=self.key, value=self.value, effect=self.effect)
+
+
+class NodeGroup(BaseModel):
+    """Machines of one kind that can be had at any time: an instance type, or an autoscaling group of a cloud."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    like: str | None = Field(None, description="a node of the trace whose resources, labels and taints they have")
+    resources: dict[str, str | int | float] = Field(
+        default_factory=dict, description="what a node offers, over what `like` says: `{cpu: 8, memory: 32Gi}`"
+    )
+    min: NonNegativeInt = Field(0, description="no autoscaler goes below so many nodes")
+    max: NonNegativeInt = Field(description="none goes beyond so many")
+    start: NonNegativeInt | None = Field(None, description="nodes there at the beginning; default: `min`")
+    price: NonNegativeFloat = Field(0.0, description="per node and hour, in any currency")
+    start_up: Delay = Field(
+        Constant(value=2 * MINUTE), description="from the order of a node until it takes pods: a delay"
+    )
+    zone: str | None = Field(None, description="label topology.kubernetes.io/zone of its nodes")
+    labels: dict[str, str] = Field(default_factory=dict, description="more labels of its nodes")
+    taints: tuple[GroupTaint, ...] = Field((), description="more taints of its nodes")
+
+    @property
+    def at_start(self) -> int:
+        """How many nodes there are at the beginning."""
+        return self.min if self.start is None else self.start
+
+    @model_validator(mode="after")
+    def _consistent(self) -> NodeGroup:
+        if self.like is None and "cpu" not in self.resources:
+            raise ValueError("say what its nodes are like: 'like: NODE' of the trace, or 'resources: {cpu: 8, ...}'")
+        for name, amount in self.resources.items():
+            if Quantity.parse(amount).nano < 0:
+                raise ValueError(f"{name} must not be negative")
+        if not self.min <= self.at_start <= self.max:
+            raise ValueError(f"min {self.min}, start {self.at_start} and max {self.max} must not fall")
+        return self
+
+
+def _by_name(value: Any) -> Any:
+    return {"kind": value} if isinstance(value, str) else value
+
+
+Scaler = Annotated[
+    Annotated[ClusterAutoscalerOptions | KarpenterOptions, Field(discriminator="kind")], BeforeValidator(_by_name)
+]
+
+
+class AutoscalingOptions(BaseModel):
+    """Node groups with prices, who scales them, and who moves pods. Without any of it nothing is scaled."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    groups: dict[str, NodeGroup] = Field(default_factory=dict, description="node groups by name")
+    scaler: Scaler | None = Field(
+        None,
+        description="`cluster-autoscaler` or `karpenter`, or a mapping with `kind` and options; without it groups stay",
+    )
+    descheduler: DeschedulerOptions | None = Field(None, description="evicts pods that would be better off elsewhere")
+    trace_nodes: bool | None = Field(
+        None, description="whether the trace's own nodes are there too; default: where there are no groups"
+    )
+
+    @property
+    def has_trace_nodes(self) -> bool:
+        """Whether the nodes of the trace are there."""
+        return not self.groups if self.trace_nodes is None else self.trace_nodes
+
+    @model_validator(mode="after")
+    def _consistent(self) -> AutoscalingOptions:
+        if self.scaler is not None:
+            if not self.groups:
+                raise ValueError("there is nothing to scale: name node groups under 'groups'")
+            self.scaler.check_groups(self.groups)
+        return self

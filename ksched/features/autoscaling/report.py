@@ -1,0 +1,64 @@
+"""What the nodes of a run cost, where it has node groups."""
+
+from __future__ import annotations
+
+import math
+
+from ksched.accounting import states
+from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.registry import metric
+
+_HOUR_US = 3_600_000_000
+
+
+def _total(run: RunTables, *, priced: bool) -> float:
+    """Node-hours that were paid for, or what they cost; NaN without node groups."""
+    costs = run.optional("node_costs")
+    if costs is None:
+        return math.nan
+    hours = (costs["t_to_us"] - costs["t_from_us"]) / _HOUR_US
+    return float((hours * costs["price_per_hour"] if priced else hours).sum())
+
+
+@metric("cost", title="Cost", unit="money", better="lower")
+def cost(run: RunTables) -> float:
+    """What the nodes of all node groups cost from their order until they were given back, in the currency of their
+    prices; not defined without node groups."""
+    return _total(run, priced=True)
+
+
+@metric("cost_per_finished_pod", title="Cost per finished pod", unit="money", better="lower")
+def cost_per_finished_pod(run: RunTables) -> float:
+    """The cost over the number of replicas that ran to their end."""
+    finished = int((run.replicas["state"] == states.COMPLETED).sum())
+    return _total(run, priced=True) / finished if finished else math.nan
+
+
+@metric("node_hours", title="Node-hours", unit="h", better="lower")
+def node_hours(run: RunTables) -> float:
+    """Hours paid for, over all nodes of node groups."""
+    return _total(run, priced=False)
+
+
+@metric("nodes_mean", title="Nodes, mean", unit="nodes", better="lower")
+def nodes_mean(run: RunTables) -> float:
+    """Nodes of node groups that were paid for, on average over the run."""
+    return _total(run, priced=False) / (run.run.t_end_us / _HOUR_US) if run.run.t_end_us else math.nan
+
+
+COSTS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
+
+
+# The columns of the tables that runs with node groups have.
+NODE_COSTS = Table(
+    "node_costs",
+    "One row per node that was paid for, in order of its order, where the experiment has `autoscaling` with groups.",
+    (
+        Column("node", "text", "Name."),
+        Column("group", "text", "Its node group."),
+        Column("price_per_hour", "number", "What it costs.", "currency of the experiment per hour"),
+        time_column("t_from_us", "When it was ordered."),
+        time_column("t_to_us", "When it was given back, or the run ended."),
+    ),
+)

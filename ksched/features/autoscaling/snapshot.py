@@ -1,0 +1,185 @@
+"""The cluster as an autoscaler sees it: a picture of its own that follows the api-server's watches."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.framework_objects import start_informers
+from ksched.features.autoscaling.trials import Trials, unplaced
+from ksched.framework import SchedulerConfiguration
+from ksched.framework.cache import SchedulerCache, node_table
+from ksched.framework.listers import Listers
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.gpu import device_indices
+from ksched.objects.machinery.meta import condition_of
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.objects.wellknown import FAILED, FINISHED, MIRROR_POD
+from ksched.tables import PodView
+
+
+# What autoscalers and the descheduler ask about pods before they move them.
+def is_daemon(pod: Pod) -> bool:
+    """Whether a DaemonSet made the pod."""
+    owner = pod.metadata.controller
+    return owner is not None and owner.kind == "DaemonSet"
+
+
+def is_mirror(pod: Pod) -> bool:
+    """Whether the pod stands for a static one."""
+    return MIRROR_POD in pod.metadata.annotations
+
+
+def is_of_node(pod: Pod) -> bool:
+    """Whether the pod belongs to its node and does not move to another."""
+    return is_mirror(pod) or is_daemon(pod)
+
+
+def local_volumes(pod: Pod) -> Iterator[str]:
+    """Names of the volumes whose content stays on the node: hostPath, and emptyDir on disk."""
+    for volume in pod.spec.volumes:
+        if volume.host_path is not None or (
+            volume.empty_dir is not None and volume.empty_dir.get("medium") != "Memory"
+        ):
+            yield volume.name or ""
+
+
+def budgets_of(objects: Listers, pod: Pod) -> Iterable[PodDisruptionBudget]:
+    """The disruption budgets that cover a pod."""
+    for budget in objects.list(PodDisruptionBudget, pod.namespace or "default"):
+        selector = budget.spec.selector
+        if selector is not None and LabelSelectorMatcher(selector).matches(pod.metadata.labels):
+            yield budget
+
+
+class ClusterSnapshot(Trials):
+    """``on_change`` is called after every change that may matter to an autoscaler."""
+
+    def __init__(
+        self,
+        client: Client,
+        configuration: SchedulerConfiguration,
+        *,
+        seed: int,
+        on_change: Callable[[], object] = lambda: None,
+    ) -> None:
+        self._cache = SchedulerCache(node_table(configuration.kubernetes.features))
+        super().__init__(self._cache.table, configuration, Listers(), seed)
+        self.pending: dict[str, PodView] = {}
+        """Pods without a node, by uid, in order of creation."""
+        self.failed: dict[str, Pod] = {}
+        """Pods that have failed and are still there, by uid."""
+        self.last_pod_event: dict[str, int] = {}
+        """By node, when a pod last came to it or left it (ns); at first when it joined."""
+        self._kernel = client.api.kernel
+        self._configuration = configuration
+        self._seed = seed
+        self._on_change = on_change
+        self.on_waiting: Callable[[], object] = lambda: None
+        """Called after the scheduler has found no node for a pod that it had not looked at before."""
+        start_informers(client, self.objects, self.table.namespaces, lambda event, old, new: on_change())
+        client.informer(Node, on_add=self._node_added, on_update=self._node_changed, on_delete=self._node_gone)
+        client.informer(Pod, on_add=self._pod_added, on_update=self._pod_changed, on_delete=self._pod_gone)
+
+    def apart(self) -> Trials:
+        """The same filters over an empty table: for pods to which it does not matter what runs elsewhere."""
+        features = self._configuration.kubernetes.features
+        return Trials(node_table(features), self._configuration, self.objects, self._seed)
+
+    def pods_on(self, node_name: str) -> list[PodView]:
+        """Pods of a node that have not ended, in the order they came."""
+        return [placed.pod for placed in self.table.pods_on(node_name)]
+
+    def own_pods(self, node_name: str | None) -> list[Pod]:
+        """Pods that belong to a node, as every node like it has them: static ones and those of DaemonSets."""
+        return [pod.pod for pod in self.pods_on(node_name or "") if is_of_node(pod.pod)]
+
+    def waiting(self) -> list[PodView]:
+        """Pods that the scheduler found no node for, in order of creation.
+
+        Not those for which it makes room, nor those that belong to a node which is not ready for them.
+        """
+        return [
+            pod
+            for pod in self.pending.values()
+            if is_unschedulable(pod.pod)
+            and not pod.terminating
+            and not pod.pod.status.nominated_node_name
+            and not is_of_node(pod.pod)
+        ]
+
+    # -- following the cluster --------------------------------------------------------------------------------
+
+    def _node_added(self, node: Node) -> None:
+        self._cache.add_node(node)
+        self.last_pod_event[node.name] = self._kernel.now
+        self._on_change()
+
+    def _node_changed(self, old: Node, new: Node) -> None:
+        self._cache.update_node(new)
+        self._on_change()
+
+    def _node_gone(self, node: Node) -> None:
+        self._cache.remove_node(node.name)
+        del self.last_pod_event[node.name]
+        self._on_change()
+
+    def _pod_added(self, pod: Pod) -> None:
+        if pod.spec.node_name:
+            self._assigned(pod)
+        else:
+            self.pending[pod.metadata.uid or ""] = PodView(pod)
+
+    def _pod_changed(self, old: Pod, new: Pod) -> None:
+        uid = new.metadata.uid or ""
+        if new.status.phase in FINISHED:
+            if old.status.phase not in FINISHED:
+                self._pod_gone(new)
+                if new.status.phase == FAILED:
+                    self.failed[uid] = new
+        elif new.spec.node_name:
+            self._assigned(new)
+        elif uid in self.pending:
+            self.pending[uid].pod = new
+            if is_unschedulable(new) and not is_unschedulable(old):
+                self._on_change()
+                self.on_waiting()
+
+    def _assigned(self, pod: Pod) -> None:
+        uid, node_name = pod.metadata.uid or "", pod.spec.node_name or ""
+        known = self.pending.pop(uid, None)
+        if known is None and self.table.node_of(uid) == node_name:
+            if not self._counts_differently(pod):
+                self._cache.renew_pod(pod)
+                return
+            self._cache.remove_pod(uid)
+        # Its view is of a pod without a node, so that it can be tried elsewhere.
+        view = known if known is not None else PodView(unplaced(pod))
+        self.table.add_pod(view, node_name, device_indices(pod) or None)
+        self._cache.renew_pod(pod)
+        self._pod_event(node_name)
+
+    def _counts_differently(self, pod: Pod) -> bool:
+        """Whether a pod has other labels than it is counted by, or is being deleted now."""
+        uid, now = pod.metadata.uid, pod.metadata
+        before = next(other.pod.metadata for other in self.pods_on(pod.spec.node_name or "") if other.uid == uid)
+        return before.labels != now.labels or (before.deletion_timestamp is None) != (now.deletion_timestamp is None)
+
+    def _pod_gone(self, pod: Pod) -> None:
+        uid = pod.metadata.uid or ""
+        if self.failed.pop(uid, None) is None and self.pending.pop(uid, None) is None:
+            self._cache.remove_pod(uid)
+            self._pod_event(pod.spec.node_name or "")
+
+    def _pod_event(self, node_name: str) -> None:
+        if node_name in self.last_pod_event:
+            self.last_pod_event[node_name] = self._kernel.now
+        self._on_change()
+
+
+def is_unschedulable(pod: Pod) -> bool:
+    """Whether the scheduler has said that there is no node for a pod."""
+    condition = condition_of(pod.status.conditions, "PodScheduled")
+    return condition is not None and condition.status == "False" and condition.reason == "Unschedulable"

@@ -1,0 +1,1 @@
+"""Measurements of a control plane that has latencies or faults, and of pod start-up."""

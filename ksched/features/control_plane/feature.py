@@ -1,0 +1,114 @@
+"""Table ``control_plane``: how busy api-server, etcd and scheduler were from sample to sample.
+
+Only runs with latencies or faults have it.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.kubelet import StartUp
+from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.framework import Decision
+from ksched.objects import Pod
+from ksched.runs.recording.columns import NEVER, numbers
+from ksched.runs.recording.pod_log import Ints, PodLog
+
+_QUEUES = ("active_pods", "backoff_pods", "unschedulable_pods")
+
+
+class LoadLog:
+    """A row per sample: counts since the one before, and the scheduler's queues as they are."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        assert cluster.api.load is not None
+        self._load = cluster.api.load
+        self._schedulers = cluster.schedulers
+        self._rows: list[dict[str, int | float | None]] = []
+
+    def sample(self, t_us: int) -> None:
+        """Close a row now."""
+        counts, write_ns = self._load.take()
+        lengths = np.sum([scheduler.queue.lengths() for scheduler in self._schedulers], axis=0).tolist()
+        mean, p99 = (float(np.mean(write_ns)), float(np.percentile(write_ns, 99))) if write_ns else (None, None)
+        self._rows.append(
+            {
+                "t_us": t_us,
+                **counts,
+                "etcd_writes": len(write_ns),
+                "etcd_write_mean_us": mean and mean / 1000,
+                "etcd_write_p99_us": p99 and p99 / 1000,
+                **dict(zip(_QUEUES, lengths, strict=True)),
+            }
+        )
+
+    def to_arrow(self) -> pa.Table:
+        """The table."""
+        kinds = {name: pa.float64() if name.startswith("etcd_write_") else pa.int64() for name in self._rows[0]}
+        return pa.Table.from_pylist(self._rows, schema=pa.schema(kinds))
+
+
+# Table ``startup``: where the time went from a pod's creation until it ran.
+#
+# Only runs in which scheduling, binding or starting a pod takes time have it.
+class StartupLog:
+    """Notes when the scheduler took up a pod and decided about it, and how long its images took.
+
+    The rest follows from the times in the table ``pods``, by whose rows pods are known here.
+    """
+
+    def __init__(self, cluster: Cluster, pods: PodLog) -> None:
+        self._pods = pods
+        self._kernel = cluster.kernel
+        self._decided, self._t_taken, self._t_decided = array("q"), array("q"), array("q")
+        self._pulled, self._pull = array("q"), array("q")
+        for scheduler in cluster.schedulers:
+            scheduler.on_decision.append(self._observer(scheduler))
+        cluster.kubelets.on_start_up.append(self._started)
+
+    def _observer(self, scheduler: Scheduler) -> Callable[[Decision], None]:
+        takes_time = not scheduler.config.decision.is_zero
+
+        def decided(decision: Decision) -> None:
+            row = self._pods.row(decision.pod.uid)
+            if decision.node is not None and row is not None:
+                now = self._kernel.now
+                self._decided.append(row)
+                self._t_taken.append((scheduler.cycle_began if takes_time else now) // 1000)
+                self._t_decided.append(now // 1000)
+
+        return decided
+
+    def _started(self, pod: Pod, start_up: StartUp) -> None:
+        row = self._pods.row(pod.metadata.uid or "")
+        if row is not None:
+            self._pulled.append(row)
+            self._pull.append((start_up.images_ns - start_up.sandbox_ns) // 1000)
+
+    def to_arrow(self) -> pa.Table:
+        """The table, a row for each pod that ever ran."""
+        created, bound, running = self._pods.start_times()
+        # A pod that came with its node's name was in no queue.
+        taken, decided = (_latest(self._decided, times, created) for times in (self._t_taken, self._t_decided))
+        pull = _latest(self._pulled, self._pull, np.zeros_like(created))
+        phases = {
+            "queue_us": taken - created,
+            "schedule_us": decided - taken,
+            "bind_us": bound - decided,
+            "pull_us": pull,
+            "start_us": running - bound - pull,
+        }
+        ran = pa.array(np.flatnonzero(running != NEVER))
+        return pa.table({"pod": self._pods.names(), "row": np.arange(len(created)), **phases}).take(ran)
+
+
+def _latest(rows: array[int], values: array[int], default: Ints) -> Ints:
+    """By row its last value, that of the attempt which succeeded."""
+    column = default.copy()
+    column[numbers(rows)] = numbers(values)
+    return column

@@ -1,0 +1,1 @@
+"""Fault injection: nodes, networks, the api-server and etcd fail at given times or rates."""

@@ -1,0 +1,154 @@
+"""Lets the parts of a cluster fail when an experiment says so, and keeps a record of it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+from hashlib import blake2b
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from ksched.cluster.apiserver.cacher import ADDED, WatchEvent
+from ksched.cluster.apiserver.selection import Selection
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.priorities import FAIL
+from ksched.features.faults.options import FaultsOptions, Rate, Scheduled, What
+from ksched.features.faults.targets import OfNodes, all_nodes
+from ksched.objects import Node
+
+if TYPE_CHECKING:
+    from ksched.cluster.cluster import Cluster
+
+
+# Faults that come by chance: each part fails by itself, and is repaired after a while.
+Begin = Callable[[Rate, list[str], int, str], object]
+"""Called with the rate, the parts that fail, for how long (ns), and what that is called."""
+
+
+class Rates:
+    """One rate of one run.
+
+    When a part fails and for how long is a hash of the seed, the part and how often it failed before. So it is the same
+    under every policy, whatever else happens.
+    """
+
+    def __init__(self, cluster: Cluster, number: int, rate: Rate, begin: Begin) -> None:
+        self._cluster = cluster
+        self._rate = rate
+        self._name = f"{cluster.seed}/faults/rates/{number}"
+        self._begin = begin
+        self._chosen: dict[str, bool] = {}
+        """Whether a node is of the share that may fail."""
+        self._known: set[str] = set()
+        """What fails together: parts, or the values of the label that nodes share."""
+        fault = rate.fault
+        if isinstance(fault, OfNodes):
+            nodes, revision = all_nodes(cluster)
+            chosen = set(fault.parts(cluster, self._name))
+            self._chosen = {node.name: fault.share is None or node.name in chosen for node in nodes}
+            for node in nodes:
+                self._add(node)
+            cluster.api.watch(Node, Selection(Node), revision, self._node_changed)
+        else:
+            for part in fault.parts(cluster, self._name):
+                self._wait(part, 0)
+
+    def _node_changed(self, event: WatchEvent) -> None:
+        if event.type == ADDED:
+            fault, name = self._rate.fault, event.object.name
+            assert isinstance(fault, OfNodes)
+            if name not in self._chosen:
+                self._chosen[name] = fault.takes(name, self._cluster, self._name)
+            self._add(event.object)
+
+    def _add(self, node: Node) -> None:
+        """A node is there: it may fail from now on."""
+        group = self._group(node)
+        if group is not None and group not in self._known:
+            self._known.add(group)
+            self._wait(group, 0)
+
+    def _group(self, node: Node) -> str | None:
+        """What the node fails with, itself if it fails alone; None if it is not meant."""
+        fault = self._rate.fault
+        assert isinstance(fault, OfNodes)
+        if not fault.means(node) or not self._chosen.get(node.name):
+            return None
+        return node.name if self._rate.together is None else node.metadata.labels.get(self._rate.together)
+
+    def _wait(self, part: str, count: int) -> None:
+        digest = blake2b(f"{self._name}/{part}/{count}".encode(), digest_size=16).digest()
+        chance = np.random.Generator(np.random.PCG64(int.from_bytes(digest)))
+        kernel = self._cluster.kernel
+        due = kernel.now + int(chance.standard_exponential() * self._rate.mtbf)
+        kernel.call_background(due, self._fail, part, count, self._rate.repair.sample(chance), priority=FAIL)
+
+    def _fail(self, part: str, count: int, lasts: int) -> None:
+        fault, together = self._rate.fault, self._rate.together
+        parts, called = [part], fault.target
+        if isinstance(fault, OfNodes):
+            parts = [node.name for node in all_nodes(self._cluster)[0] if self._group(node) == part]
+            called = f"node {part}" if together is None else f"{together.rpartition('/')[2]} {part}"
+        if parts and lasts:
+            self._begin(self._rate, parts, lasts, called)
+        self._cluster.kernel.call_background(
+            self._cluster.kernel.now + lasts, self._wait, part, count + 1, priority=FAIL
+        )
+
+
+@dataclass(slots=True)
+class FaultRecord:
+    """One fault that came about; ``end_ns`` is None while it lasts."""
+
+    begin_ns: int
+    end_ns: int | None
+    kind: str
+    target: str
+
+
+class Faults:
+    """The faults of one run."""
+
+    def __init__(self, cluster: Cluster, options: FaultsOptions) -> None:
+        self.records: list[FaultRecord] = []
+        self.missed = dict(enumerate(options.schedule))
+        """Those of the schedule that have not come about, by number: it is too early, or there was nothing to fail."""
+        self.over_at = 0
+        """When all that are under way will be over, but for those that stay for good (ns)."""
+        self._cluster = cluster
+        self._failed: Counter[tuple[str, str]] = Counter()
+        """By kind and part, of how many faults the part suffers."""
+        kernel = cluster.kernel
+        for number, entry in enumerate(options.schedule):
+            kernel.call_at(max(entry.at, kernel.now), self._begin_scheduled, number, entry, priority=FAIL)
+        for number, rate in enumerate(options.rates):
+            Rates(cluster, number, rate, self._begin)
+
+    def _begin_scheduled(self, number: int, entry: Scheduled) -> None:
+        parts = entry.fault.parts(self._cluster, f"faults/{number}")
+        if parts:
+            del self.missed[number]
+            self._begin(entry, parts, entry.lasts, entry.fault.target)
+
+    def _begin(self, what: What, parts: list[str], lasts: int | None, target: str) -> None:
+        kernel, fault = self._cluster.kernel, what.fault
+        record = FaultRecord(kernel.now, None, what.kind, target)
+        self.records.append(record)
+        for part in parts:
+            self._failed[what.kind, part] += 1
+            if self._failed[what.kind, part] == 1:
+                fault.begin(self._cluster, part)
+            if lasts is None:
+                fault.stay(self._cluster, part)
+        if lasts is not None:
+            self.over_at = max(self.over_at, kernel.now + lasts)
+            kernel.call_later(lasts, self._end, what, parts, record, priority=FAIL)
+
+    def _end(self, what: What, parts: list[str], record: FaultRecord) -> None:
+        record.end_ns = self._cluster.kernel.now
+        for part in parts:
+            self._failed[what.kind, part] -= 1
+            if not self._failed[what.kind, part]:
+                what.fault.end(self._cluster, part)

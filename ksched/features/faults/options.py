@@ -1,0 +1,112 @@
+"""The keys of ``faults`` in an experiment file."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+
+from ksched.cluster.kubelet.execution.progress import Checkpoints
+from ksched.features.faults.kinds import (
+    ApiserverRestart,
+    EtcdCrash,
+    EtcdPartition,
+    EtcdPause,
+    EtcdSlowDisk,
+    KubeletStall,
+    NodeCrash,
+    Partition,
+    SlowNetwork,
+    SlowRegistry,
+)
+from ksched.features.faults.targets import Fault, OfNodes
+from ksched.sim.delays import Delay, Duration
+
+
+class What(BaseModel):
+    """What fails: exactly one of the kinds."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
+
+    node_crash: NodeCrash | None = None
+    kubelet_stall: KubeletStall | None = None
+    partition: Partition | None = None
+    slow_network: SlowNetwork | None = None
+    apiserver_restart: ApiserverRestart | None = None
+    etcd_crash: EtcdCrash | None = None
+    etcd_pause: EtcdPause | None = None
+    etcd_partition: EtcdPartition | None = None
+    etcd_slow_disk: EtcdSlowDisk | None = None
+    slow_registry: SlowRegistry | None = None
+
+    @model_validator(mode="after")
+    def _is_one(self) -> What:
+        given = [name for name in What.model_fields if getattr(self, name) is not None]
+        if len(given) != 1:
+            kinds = ", ".join(What.model_fields)
+            said = f"both {given[0]} and {given[1]}" if given else "nothing"
+            raise ValueError(f"a fault is one of {kinds}; this says {said}")
+        return self
+
+    @property
+    def kind(self) -> str:
+        """The key of the kind."""
+        return next(name for name in What.model_fields if getattr(self, name) is not None)
+
+    @property
+    def fault(self) -> Fault:
+        """What is under that key."""
+        fault: Fault = getattr(self, self.kind)
+        return fault
+
+
+class Scheduled(What):
+    """A fault at a given time."""
+
+    at: Duration = Field(description="when it begins, from the start of the run")
+    lasts: Duration | None = Field(
+        None, alias="for", gt=0, description="how long it lasts; a crash may do without, and is for good then"
+    )
+
+    @model_validator(mode="after")
+    def _has_an_end(self) -> Scheduled:
+        if self.lasts is None and self.kind not in ("node_crash", "etcd_crash"):
+            raise ValueError(f"how long does {self.kind} last? Say it with for, as in 'for: 10m'")
+        return self
+
+
+def _with_days(value: object) -> object:
+    """A duration of which ``d`` may be a unit: times between failures are long."""
+    days = re.fullmatch(r"(\d+(?:\.\d+)?)d(.*)", value.strip()) if isinstance(value, str) else None
+    return value if days is None else f"{float(days[1]) * 24}h{days[2]}"
+
+
+class Rate(What):
+    """Faults that come by chance: the times between them are exponential, and each part fails by itself."""
+
+    mtbf: Annotated[Duration, BeforeValidator(_with_days)] = Field(
+        gt=0, description="mean time between two failures of one node, member or other part; `d` is a day"
+    )
+    repair: Delay = Field(description="how long each lasts")
+    together: str | None = Field(
+        None, description="label of nodes: all that share its value fail together, as `topology.kubernetes.io/zone`"
+    )
+
+    @model_validator(mode="after")
+    def _is_about_nodes(self) -> Rate:
+        if self.together is not None and not isinstance(self.fault, OfNodes):
+            raise ValueError(f"only nodes fail together, {self.kind} has none")
+        return self
+
+
+class FaultsOptions(BaseModel):
+    """What fails during a run. Every policy meets the same faults at the same times."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    schedule: tuple[Scheduled, ...] = Field((), description="faults at given times")
+    rates: tuple[Rate, ...] = Field((), description="faults that come by chance")
+    checkpoints: tuple[Checkpoints, ...] = Field(
+        (), description="what is kept of the run of a lost pod; the first that fits counts, and without one nothing is"
+    )

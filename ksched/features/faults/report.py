@@ -1,0 +1,73 @@
+"""Metrics over the table ``faults``, which runs with faults have."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+
+from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.registry import metric
+
+_API_SERVER = "apiserver_restart"
+_ETCD = ("etcd_crash", "etcd_pause", "etcd_partition")
+
+
+@metric("control_plane_down", title="Time without a control plane", unit="s", better="lower")
+def control_plane_down(run: RunTables) -> float:
+    """Seconds in which nothing could be written, as the api-server was down or most members of etcd were."""
+    faults = run.optional("faults")
+    if faults is None:
+        return math.nan
+    members = int(((run.run.config.get("cluster") or {}).get("etcd") or {}).get("members", 1))
+    ends = faults["t_end_us"].fillna(run.run.t_end_us)
+    changes = []
+    for begin, end, kind, target in zip(faults["t_begin_us"], ends, faults["kind"], faults["target"], strict=True):
+        if kind == _API_SERVER or kind in _ETCD:
+            part = kind if kind == _API_SERVER else target
+            changes += [(int(begin), 1, part), (int(end), -1, part)]
+    failed: Counter[str] = Counter()
+    since, seconds = None, 0.0
+    for time, change, part in sorted(changes):
+        failed[part] += change
+        dead = sum(count > 0 for name, count in failed.items() if name != _API_SERVER)
+        is_down = failed[_API_SERVER] > 0 or 2 * dead > members
+        if is_down and since is None:
+            since = time
+        elif since is not None and not is_down:
+            seconds, since = seconds + (time - since) / 1e6, None
+    return seconds
+
+
+# The columns of the tables that runs with faults have.
+FAULTS = Table(
+    "faults",
+    "One row per fault that came about, in order of time, where the experiment has `faults`.",
+    (
+        time_column("t_begin_us", "When it began."),
+        time_column("t_end_us", "When it was over; null: it lasted when the run ended."),
+        Column("kind", "text", "As the experiment calls it: node_crash, etcd_crash, ..."),
+        Column("target", "text", "What failed."),
+    ),
+)
+
+LOSSES = Table(
+    "losses",
+    "One row per pod that ran and was stopped before its end, in order of time, where the experiment has `faults`. The "
+    "work is what its successor has to repeat: 0 for pods that run until they are deleted.",
+    (
+        time_column("t_us", "When it was stopped."),
+        Column("pod", "text", "Namespace and name."),
+        Column("workload", "text", "As in `pods`."),
+        Column(
+            "cause",
+            "text",
+            "node_crash, unreachable_node (evicted from a node that was not heard of), preemption, eviction, "
+            "node_pressure, node_left (the trace removed the node), gang_restart, out_of_memory, deletion, "
+            "or Kubernetes' own word.",
+        ),
+        Column("run_s", "number", "Run time lost.", "s"),
+        Column("cpu_s", "number", "The same times its CPU request.", "CPU-seconds"),
+        Column("gpu_s", "number", "The same times its GPU request.", "GPU-seconds"),
+    ),
+)

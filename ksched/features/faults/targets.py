@@ -1,0 +1,140 @@
+"""What every kind of fault is: a few keys, and how a part of the cluster fails and is well again.
+
+A new kind is a class in a file of its own under ``kinds/`` and a key in ``options.py``.
+"""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+from typing import TYPE_CHECKING, Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, model_validator
+
+from ksched.cluster.apiserver.selection import Selection
+from ksched.objects import Node
+from ksched.objects.wellknown import ZONE_LABEL
+
+if TYPE_CHECKING:
+    from ksched.cluster.cluster import Cluster
+
+
+class Fault(BaseModel):
+    """One kind of fault. The injector never begins it for a part that has it already."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    @property
+    def target(self) -> str:
+        """What fails, in the words of the result table ``faults``."""
+        raise NotImplementedError
+
+    def parts(self, cluster: Cluster, draw: str) -> list[str]:
+        """The names of the parts of the cluster that fail, as of now; ``draw`` names what is left to chance."""
+        raise NotImplementedError
+
+    def begin(self, cluster: Cluster, part: str) -> None:
+        """Let one part fail."""
+        raise NotImplementedError
+
+    def end(self, cluster: Cluster, part: str) -> None:
+        """The part is well again."""
+        raise NotImplementedError
+
+    def stay(self, cluster: Cluster, part: str) -> None:
+        """The part has failed for good: what others will do about it."""
+
+
+# Which nodes a fault is about.
+class OfNodes(Fault):
+    """A fault of nodes: of those that have the name, the zone and the labels, all or a share."""
+
+    node: str | None = Field(None, description="the name of one node")
+    zone: str | None = Field(None, description="all nodes of a zone (label `topology.kubernetes.io/zone`)")
+    labels: dict[str, str] = Field({}, description="all nodes with these labels")
+    share: float | None = Field(None, gt=0, le=1, description="only this share of them, at least one, drawn by seed")
+
+    @model_validator(mode="after")
+    def _says_which(self) -> OfNodes:
+        if not self.target:
+            raise ValueError("which nodes? Give node, zone, labels or share; 'share: 1' is all")
+        return self
+
+    @property
+    def target(self) -> str:
+        named = [f"node {self.node}"] if self.node else []
+        named += [f"zone {self.zone}"] if self.zone else []
+        named += [f"{key}={value}" for key, value in self.labels.items()]
+        named += [f"{self.share * 100:g} % of nodes"] if self.share is not None else []
+        return ", ".join(named)
+
+    def parts(self, cluster: Cluster, draw: str) -> list[str]:
+        names = [node.name for node in all_nodes(cluster)[0] if self.means(node)]
+        if self.share is None:
+            return names
+        chosen = sorted(names, key=lambda name: _lot(name, cluster, draw))
+        return sorted(chosen[: max(1, round(self.share * len(names)))])
+
+    def takes(self, name: str, cluster: Cluster, draw: str) -> bool:
+        """Whether a node that joins later is of the share, drawn for itself."""
+        lot = _lot(name, cluster, draw)
+        return self.share is None or int.from_bytes(lot) < self.share * 2 ** (8 * len(lot))
+
+    def means(self, node: Node) -> bool:
+        """Whether the fault is about this node, leaving the share aside."""
+        labels = node.metadata.labels
+        wanted = self.labels if self.zone is None else {ZONE_LABEL: self.zone, **self.labels}
+        return self.node in (None, node.name) and wanted.items() <= labels.items()
+
+
+def _lot(name: str, cluster: Cluster, draw: str) -> bytes:
+    return blake2b(f"{cluster.seed}/{draw}/{name}".encode()).digest()
+
+
+def all_nodes(cluster: Cluster) -> tuple[list[Node], int]:
+    """The nodes there are, by name, and at which revision, whatever state the api-server is in."""
+    found: list[Any] = []
+    cluster.api.list_cached(Node, Selection(Node), lambda result, error: found.append(result))
+    return found[0].items, int(found[0].resource_version)
+
+
+# Which member of etcd a fault is about.
+class OfMember(Fault):
+    """A fault of one member of etcd."""
+
+    member: int = Field(1, ge=1, description="which member, from 1; `cluster: {etcd: {members: 3}}` says how many")
+
+    @property
+    def target(self) -> str:
+        return f"etcd member {self.member}"
+
+    def parts(self, cluster: Cluster, draw: str) -> list[str]:
+        return [str(self.member)]
+
+
+# Which clients of the api-server a fault is about: those on nodes, or a component of the control plane.
+_USERS = {"scheduler": "kube-scheduler", "controllers": "kube-controller-manager", "kube-proxy": "system:kube-proxy"}
+
+
+class OfClients(OfNodes):
+    """A fault between the api-server and nodes, or a component."""
+
+    component: Literal["scheduler", "controllers", "kube-proxy"] | None = Field(
+        None, description="a component instead of nodes"
+    )
+
+    @model_validator(mode="after")
+    def _is_one_of_both(self) -> OfClients:
+        if self.component and super().target:
+            raise ValueError(f"either nodes or a component: this says both {super().target} and {self.component}")
+        return self
+
+    @property
+    def target(self) -> str:
+        return self.component or super().target
+
+    def parts(self, cluster: Cluster, draw: str) -> list[str]:
+        return [self.component] if self.component else super().parts(cluster, draw)
+
+    def users(self, cluster: Cluster, part: str) -> list[str]:
+        """As whom a part speaks to the api-server."""
+        return [f"system:node:{part}"] if self.component is None else cluster.api.outages.users(_USERS[self.component])

@@ -1,0 +1,1 @@
+"""PodGroups for the gangs of a trace, and the record of how gangs started."""

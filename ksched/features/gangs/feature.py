@@ -1,0 +1,139 @@
+"""Pod groups for the gangs of a trace, where the policy schedules them as Kubernetes has them since v1.35."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
+
+import numpy as np
+import numpy.typing as npt
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.cluster.scheduler.attempt import Attempt
+from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.objects import KubeObject, PodSchedulingGroup, PodSpec, WorkloadReference
+from ksched.objects.apis.pod_groups import gang_of, workload_of
+from ksched.objects.wellknown import GANG, GANG_MIN
+from ksched.runs.recording.columns import NEVER
+from ksched.runs.recording.pod_log import PodLog
+from ksched.traces import Trace
+from ksched.traces.pod_templates import pods_of, with_pods
+from ksched.traces.replay import Arrival, Replay
+from ksched.traces.specs import object_name
+from ksched.traces.trace import column
+
+_GROUP = "pods"
+"""Name of the only group in each Workload."""
+
+
+def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
+    """The same arrivals; the pods of each gang name a group, which comes with the first of them.
+
+    ``standalone``: a PodGroup, as since v1.36, else one inside a Workload. A run goes through its replay once.
+    """
+    created: set[str] = set()
+
+    def changed(arrival: Arrival) -> Arrival:
+        told = pods_of(arrival.objects[0]).metadata.annotations
+        name = told.get(GANG)
+        if name is None:
+            return arrival
+        reference: dict[str, object]
+        if standalone:
+            reference = {"scheduling_group": PodSchedulingGroup(pod_group_name=name)}
+        else:
+            reference = {"workload_ref": WorkloadReference(name=name, pod_group=_GROUP)}
+        specs: dict[int, PodSpec] = {}  # pods of one template go on sharing their spec
+
+        def with_reference(spec: PodSpec) -> PodSpec:
+            return specs.setdefault(id(spec), spec.replaced(**reference))
+
+        objects = [with_pods(obj, lambda pod: {"spec": with_reference(pod.spec)}) for obj in arrival.objects]
+        groups: tuple[KubeObject, ...] = ()
+        if name not in created:
+            created.add(name)
+            least = int(told[GANG_MIN])
+            groups = (gang_of(name, least) if standalone else workload_of(name, _GROUP, least),)
+        return replace(arrival, objects=tuple(objects), groups=groups)
+
+    return replay.changed(changed)
+
+
+# Table ``groups``: when the pods of each gang found nodes and started, and what they held meanwhile.
+Ints = npt.NDArray[np.int64]
+
+_LATER = np.iinfo(np.int64).max
+"""Sorts what has not happened behind all else."""
+
+
+class GroupLog:
+    """One row for each workload whose pods start together, from the table of pods and what Permit held."""
+
+    def __init__(self, trace: Trace, schedulers: Iterable[Scheduler], pods: PodLog) -> None:
+        workloads = trace.workloads
+        least = column(workloads, "gang_min")
+        rows = (least > 1).nonzero()[0]
+        names, numbers = workloads.column("name"), column(workloads, "workload_id")
+        self._names = [object_name(names[row].as_py(), numbers.item(row)) for row in rows.tolist()]
+        self._least: Ints = least[rows].astype(np.int64)
+        self._pods = pods
+        self._held_ns: Counter[str] = Counter()
+        self._in_vain: Counter[str] = Counter()
+        self._in_vain_ns: Counter[str] = Counter()
+        for scheduler in schedulers:
+            scheduler.on_release.append(self._released)
+
+    def _released(self, attempt: Attempt, held_ns: int, allowed: bool) -> None:
+        workload = attempt.pod.workload
+        self._held_ns[workload] += held_ns
+        if not allowed:
+            self._in_vain[workload] += 1
+            self._in_vain_ns[workload] += held_ns
+
+    def to_arrow(self, end_us: int) -> pa.Table:
+        """The table ``groups`` of a run that is over, without gangs that never came."""
+        pods = self._pods.first_incarnations()
+        code = pc.fill_null(pc.index_in(pods.workload, pa.array(self._names, pa.string())), NEVER)
+        code = np.asarray(code.combine_chunks() if isinstance(code, pa.ChunkedArray) else code).astype(np.int64)
+        of_gangs = (code != NEVER) & pods.first
+        code = code[of_gangs]
+        came, size = np.unique(code, return_counts=True)
+        begins = np.cumsum(size) - size
+        # A trace may ask for more pods than a replay creates.
+        last = begins + np.minimum(self._least[came], size) - 1
+
+        def in_order(times: Ints) -> Ints:
+            times = np.where(times == NEVER, _LATER, times)[of_gangs]
+            return times[np.lexsort((times, code))]
+
+        created, bound, running = in_order(pods.created), in_order(pods.bound), in_order(pods.running)
+        complete = np.minimum(bound[last], end_us)
+        had_node = np.minimum(in_order(pods.bound), end_us)
+        left = np.where(pods.left == NEVER, end_us, pods.left)[of_gangs]
+        left = left[np.lexsort((np.where(pods.bound == NEVER, _LATER, pods.bound)[of_gangs], code))]
+        idle = np.maximum(np.minimum(np.repeat(complete, size), left) - had_node, 0)
+        names = [self._names[number] for number in came.tolist()]
+        held = np.array([self._held_ns[name] for name in names], dtype=np.int64) // 1000
+        attempts = np.maximum.reduceat(pods.attempts[of_gangs][np.argsort(code, kind="stable")], begins)
+        return pa.table(
+            {
+                "workload": pa.array(names, pa.string()),
+                "gang_min": pa.array(self._least[came], pa.int32()),
+                "pods": pa.array(size, pa.int32()),
+                "t_create_us": _times(created[begins]),
+                "t_first_node_us": _times(bound[begins]),
+                "t_complete_us": _times(bound[last]),
+                "t_first_start_us": _times(running[begins]),
+                "t_start_us": _times(running[last]),
+                "attempts": pa.array(attempts, pa.int32()),
+                "held_in_vain": pa.array([self._in_vain[name] for name in names], pa.int32()),
+                "held_in_vain_us": pa.array([self._in_vain_ns[name] // 1000 for name in names], pa.int64()),
+                "idle_us": pa.array(held + np.add.reduceat(idle, begins), pa.int64()),
+            }
+        )
+
+
+def _times(values: Ints) -> pa.Array:
+    return pa.array(values, mask=values == _LATER)

@@ -1,0 +1,1 @@
+"""Run-time models: pods run faster or slower depending on their node and its other pods."""

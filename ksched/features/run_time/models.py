@@ -1,0 +1,248 @@
+"""The run-time models that ship with ksched."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from ksched.cluster.kubelet.execution.work import Machine, RunningPod
+from ksched.documents import read_document
+from ksched.errors import InputError, nearest
+from ksched.features.run_time.options import Neighbours, Pairs
+from ksched.objects.resources import CPU
+from ksched.traces.csv_text import read_csv
+from ksched.traces.rows import Rows
+
+# A speed for each kind of node, from a table.
+SPEED: Final = "speed"
+GPU_MODEL: Final = "gpu_model"
+OF_POD: Final = ("app", "user", "queue", "model")
+"""Columns that are about the pod."""
+LABEL: Final = "label:"
+"""Before the name of a column that is a label of nodes; one with a slash in it needs none."""
+
+
+class Factors:
+    """Rows of (what has to hold, speed). The first that fits counts; where none does a pod runs at speed 1.
+
+    GPU models may be written in any case.
+    """
+
+    def __init__(self, rows: Sequence[tuple[Mapping[str, str], float]]) -> None:
+        self._rows = [
+            ({key: text.casefold() if key == GPU_MODEL else text for key, text in wanted.items()}, speed)
+            for wanted, speed in rows
+        ]
+
+    @classmethod
+    def of_table(cls, path: Path) -> Factors:
+        """From CSV, or from YAML or JSON with a list of rows or a map of GPU models."""
+        if path.suffix.lower() in (".yaml", ".yml", ".json"):
+            data = read_document(path, "a table of speeds").data
+            if isinstance(data, dict):
+                data = [{GPU_MODEL: str(model), SPEED: speed} for model, speed in data.items()]
+            if not isinstance(data, list) or not all(isinstance(row, dict) for row in data):
+                raise InputError("expected a map of GPU models or a list of rows", where=str(path), hint="{V100: 1}")
+            import pandas as pd  # only for such a file
+
+            from ksched.traces.jobs.table_files import rows_of
+
+            rows = rows_of(pd.DataFrame(data).astype(object), (SPEED,), called=str(path))
+        else:
+            rows = read_csv(path, (SPEED,))
+        return cls(_read(rows))
+
+    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
+        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
+        for wanted, speed in self._rows:
+            if all(_value(pod, node, key) == value for key, value in wanted.items()):
+                return speed
+        return 1.0
+
+
+def _value(pod: RunningPod, node: Machine, key: str) -> str | None:
+    if key == GPU_MODEL:
+        return node.gpu_model.casefold()
+    if key in OF_POD:
+        value: str | None = getattr(pod, key)
+        return value
+    return node.node.metadata.labels.get(key)
+
+
+def _condition(rows: Rows, key: str) -> str:
+    """What a column is about. Those of pods may be written in any case, labels are as they are."""
+    written = rows.names[key]
+    if key in (GPU_MODEL, *OF_POD):
+        return key
+    if written.startswith(LABEL) or "/" in written:
+        return written.removeprefix(LABEL)
+    raise InputError(
+        f"column {written!r} is none of {', '.join((SPEED, GPU_MODEL, *OF_POD))}",
+        where=rows.where,
+        hint=f"if it is a label of nodes, call it '{LABEL}{written}'; otherwise take it out",
+    )
+
+
+def _read(rows: Rows) -> list[tuple[dict[str, str], float]]:
+    speeds = rows.numbers(SPEED)
+    for row, speed in enumerate(speeds):
+        if not speed > 0:
+            raise rows.fault(row, SPEED, "is no speed", "write a number above 0: 0.5 takes twice as long")
+    conditions = {_condition(rows, key): rows.text(key).to_pylist() for key in rows.columns if key != SPEED}
+    return [
+        ({name: cells[row] for name, cells in conditions.items() if cells[row] is not None}, float(speed))
+        for row, speed in enumerate(speeds)
+    ]
+
+
+# Slowdown by what other pods take: in proportion, or where they want more than there is.
+class SlowedByNeighbours:
+    """Run time grows linearly with the share of the node that the others take."""
+
+    def __init__(self, options: Neighbours) -> None:
+        self._options = options
+
+    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
+        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
+        options, room = self._options, node.allocatable(self._options.resource)
+        if options.by == "usage":
+            taken = node.usage(options.resource) - pod.usage(options.resource)
+        else:
+            taken = node.requested(options.resource) - pod.requests.get(options.resource, 0)
+        return 1 / (1 + options.slowdown * taken / room) if room else 1.0
+
+
+class CpuShares:
+    """A node without enough cpu divides it by requests, as the kernel does by their weights in cgroups.
+
+    A pod that wants no more than its share has it all; what it leaves goes to the others in the same way. Its speed is
+    what it gets over what it wants.
+    """
+
+    def __init__(self) -> None:
+        self._node: Machine | None = None
+        self._got: dict[RunningPod, float] = {}
+
+    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
+        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
+        room, wanted = node.allocatable(CPU), pod.usage(CPU)
+        if not wanted or node.usage(CPU) <= room or not room:
+            return 1.0
+        if self._node is not node:  # asked once for each pod of the node, and the answer is for all
+            self._node, self._got = node, divided(node.pods, room)
+        return self._got[pod] / wanted
+
+
+def divided(pods: Sequence[RunningPod], room: float) -> dict[RunningPod, float]:
+    """How much of ``room`` millicores each pod gets."""
+    # The least weight is that of a container without a request: 2 shares, where a cpu has 1024.
+    weights = {pod: max(pod.requests.get(CPU, 0) * 1.024, 2.0) for pod in pods}
+    left = sum(weights.values())
+    got = {}
+    for pod in sorted(pods, key=lambda pod: pod.usage(CPU) / weights[pod]):
+        got[pod] = min(float(pod.usage(CPU)), room * weights[pod] / left)
+        room -= got[pod]
+        left -= weights[pod]
+    return got
+
+
+# Speeds as they were measured: of a job alone, and beside one other on the same GPU or node.
+_TURNS = 0.5
+"""The speed of two that were not measured together, or did not fit in the GPU's memory together: they take turns."""
+
+
+class Measured(NamedTuple):
+    """What was measured: ``job`` with so many ``gpus`` on ``gpu_model``, ``beside`` another or alone (None)."""
+
+    gpu_model: str
+    job: str
+    gpus: int
+    beside: str | None
+
+
+class MeasuredPairs:
+    """A job is the pod's ``model``, as Gavel's traces have it, or else its ``app``.
+
+    Pods with GPUs are neighbours where they share one, others where they share the node. Beside several, the slowdowns
+    by each are multiplied.
+    """
+
+    def __init__(self, speeds: Mapping[Measured, float], reference: str | None, where: str) -> None:
+        self._speeds = speeds
+        self._reference = None if reference is None else reference.casefold()
+        self._where = where
+        models = {measured.gpu_model for measured in speeds}
+        if self._reference is not None and self._reference not in models:
+            guess = nearest(self._reference, models)
+            raise InputError(
+                f"nothing was measured on {reference!r}",
+                where=where,
+                hint=f"did you mean {guess!r}?" if guess else f"GPU models there: {', '.join(sorted(models))}",
+            )
+
+    @classmethod
+    def of(cls, options: Pairs) -> MeasuredPairs:
+        """From the file that they name."""
+        path = Path(options.file)
+        if path.name.removesuffix(".gz").endswith(".json"):
+            from ksched.traces.formats.gavel import throughputs  # it imports pandas, which most runs need not
+
+            found = {Measured(*key): speed for key, speed in throughputs(path).items()}
+        else:
+            found = _of_table(path)
+        return cls(found, options.reference, str(path))
+
+    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
+        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
+        gpu_model, job = node.gpu_model.casefold(), _job(pod)
+        gpus = pod.gpu.count * pod.gang_min if pod.gpu is not None else 0
+        alone = self._measured(gpu_model, job, gpus, None)
+        if alone is None:
+            return 1.0  # not one of the jobs that were measured
+        if not alone:
+            raise InputError(
+                f"{job!r} does not run on {node.gpu_model}, and pod {pod.key} was placed on {node.name}",
+                where=self._where,
+                hint="let its pods ask for the GPU models on which it runs",
+            )
+        speed = 1.0
+        if self._reference is not None:
+            before = self._measured(self._reference, job, gpus, None)
+            speed = alone / before if before else 1.0
+        for other in neighbours:
+            if other.devices & pod.devices if pod.devices else other.gpu is None:
+                together = self._measured(gpu_model, job, gpus, _job(other))
+                speed *= together / alone if together else _TURNS
+        return speed
+
+    def _measured(self, gpu_model: str, job: str, gpus: int, beside: str | None) -> float | None:
+        """Where the GPU model or the number of GPUs was not told apart, what holds for all."""
+        for model in (gpu_model, ""):
+            for number in (gpus, 0):
+                found = self._speeds.get(Measured(model, job, number, beside))
+                if found is not None:
+                    return found
+        return None
+
+
+def _job(pod: RunningPod) -> str:
+    return pod.model or pod.app or ""
+
+
+def _of_table(path: Path) -> dict[Measured, float]:
+    rows = read_csv(path, ("job", "speed"))
+    speeds, gpus, _ = rows.numbers("speed"), *rows.integers("gpus")
+    cells = [rows.text(name).to_pylist() for name in ("gpu_model", "job", "beside")]
+    found, places = {}, {}
+    for row, (gpu_model, job, beside) in enumerate(zip(*cells, strict=True)):
+        if job is None or not speeds[row] >= 0:
+            raise rows.fault(row, "speed", "a row needs a job and a speed, 0 or more")
+        measured = Measured((gpu_model or "").casefold(), job, int(gpus[row]), beside)
+        found[measured], places[measured] = float(speeds[row]), row
+    for measured, row in places.items():
+        if measured._replace(beside=None) not in found:
+            raise rows.fault(
+                row, "beside", f"there is no speed of {measured.job!r} alone", "add a row with an empty cell for beside"
+            )
+    return found

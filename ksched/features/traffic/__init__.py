@@ -1,0 +1,1 @@
+"""Requests between workloads, through Services."""

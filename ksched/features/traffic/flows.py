@@ -1,0 +1,299 @@
+"""Requests between the workloads of a run, as rates: a rate holds until pods or rules change.
+
+Single requests are not followed. Each pod of the caller makes an equal part of them, and its node shares them out as it
+would single connections: evenly over the pods its rules name, or all to one pod where a client stays with one. What
+comes out are the numbers that single connections have on average.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.proxy.connections import UDP_TIMEOUT, Caller, Connections, is_listening
+from ksched.cluster.proxy.service_port import Backends, ServicePort
+from ksched.features.traffic.log import FAR, NOBODY, NODE, ZONE, Answer, TrafficLog
+from ksched.features.traffic.members import Members
+from ksched.features.traffic.options import Call, TrafficOptions
+from ksched.objects import Node, Pod
+from ksched.objects.wellknown import FINISHED, ZONE_LABEL
+from ksched.sim.kernel import SECOND
+from ksched.traces import Trace
+
+
+# Where the pods are that call and are called, counted so that a change costs the same in a cluster of any size.
+class Spread:
+    """How many of ``total`` backends listen, and how many of these by node and zone."""
+
+    def __init__(self, total: int, by_node: Counter[str], by_zone: Counter[str]) -> None:
+        self.total = total
+        self.listening = by_node.total()
+        self.by_node = by_node
+        self.by_zone = by_zone
+
+
+class Group:
+    """The pods of one name, or for calls from outside the cluster the nodes that take them in.
+
+    ``zones`` has those that run, by zone, node and uid; ``existing`` the uids of all that have not ended.
+    """
+
+    def __init__(self) -> None:
+        self.existing: set[str] = set()
+        self.zones: dict[str, dict[str, dict[str, Caller]]] = {}
+        self.counts: Counter[str] = Counter()
+        """How many run, by zone."""
+        self._places: dict[str, tuple[str, Caller]] = {}
+        """Zone of each that runs, by uid."""
+        self._nodes: dict[str, str] = {}
+        """Node by address."""
+        self._spreads: dict[int, tuple[Backends, Spread]] = {}
+
+    def __contains__(self, uid: str) -> bool:
+        return uid in self._places
+
+    def add(self, uid: str, caller: Caller, zone: str) -> None:
+        """One more runs."""
+        self.zones.setdefault(zone, {}).setdefault(caller.node, {})[uid] = caller
+        self.counts[zone] += 1
+        self._places[uid] = zone, caller
+        self._nodes[caller.ip] = caller.node
+        self._spreads.clear()
+
+    def remove(self, uid: str) -> None:
+        """It does not run any more."""
+        zone, caller = self._places.pop(uid)
+        there = self.zones[zone][caller.node]
+        del there[uid]
+        if not there:
+            del self.zones[zone][caller.node]
+        self.counts[zone] -= 1
+        self._nodes.pop(caller.ip, None)
+        self._spreads.clear()
+
+    def on(self, node: str, zone: str) -> dict[str, Caller]:
+        """Those that run on a node, by uid."""
+        return dict(self.zones.get(zone, {}).get(node, {}))
+
+    def spread(self, backends: Backends, zones: dict[str, str]) -> Spread:
+        """Which of these backends are pods of this group that listen, counted. ``zones``: that of each node."""
+        known = self._spreads.get(id(backends))
+        if known is None or known[0] is not backends:
+            found = (self._nodes.get(one.ip) for one in backends.values())
+            by_node = Counter(node for node in found if node is not None)
+            by_zone: Counter[str] = Counter()
+            for node, count in by_node.items():
+                by_zone[zones.get(node, "")] += count
+            known = backends, Spread(len(backends), by_node, by_zone)
+            if len(backends) > 1:
+                self._spreads[id(backends)] = known
+        return known[1]
+
+
+Shares = dict[Answer, float]
+Nodes = Mapping[str, Mapping[str, Caller]]
+"""Callers by node and uid."""
+
+
+class _Flow:
+    """The requests of one call."""
+
+    def __init__(self, number: int, call: Call, service: str) -> None:
+        self.number = number
+        self.call = call
+        self.service = service
+        self.since = call.begin
+        """Up to when requests are in the log."""
+        self.shares: Shares | None = None
+        """How they end, since then; None: not worked out yet."""
+
+
+class Traffic:
+    """All calls of a run. They are worked out when something changes, and only up to that moment."""
+
+    def __init__(self, cluster: Cluster, options: TrafficOptions, trace: Trace) -> None:
+        self.members = members = Members(trace, options.listed)
+        calls = [call for call in options.listed if members.has(call)]
+        self.services = members.services(calls, options.service)
+        """The Service in front of each workload that is called, by the name it is called by."""
+        self._kernel = cluster.kernel
+        self._proxies = cluster.proxies
+        self._machines = cluster.kubelets.by_node
+        self._options = options
+        self._log = TrafficLog(calls, options)
+        self._flows = [_Flow(number, call, self.services[call.called].key) for number, call in enumerate(calls)]
+        self._groups = {name: Group() for call in calls for name in (call.caller, call.called)}
+        """By name; None are the nodes, by which calls from outside come in."""
+        self._of_name: dict[str | None, list[_Flow]] = {name: [] for name in self._groups}
+        self._of_service: dict[str, list[_Flow]] = {}
+        for flow in self._flows:
+            for name in dict.fromkeys((flow.call.caller, flow.call.called)):
+                self._of_name[name].append(flow)
+            self._of_service.setdefault(flow.service, []).append(flow)
+        self._zones: dict[str, str] = {}
+        """Of all nodes."""
+        self._down: set[str] = set()
+        """Nodes whose machine has failed."""
+        self._connections = Connections(cluster.kernel, cluster.streams, cluster.proxies, lambda _: True, "traffic")
+        cluster.api.observe(Pod, self._pod_changed)
+        cluster.api.observe(Node, self._node_changed)
+        cluster.proxies.on_sync.append(self._rules_change)
+        cluster.kubelets.on_machine.append(self._machine_changed)
+
+    def finish(self) -> TrafficLog:
+        """What has become of all requests until now."""
+        self._settle(self._flows)
+        return self._log
+
+    # -- changes -----------------------------------------------------------------------------------------------
+
+    def _settle(self, flows: Sequence[_Flow]) -> None:
+        """Write down what these had until now; to be called before something about them changes."""
+        now = self._kernel.now
+        for flow in flows:
+            until = now if flow.call.end is None else min(now, flow.call.end)
+            if until > flow.since:
+                if flow.shares is None:
+                    flow.shares = self._shares(flow)
+                self._log.add(flow.number, flow.since, until, flow.shares)
+                flow.since = until
+            flow.shares = None
+
+    def _rules_change(self, services: frozenset[str]) -> None:
+        for service in sorted(services & self._of_service.keys()):
+            self._settle(self._of_service[service])
+
+    def _flows_at(self, node: str) -> list[_Flow]:
+        """Those that have to do with a node: by pods there, or by coming from outside."""
+        zone = self._zones.get(node, "")
+        names = [name for name, group in self._groups.items() if name is None or group.on(node, zone)]
+        return list(dict.fromkeys(flow for name in names for flow in self._of_name[name]))
+
+    def _machine_changed(self, node: str) -> None:
+        self._settle(self._flows_at(node))
+        if node in self._machines:
+            self._down.discard(node)  # its pods say themselves when they run again
+            self._take_in(node)
+        else:
+            self._down.add(node)
+            for group in self._groups.values():
+                for uid in group.on(node, self._zones.get(node, "")):
+                    group.remove(uid)
+
+    def _take_in(self, node: str) -> None:
+        """Let calls from outside come in by a node."""
+        outside = self._groups.get(None)
+        if outside is not None and node in self._zones and node not in outside:
+            outside.add(node, Caller(node, "0.0.0.0", outside=True), self._zones[node])
+
+    def _node_changed(self, event: WatchEvent) -> None:
+        node: str = event.object.name
+        zone = None if event.type == DELETED else event.object.metadata.labels.get(ZONE_LABEL, "")
+        before = self._zones.get(node)
+        if zone == before:
+            return
+        self._settle(self._flows_at(node))
+        if zone is not None:
+            self._zones[node] = zone
+        else:
+            del self._zones[node]
+        for group in self._groups.values() if before is not None else ():
+            for uid, caller in group.on(node, before or "").items():
+                group.remove(uid)
+                if zone is not None:
+                    group.add(uid, caller, zone)
+        if node not in self._down:
+            self._take_in(node)
+
+    def _pod_changed(self, event: WatchEvent) -> None:
+        pod: Pod = event.object
+        node = pod.spec.node_name or ""
+        for name in self.members.of(pod):
+            group, uid = self._groups.get(name), pod.metadata.uid or ""
+            if group is None:
+                continue
+            exists = event.type != DELETED and pod.status.phase not in FINISHED
+            runs = exists and is_listening(pod) and node not in self._down
+            if exists == (uid in group.existing) and runs == (uid in group):
+                continue
+            self._settle(self._of_name[name])
+            (group.existing.add if exists else group.existing.discard)(uid)
+            if uid in group:
+                group.remove(uid)
+            if runs:
+                group.add(uid, Caller(node, pod.status.pod_ip or ""), self._zones.get(node, ""))
+
+    # -- how requests end --------------------------------------------------------------------------------------
+
+    def _shares(self, flow: _Flow) -> Shares:
+        """How the requests of a call end as things are; {} while no pod calls or the called workload has no pods."""
+        callers, called = self._groups[flow.call.caller], self._groups[flow.call.called]
+        count = callers.counts.total()
+        shares: Shares = {}
+        if not called.existing:
+            return shares
+        if not count:  # clients outside the cluster call all the same, where no node takes them in
+            return {} if flow.call.caller else {Answer(NOBODY, self._options.retries + 1): 1.0}
+        quiet = round(count / flow.call.rate * SECOND)
+        for zone, nodes in callers.zones.items():
+            for some in self._alike(flow, nodes, quiet):
+                first = next(iter(next(iter(some.values())).values()))
+                port = self._port(first.node, flow)
+                backends = self._proxies.reach(first.node, port, outside=first.outside).backends if port else {}
+                number = callers.counts[zone] if some is nodes else sum(map(len, some.values()))
+                if port is None or not backends:
+                    _add(shares, [(Answer(NOBODY, self._options.retries + 1), 1.0)], number / count)
+                    continue
+                if self._stays(port, quiet):
+                    chosen = self._connections.choose(first, port, backends, quiet=quiet)
+                    backends = {chosen.address: chosen}
+                spread = called.spread(backends, self._zones)
+                _add(shares, self._ends(zone, some, number, spread), number / count)
+        return shares
+
+    def _alike(self, flow: _Flow, nodes: Nodes, quiet: int) -> Iterable[Nodes]:
+        """The callers of a zone, those together whose connections have the same pods to go to."""
+        if not nodes:
+            return ()
+        port = self._port(next(iter(nodes)), flow)
+        if port is not None and self._stays(port, quiet):
+            return [{node: {uid: caller}} for node, there in nodes.items() for uid, caller in there.items()]
+        if self._proxies.has_cut_off or (port is not None and port.differs_by_node(outside=flow.call.caller is None)):
+            return [{node: there} for node, there in nodes.items()]
+        return [nodes]
+
+    def _port(self, node: str, flow: _Flow) -> ServicePort | None:
+        ports = self._proxies.ports(node, flow.service)
+        return next((port for port in ports if port.protocol == flow.call.protocol), None)
+
+    def _stays(self, port: ServicePort, quiet: int) -> bool:
+        """Whether a client that calls this often stays with one pod."""
+        proxy = self._proxies.config
+        return (
+            (port.protocol == "UDP" and quiet < UDP_TIMEOUT)
+            or (port.affinity_ns is not None and quiet < port.affinity_ns)
+            or (proxy.mode == "ipvs" and proxy.scheduler == "sh")
+        )
+
+    def _ends(self, zone: str, nodes: Nodes, number: int, spread: Spread) -> Iterator[tuple[Answer, float]]:
+        """How the requests of callers on some nodes of a zone end, each connection with the same chances."""
+        both = nodes.keys() & spread.by_node.keys()
+        here = sum([len(nodes[node]) * spread.by_node[node] for node in both]) / number
+        near, far = spread.by_zone[zone] - here, spread.listening - spread.by_zone[zone]
+        left = 1.0
+        for tries in range(1, self._options.retries + 2):
+            for reached, listening in ((NODE, here), (ZONE, near), (FAR, far)):
+                if listening:
+                    yield Answer(reached, tries), left * listening / spread.total
+            left *= 1 - spread.listening / spread.total
+            if not left:
+                return
+        yield Answer(NOBODY, self._options.retries + 1), left
+
+
+def _add(shares: Shares, ends: Iterable[tuple[Answer, float]], part: float) -> None:
+    """Add how a ``part`` of the requests ends."""
+    for answer, share in ends:
+        shares[answer] = shares.get(answer, 0.0) + part * share

@@ -1,0 +1,133 @@
+"""The keys of ``traffic`` in an experiment file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    NonNegativeInt,
+    PositiveFloat,
+    ValidationError,
+    field_validator,
+    model_validator,
+)
+
+from ksched.cluster.proxy.service_port import HEADLESS
+from ksched.errors import nearest
+from ksched.objects.core.networking import SERVICE, Service, ServiceSpec
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.sim.delays import Duration
+from ksched.sim.kernel import MICROSECOND, MILLISECOND, MINUTE, SECOND
+
+
+def _bytes(value: Any) -> Any:
+    """``20Ki`` as a number, as Kubernetes writes quantities."""
+    return Quantity.parse(value).value() if isinstance(value, str) else value
+
+
+Bytes = Annotated[int, BeforeValidator(_bytes), Field(ge=0)]
+
+
+class Call(BaseModel):
+    """One workload that calls another."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    caller: str | None = Field(
+        None, description="who calls: the name or the `app` of workloads; default: clients outside the cluster"
+    )
+    called: str = Field(description="who is called, through a Service: the name or the `app` of workloads")
+    rate: PositiveFloat = Field(description="requests a second, of all pods of the caller together")
+    request: Bytes = Field(0, description="bytes of a request (`2Ki`)")
+    answer: Bytes = Field(0, description="bytes of an answer")
+    work: Duration = Field(0, description="how long the called pod takes for an answer")
+    protocol: Literal["TCP", "UDP"] = Field("TCP", description="UDP: all requests of a pod come from one socket")
+    begin: Duration = Field(0, description="virtual time of the first request")
+    end: Duration | None = Field(None, description="virtual time of the last request; default: the end of the run")
+
+    @model_validator(mode="after")
+    def _lasts(self) -> Call:
+        if self.end is not None and self.end <= self.begin:
+            raise ValueError("it ends before it begins")
+        return self
+
+
+class Latencies(BaseModel):
+    """How long a request and its answer are under way, by distance."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    node: Duration = Field(50 * MICROSECOND, description="between pods of one node")
+    zone: Duration = Field(250 * MICROSECOND, description="between nodes of one zone")
+    far: Duration = Field(1 * MILLISECOND, description="between zones")
+
+
+class TrafficOptions(BaseModel):
+    """Who calls whom in a run, and how the network between them is."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    calls: tuple[Call, ...] | str = Field(
+        (), description="the calls; or a file of Alibaba's microservice traces, MSCallGraph_*.csv"
+    )
+    sampled: float = Field(1.0, gt=0, le=1, description="which part of all calls such a file has")
+    request: Bytes = Field(0, description="bytes of a request of such a file, which does not say")
+    answer: Bytes = Field(0, description="bytes of an answer of such a file")
+    service: dict[str, Any] = Field(
+        {}, description="fields of the `spec` of all Services, such as `{trafficDistribution: PreferClose}`"
+    )
+    latency: Latencies = Field(Latencies(), description="how far apart pods are")
+    timeout: Duration = Field(1 * SECOND, description="how long a caller waits for a pod that does not answer")
+    retries: NonNegativeInt = Field(0, description="how often a caller tries again, before the request is lost")
+    interval: Annotated[Duration, Field(gt=0)] = Field(
+        1 * MINUTE, description="the time that a row of the table `traffic` is about"
+    )
+
+    @field_validator("service")
+    @classmethod
+    def _is_a_spec(cls, value: dict[str, Any]) -> dict[str, Any]:
+        """Checked as the api-server checks a Service."""
+        known = [field.alias or name for name, field in ServiceSpec.model_fields.items()]
+        for name in value:
+            if name not in known:
+                guess = nearest(name, known)
+                raise ValueError(f"a Service has no field {name!r}" + (f"; did you mean {guess!r}?" if guess else ""))
+        try:
+            service = Service.model_validate(
+                {"metadata": {"name": "called"}, "spec": {"ports": [{"port": 80}], **value}}
+            )
+        except ValidationError as error:
+            raise ValueError("; ".join(f"{one['loc'][-1]}: {one['msg']}" for one in error.errors())) from None
+        assert SERVICE.defaults is not None and SERVICE.rules is not None
+        service, errors = SERVICE.defaults(service), FieldErrors()
+        SERVICE.rules(errors, service)
+        if errors:
+            raise ValueError(errors.text)
+        if service.spec.cluster_ip == HEADLESS or service.spec.type == "ExternalName":
+            raise ValueError("kube-proxy has no rules for a Service without an IP of its own")
+        return value
+
+    @property
+    def listed(self) -> tuple[Call, ...]:
+        """The calls, once a file that lists them has been read."""
+        assert not isinstance(self.calls, str)
+        return self.calls
+
+    def located(self, folder: Path) -> TrafficOptions:
+        """The same with the calls that a file in ``folder`` lists."""
+        if not isinstance(self.calls, str):
+            return self
+        from ksched.traces.call_graph import read_call_graph  # workers, which read no such file, do without pandas
+
+        calls = tuple(
+            Call(**found, request=self.request, answer=self.answer)
+            for found in read_call_graph(folder / self.calls, sampled=self.sampled)
+        )
+        unread = {"sampled": 1.0, "request": 0, "answer": 0}
+        return self.model_copy(update={"calls": calls, **unread})

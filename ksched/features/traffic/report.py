@@ -1,0 +1,95 @@
+"""Metrics over the table ``traffic``: what a placement costs those who call each other."""
+
+from __future__ import annotations
+
+import math
+
+import numpy as np
+import pandas as pd
+
+from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.registry import metric
+
+GIB = 1 << 30
+
+
+@metric("lost_requests", title="Lost requests", unit="%", better="lower")
+def lost_requests(run: RunTables) -> float:
+    """Share of the requests between workloads that no pod answered."""
+    rows = run.optional("traffic")
+    if rows is None or not rows["requests"].sum():
+        return math.nan
+    return 100 * float(rows.loc[rows["reached"].isna(), "requests"].sum() / rows["requests"].sum())
+
+
+@metric("request_latency_mean", title="Request latency, mean", unit="s", better="lower")
+def request_latency_mean(run: RunTables) -> float:
+    """Mean time from a request to its answer, over those that were answered."""
+    rows = _answered(run)
+    return math.nan if rows is None else float(np.average(rows["latency_us"], weights=rows["requests"])) / 1e6
+
+
+@metric("request_latency_p99", title="Request latency, p99", unit="s", better="lower")
+def request_latency_p99(run: RunTables) -> float:
+    """Time within which 99 of 100 answered requests had their answer."""
+    rows = _answered(run)
+    if rows is None:
+        return math.nan
+    by_latency = rows.groupby("latency_us")["requests"].sum().sort_index().cumsum()
+    return float(by_latency.index[int(np.searchsorted(by_latency, 0.99 * by_latency.iloc[-1]))]) / 1e6
+
+
+@metric("traffic_between_nodes", title="Traffic between nodes", unit="GiB", better="lower")
+def traffic_between_nodes(run: RunTables) -> float:
+    """Bytes of requests and answers that left their node, those between zones included."""
+    rows = _answered(run)
+    return math.nan if rows is None else float(rows.loc[rows["reached"] != "node", "bytes"].sum()) / GIB
+
+
+@metric("traffic_between_zones", title="Traffic between zones", unit="GiB", better="lower")
+def traffic_between_zones(run: RunTables) -> float:
+    """Bytes of requests and answers that left their zone, which clouds charge for."""
+    rows = _answered(run)
+    return math.nan if rows is None else float(rows.loc[rows["reached"] == "far", "bytes"].sum()) / GIB
+
+
+def _answered(run: RunTables) -> pd.DataFrame | None:
+    """The rows of requests that were answered; None without any."""
+    rows = run.optional("traffic")
+    if rows is None:
+        return None
+    answered = rows[rows["reached"].notna()]
+    return answered if len(answered) else None
+
+
+OF_TRAFFIC = (
+    lost_requests,
+    request_latency_mean,
+    request_latency_p99,
+    traffic_between_nodes,
+    traffic_between_zones,
+)
+
+
+# The columns of ``traffic``, which runs with calls between workloads have.
+TRAFFIC = Table(
+    "traffic",
+    "One row per interval, caller, called workload and way in which requests ended, where the experiment has "
+    "`traffic`. Numbers are those that single requests have on average.",
+    (
+        time_column("t_us", "When the interval began."),
+        Column("caller", "text", "Who called; null: clients outside the cluster."),
+        Column("called", "text", "Who was called."),
+        Column(
+            "reached",
+            "text",
+            "Where the pod was that answered: on the caller's `node`, in its `zone`, or `far`, in another; null: "
+            "no pod answered, the requests are lost.",
+        ),
+        Column("tries", "integer", "How many connections it took.", "connections"),
+        Column("requests", "number", "Requests that ended so.", "requests"),
+        Column("latency_us", "integer", "What each of them took.", "us"),
+        Column("bytes", "number", "Sent and received by them.", "bytes"),
+    ),
+)

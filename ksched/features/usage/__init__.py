@@ -1,0 +1,1 @@
+"""The resources that pods use, as opposed to those they request."""

@@ -1,0 +1,280 @@
+"""Defaults of pod specs and volumes, and the helpers with which every kind fills in its own.
+
+What the api-server fills in when an object is written, before validation and independent of the cluster's state:
+upstream's pkg/apis/{core,apps,batch,storage,scheduling,discovery}/v1/defaults.go, v1.36. Defaults of admission plugins
+(tolerations, priorities, service accounts) and allocated values (cluster IPs, uids) belong to the api-server model.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from ksched.objects.core import setting_defaults
+from ksched.objects.core.volumes import (
+    VOLUME_SOURCES,
+    AzureDiskVolumeSource,
+    EphemeralVolumeSource,
+    ImageVolumeSource,
+    PersistentVolumeClaimSpec,
+    RBDVolumeSource,
+    Volume,
+    VolumeResourceRequirements,
+)
+from ksched.objects.machinery.base import IdentityCache, KubeModel
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.resources import CPU, HUGE_PAGES, MEMORY, containers_limits, containers_nano
+from ksched.objects.wellknown import DEFAULT_SCHEDULER
+
+if TYPE_CHECKING:  # the kinds' modules import this one
+    from ksched.objects.core.pod import (
+        Container,
+        ContainerPort,
+        EnvVar,
+        PodSpec,
+        PodTemplateSpec,
+        Probe,
+        ResourceRequirements,
+    )
+
+_M = TypeVar("_M", bound=KubeModel)
+_E = TypeVar("_E")
+_C = TypeVar("_C", bound="Container")
+_R = TypeVar("_R", "ResourceRequirements", VolumeResourceRequirements)
+
+
+def filled(model: _M, **defaults: Any) -> _M:
+    """``model`` with ``defaults`` where it has None (or an empty list); the same model when nothing is missing."""
+    missing = {name: value for name, value in defaults.items() if getattr(model, name) in (None, (), "")}
+    return model.replaced(**missing) if missing else model
+
+
+def having(model: _M, **values: Any) -> _M:
+    """``model`` with the values that are other objects than its own; the same model when all are its own."""
+    changed = {name: value for name, value in values.items() if getattr(model, name) is not value}
+    return model.replaced(**changed) if changed else model
+
+
+def each(items: tuple[_E, ...], rule: Callable[[_E], _E]) -> tuple[_E, ...]:
+    """``items`` after ``rule``; the same tuple when the rule changed none."""
+    new = tuple(rule(item) for item in items)
+    return new if any(a is not b for a, b in zip(items, new, strict=True)) else items
+
+
+def rounded(resources: dict[str, Quantity]) -> dict[str, Quantity]:
+    """A resource list rounded up to thousandths; the same dict when it is already."""
+    new = {name: quantity.rounded_up_to_milli() for name, quantity in resources.items()}
+    return new if any(new[name] is not resources[name] for name in new) else resources
+
+
+_template_specs: IdentityCache[PodSpec, PodSpec] = IdentityCache()
+_pod_specs: IdentityCache[PodSpec, PodSpec] = IdentityCache()
+
+
+def default_pod_spec(spec: PodSpec) -> PodSpec:
+    """The spec of a pod with its defaults; cached by identity."""
+    known = _pod_specs.get(spec)
+    if known is None:
+        known = _pod_specs.put(spec, _pod_spec(default_template_spec(spec)))
+        _pod_specs.put(known, known)
+    return known
+
+
+def default_template_spec(spec: PodSpec) -> PodSpec:
+    """The spec of a pod template with its defaults; cached by identity.
+
+    Requests are not taken from limits, nor host ports from container ports, before a pod is made of the template.
+    """
+    known = _template_specs.get(spec)
+    if known is None:
+        known = _template_specs.put(spec, _template_spec(spec))
+        _template_specs.put(known, known)
+    return known
+
+
+def default_template(template: PodTemplateSpec) -> PodTemplateSpec:
+    """A pod template with its defaults."""
+    return having(template, spec=default_template_spec(template.spec))
+
+
+def _pod_spec(spec: PodSpec) -> PodSpec:
+    host_network = bool(spec.host_network)
+    spec = having(
+        spec,
+        containers=each(spec.containers, lambda c: _container_of_pod(c, host_network)),
+        init_containers=each(spec.init_containers, lambda c: _container_of_pod(c, host_network)),
+    )
+    if spec.resources is not None and (spec.resources.limits or spec.resources.requests):
+        spec = having(spec, resources=_resources_of_pod(spec, spec.resources))
+    return filled(spec, enable_service_links=True)
+
+
+def _resources_of_pod(spec: PodSpec, resources: ResourceRequirements) -> ResourceRequirements:
+    """What the whole pod may take and requests.
+
+    Its limit for huge pages is that of its containers. It requests the cpu and memory that its containers request if
+    one does, else what its limits are.
+    """
+    requests = dict(resources.requests)
+    huge_pages = {
+        name: Quantity(nano)
+        for name, nano in containers_limits(spec).items()
+        if name.startswith(HUGE_PAGES) and name not in requests and name not in resources.limits
+    }
+    if huge_pages:
+        resources = resources.replaced(limits=resources.limits | huge_pages)
+    if not resources.limits:
+        return resources
+    of_containers = containers_nano(spec)
+    for name in (CPU, MEMORY):
+        if name not in requests and name in of_containers:
+            requests[name] = Quantity(of_containers[name])
+    requests |= {name: limit for name, limit in resources.limits.items() if name not in requests}
+    return resources if requests == resources.requests else resources.replaced(requests=requests)
+
+
+def _container_of_pod(container: Container, host_network: bool) -> Container:
+    resources = container.resources
+    missing = [name for name in resources.limits if name not in resources.requests]
+    if missing:
+        requests = resources.requests | {name: resources.limits[name] for name in missing}
+        container = container.replaced(resources=resources.replaced(requests=requests))
+    if host_network:
+        container = having(container, ports=each(container.ports, _host_port))
+    return container
+
+
+def _host_port(port: ContainerPort) -> ContainerPort:
+    return port if port.host_port or port.container_port is None else port.replaced(host_port=port.container_port)
+
+
+def _template_spec(spec: PodSpec) -> PodSpec:
+    spec = having(
+        spec,
+        containers=each(spec.containers, _container),
+        init_containers=each(spec.init_containers, _container),
+        ephemeral_containers=each(spec.ephemeral_containers, _container),
+        overhead=rounded(spec.overhead),
+        volumes=each(spec.volumes, _volume),
+        resources=spec.resources and _rounded_requirements(spec.resources),
+    )
+    # serviceAccount is the old name of the same field.
+    account = spec.service_account_name or spec.service_account
+    if account:
+        spec = having(spec, service_account_name=account, service_account=account)
+    return filled(
+        spec,
+        dns_policy="ClusterFirst",
+        restart_policy="Always",
+        security_context={},
+        termination_grace_period_seconds=30,
+        scheduler_name=DEFAULT_SCHEDULER,
+    )
+
+
+def _rounded_requirements(resources: _R) -> _R:
+    return having(resources, limits=rounded(resources.limits), requests=rounded(resources.requests))
+
+
+def _container(container: _C) -> _C:
+    container = having(
+        container,
+        resources=_rounded_requirements(container.resources),
+        ports=each(container.ports, lambda port: filled(port, protocol="TCP")),
+        env=each(container.env, _variable),
+        lifecycle=setting_defaults.lifecycle(container.lifecycle),
+        liveness_probe=container.liveness_probe and _probe(container.liveness_probe),
+        readiness_probe=container.readiness_probe and _probe(container.readiness_probe),
+        startup_probe=container.startup_probe and _probe(container.startup_probe),
+    )
+    return filled(
+        container,
+        termination_message_path="/dev/termination-log",
+        termination_message_policy="File",
+        image_pull_policy=image_pull_policy(container.image or ""),
+    )
+
+
+def _variable(variable: EnvVar) -> EnvVar:
+    return having(variable, value_from=setting_defaults.variable_source(variable.value_from))
+
+
+_LABEL: Final = "[a-zA-Z0-9](?:[-a-zA-Z0-9]*[a-zA-Z0-9])?"
+_REGISTRY: Final = rf"{_LABEL}(?:\.{_LABEL})*(?::\d+)?"
+_PART: Final = "[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
+_TAG: Final = r"\w[-\w.]{0,127}"
+_DIGEST: Final = "[a-z0-9]+:[0-9a-f]{32,}"
+_IMAGE: Final = re.compile(
+    f"(?:{_REGISTRY}/)?{_PART}(?:/{_PART})*(?::(?P<tag>{_TAG}))?(?:@(?P<digest>{_DIGEST}))?", re.ASCII
+)
+
+
+@lru_cache(maxsize=1024)
+def image_pull_policy(image: str) -> str:
+    """Always for the tag ``latest`` (also when there is neither tag nor digest), else IfNotPresent.
+
+    Also for a text that names no image.
+    """
+    reference = _IMAGE.fullmatch(image)
+    if reference is None:
+        return "IfNotPresent"
+    tag = reference["tag"] or ("" if reference["digest"] else "latest")
+    return "Always" if tag == "latest" else "IfNotPresent"
+
+
+def _probe(probe: Probe) -> Probe:
+    probe = having(probe, http_get=probe.http_get and filled(probe.http_get, path="/", scheme="HTTP"))
+    if probe.grpc is not None and probe.grpc.service is None:
+        probe = probe.replaced(grpc=probe.grpc.replaced(service=""))
+    # Zero counts as missing: these are no pointers upstream.
+    defaults = {"timeout_seconds": 1, "period_seconds": 10, "success_threshold": 1, "failure_threshold": 3}
+    missing = {name: value for name, value in defaults.items() if not getattr(probe, name)}
+    return probe.replaced(**missing) if missing else probe
+
+
+def _volume(volume: Volume) -> Volume:
+    if all(getattr(volume, source) is None for source in VOLUME_SOURCES):
+        return volume.replaced(empty_dir={})
+    return having(
+        volume,
+        ephemeral=volume.ephemeral and _ephemeral(volume.ephemeral),
+        iscsi=volume.iscsi and filled(volume.iscsi, iscsi_interface="default"),
+        rbd=volume.rbd and default_rbd(volume.rbd),
+        azure_disk=volume.azure_disk and default_azure_disk(volume.azure_disk),
+        host_path=setting_defaults.host_path(volume.host_path),
+        secret=setting_defaults.files(volume.secret),
+        config_map=setting_defaults.files(volume.config_map),
+        downward_api=setting_defaults.downward_api(volume.downward_api),
+        projected=setting_defaults.projected(volume.projected),
+        scale_io=setting_defaults.scale_io(volume.scale_io),
+        image=volume.image and _image(volume.image),
+    )
+
+
+def _image(source: ImageVolumeSource) -> ImageVolumeSource:
+    return filled(source, pull_policy=image_pull_policy(source.reference or ""))
+
+
+def default_rbd(source: RBDVolumeSource) -> RBDVolumeSource:
+    """A Ceph block device with its defaults."""
+    return filled(source, pool="rbd", user="admin", keyring="/etc/ceph/keyring")
+
+
+def default_azure_disk(source: AzureDiskVolumeSource) -> AzureDiskVolumeSource:
+    """An Azure disk with its defaults."""
+    return filled(source, caching_mode="ReadWrite", kind="Shared", fs_type="ext4", read_only=False)
+
+
+def _ephemeral(source: EphemeralVolumeSource) -> EphemeralVolumeSource:
+    template = source.volume_claim_template
+    if template is None or template.spec is None:
+        return source
+    return having(source, volume_claim_template=having(template, spec=default_claim_spec(template.spec)))
+
+
+def default_claim_spec(spec: PersistentVolumeClaimSpec) -> PersistentVolumeClaimSpec:
+    """The spec of a claim with its defaults."""
+    resources = spec.resources and _rounded_requirements(spec.resources)
+    return filled(having(spec, resources=resources), volume_mode="Filesystem")

@@ -1,0 +1,1 @@
+"""The basis of all kinds: the model base class, metadata, quantities and selectors."""

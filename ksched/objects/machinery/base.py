@@ -1,0 +1,233 @@
+"""What every Kubernetes object model shares: immutability, JSON names, cheap copies, lossless output.
+
+Models are pydantic models with Kubernetes' camelCase names as aliases of snake_case attributes. They validate once,
+when a manifest is read; afterwards objects are shared, never changed, and new versions are made by
+:meth:`KubeModel.replaced`, which copies one level and validates nothing.
+"""
+
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Annotated, Any, Final, Generic, Self, TypeVar
+from weakref import WeakSet
+
+from pydantic import (
+    BaseModel,
+    ConfigDict,
+    PlainValidator,
+    StrictBool,
+    StrictInt,
+    StrictStr,
+    ValidatorFunctionWrapHandler,
+    WrapValidator,
+)
+
+from ksched.objects.machinery.quantity import Quantity
+
+
+class _NullTuple(tuple[Any, ...]):
+    """An empty list that stood as ``null`` in the manifest, so that it is written back as null."""
+
+    __slots__ = ()
+
+
+class _NullDict(dict[str, Any]):
+    """An empty map that stood as ``null`` in the manifest, so that it is written back as null."""
+
+    __slots__ = ()
+
+
+_NULL_TUPLE: Final = _NullTuple()
+_NULL_DICT: Final = _NullDict()
+
+
+def _list_or_null(value: Any, handler: ValidatorFunctionWrapHandler) -> Any:
+    return _NULL_TUPLE if value is None else handler(value)
+
+
+def _map_or_null(value: Any, handler: ValidatorFunctionWrapHandler) -> Any:
+    return _NULL_DICT if value is None else handler(value)
+
+
+def _struct_or_null(value: Any, handler: ValidatorFunctionWrapHandler) -> Any:
+    return handler({} if value is None else value)
+
+
+_T = TypeVar("_T")
+# In Go's JSON null means absent: here it gives an empty list or map, never None.
+Many = Annotated[tuple[_T, ...], WrapValidator(_list_or_null)]
+Map = Annotated[dict[str, _T], WrapValidator(_map_or_null)]
+Struct = Annotated[_T, WrapValidator(_struct_or_null)]
+StrMap = Map[StrictStr]
+ResourceList = Map[Quantity]
+# The api-server does not turn "3" into 3, nor 3 into "3".
+Str = StrictStr
+Int = StrictInt
+Bool = StrictBool
+
+
+def _int_or_str(value: Any) -> int | str:
+    if isinstance(value, str) or (isinstance(value, int) and not isinstance(value, bool)):
+        return value
+    raise ValueError('must be a whole number or a text like "25%"')
+
+
+# A union would add its members' names to the path in error messages.
+IntOrStr = Annotated[int | str, PlainValidator(_int_or_str)]
+
+# A copy is made around pydantic's constructor, which validates, and its ``__setattr__``, which refuses frozen models.
+_new = object.__new__
+_set_values, _set_fields_set, _set_extra, _set_private = (
+    BaseModel.__dict__[name].__set__
+    for name in ("__dict__", "__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__")
+)
+
+
+@lru_cache(1 << 13)
+def _fields_set(cls: type[BaseModel], before: frozenset[str], names: tuple[str, ...]) -> frozenset[str]:
+    """Which fields of a copy are set: one object for all copies alike, instead of half a kilobyte for each."""
+    unknown = set(names) - cls.model_fields.keys()
+    if unknown:
+        raise TypeError(f"{cls.__name__} has no field {', '.join(sorted(unknown))}")
+    return before.union(names)
+
+
+_FIELDS_SETS: dict[frozenset[str], frozenset[str]] = {}
+
+
+def share_fields_set(model: BaseModel) -> frozenset[str]:
+    """Replace the model's own set of the fields that are set, half a kilobyte, by one for all models alike."""
+    names = frozenset(model.__pydantic_fields_set__)
+    names = _FIELDS_SETS.setdefault(names, names)
+    _set_fields_set(model, names)
+    return names
+
+
+def camel(name: str) -> str:
+    """``node_name`` -> ``nodeName``."""
+    head, *rest = name.split("_")
+    return head + "".join(word.capitalize() for word in rest)
+
+
+class KubeModel(BaseModel):
+    """Base of all models in :mod:`ksched.objects`.
+
+    Attribute names are snake_case, JSON names Kubernetes' own; both are accepted by the constructor. Absent lists
+    are ``()``, absent maps ``{}``, absent scalars and optional structures None. Unknown fields are kept and
+    written back. Instances are immutable and must be treated so all the way down (maps are plain dicts).
+    """
+
+    model_config = ConfigDict(
+        frozen=True,
+        extra="allow",
+        alias_generator=camel,
+        populate_by_name=True,
+        defer_build=True,  # building the schemas of all kinds takes longer than most runs of the command line
+        protected_namespaces=(),
+    )
+
+    def replaced(self, **changes: Any) -> Self:
+        """A copy in which the named attributes are as given. Validates nothing and shares everything else (1 us)."""
+        cls = self.__class__
+        fields_set: Any = self.__pydantic_fields_set__
+        if not fields_set.issuperset(changes):
+            fields_set = _fields_set(cls, frozenset(fields_set), tuple(changes))
+        copy = _new(cls)
+        _set_values(copy, self.__dict__ | changes)
+        _set_fields_set(copy, fields_set)
+        _set_extra(copy, self.__pydantic_extra__)
+        _set_private(copy, None)
+        return copy
+
+    def to_dict(self) -> dict[str, Any]:
+        """The JSON form, camelCase, holding only what was set; quantities stand as the user wrote them."""
+        out: dict[str, Any] = {}
+        values = self.__dict__
+        fields_set = self.__pydantic_fields_set__
+        extra = self.__pydantic_extra__
+        for name, alias in json_names(type(self)):
+            if name in fields_set:
+                value = values[name]
+                if extra and name in extra and not value:
+                    continue  # an unknown field that has the name of an attribute, not the attribute itself
+                out[alias] = value if value is None or value.__class__ is str else jsonable(value)
+        if extra:
+            out.update(extra)
+        return out
+
+    def __hash__(self) -> int:
+        raise TypeError(f"{type(self).__name__} holds maps and cannot be hashed; key by name, uid or id()")
+
+
+def jsonable(value: Any) -> Any:
+    """The JSON form of a field's value."""
+    if isinstance(value, KubeModel):
+        return value.to_dict()
+    if isinstance(value, Quantity):
+        return value.source
+    if isinstance(value, tuple | list):
+        return None if value is _NULL_TUPLE else [jsonable(item) for item in value]
+    if isinstance(value, Mapping):
+        return None if value is _NULL_DICT else {key: jsonable(item) for key, item in value.items()}
+    return value
+
+
+_JSON_NAMES: dict[type[KubeModel], tuple[tuple[str, str], ...]] = {}
+
+
+def json_names(cls: type[KubeModel]) -> tuple[tuple[str, str], ...]:
+    """(attribute, JSON name) of every declared field, in order."""
+    names = _JSON_NAMES.get(cls)
+    if names is None:
+        names = tuple((name, field.alias or name) for name, field in cls.model_fields.items())
+        _JSON_NAMES[cls] = names
+    return names
+
+
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
+
+class IdentityCache(Generic[_K, _V]):
+    """Results for immutable shared objects, found by identity, bounded.
+
+    Objects here are shared on purpose (one spec per template), so identity is the cheapest key there is. An entry
+    keeps its object alive; when ``maxsize`` is reached the older half goes.
+    """
+
+    __slots__ = ("__weakref__", "_maxsize", "entries")
+
+    def __init__(self, maxsize: int = 8192) -> None:
+        self.entries: dict[int, tuple[_K, _V]] = {}
+        """By id, for hot paths that save the call of :meth:`get`."""
+        self._maxsize = maxsize
+        _caches.add(self)
+
+    def get(self, key: _K) -> _V | None:
+        """What was put for this very object, or None."""
+        entry = self.entries.get(id(key))
+        return None if entry is None else entry[1]
+
+    def put(self, key: _K, value: _V) -> _V:
+        """Remember ``value`` for this very object; returns it."""
+        entries = self.entries
+        if len(entries) >= self._maxsize:
+            for old in list(entries)[: self._maxsize // 2 + 1]:
+                del entries[old]
+        entries[id(key)] = (key, value)
+        return value
+
+    def clear(self) -> None:
+        """Forget all results, and let go of their objects."""
+        self.entries.clear()
+
+    def __len__(self) -> int:
+        return len(self.entries)
+
+
+_caches: WeakSet[IdentityCache[Any, Any]] = WeakSet()
+
+
+def forget_results() -> None:
+    """Empty every :class:`IdentityCache`: for a process that is done with the objects it had so far."""
+    for cache in list(_caches):
+        cache.clear()

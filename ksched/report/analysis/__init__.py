@@ -1,0 +1,1 @@
+"""Pair runs and compare policies."""

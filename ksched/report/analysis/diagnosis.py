@@ -1,0 +1,150 @@
+"""What an experiment can and cannot tell: what its seeds vary, and whether its workload separates policies at all."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, fields
+
+import numpy as np
+import numpy.typing as npt
+import pandas as pd
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.report.data.results import REPLICA_KEY, RunTables, last_attempts
+
+
+@dataclass(frozen=True)
+class Fingerprint:
+    """Digests of the parts of one run; where those of two seeds differ, the seed varies that part."""
+
+    pods: str
+    order: str
+    times: str
+    nodes: str
+    placement: str
+
+
+_WORDS = {
+    "pods": "which pods arrive",
+    "order": "the order in which pods arrive",
+    "times": "the times at which pods arrive",
+    "nodes": "the cluster",
+    "placement": "where pods are placed (by ties and random choices)",
+}
+
+
+def fingerprint(tables: RunTables) -> Fingerprint:
+    """Digests of pods, arrival order and times, nodes and placements of one run."""
+    # Replicas, not pods: how often a pod is restarted is an outcome, not a property of the workload.
+    by_name = tables.replicas.assign(node=last_nodes(tables)).sort_values(REPLICA_KEY, kind="stable")
+    arrival = tables.replicas.sort_values("t_submit_us", kind="stable")
+    known = ("node", "cpu_milli", "memory_b", "gpu_count", "gpu_model", "zone")
+    shape = [c for c in known if c in tables.nodes.columns]
+    return Fingerprint(
+        pods=_digest(by_name[[*REPLICA_KEY, "cpu_milli", "memory_b", "gpu_milli"]]),
+        order=_digest(arrival[REPLICA_KEY]),
+        times=_digest(by_name[[*REPLICA_KEY, "t_submit_us"]]),
+        nodes=_digest(tables.nodes.sort_values("node", kind="stable")[shape]),
+        placement=_digest(by_name[[*REPLICA_KEY, "node"]]),
+    )
+
+
+def last_nodes(tables: RunTables) -> npt.NDArray[np.object_]:
+    """Return the node of each replica's last attempt; a missing value where it has none."""
+    return last_attempts(tables, tables.pods["node"].to_numpy(dtype="object"), None)
+
+
+def _digest(frame: pd.DataFrame) -> str:
+    hashes = pd.util.hash_pandas_object(frame.astype("object"), index=False).to_numpy()
+    return hashlib.sha256(hashes.tobytes()).hexdigest()
+
+
+def what_varies(prints: Sequence[Fingerprint]) -> tuple[list[str], list[str]]:
+    """(what differs between the seeds, what is the same in all), in plain words. Both empty below two runs."""
+    if len(prints) < 2:
+        return [], []
+    varied = {f.name for f in fields(Fingerprint) if len({getattr(p, f.name) for p in prints}) > 1}
+    hidden = set()
+    if "pods" in varied:
+        hidden |= {"order", "times"}  # other pods trivially arrive in another order
+    if varied & {"pods", "order", "times", "nodes"}:
+        hidden.add("placement")  # a consequence, not a source of variation
+    if "placement" not in varied:
+        hidden.discard("placement")
+    changing = [words for name, words in _WORDS.items() if name in varied - hidden]
+    constant = [words for name, words in _WORDS.items() if name not in varied and name not in hidden]
+    return changing, constant
+
+
+def moved_share(pods: pd.DataFrame, reference: pd.DataFrame) -> tuple[int, int]:
+    """(pods placed in both runs, of these on different nodes); the rows of the two frames match."""
+    mine, theirs = pods["node"].astype("object").to_numpy(), reference["node"].astype("object").to_numpy()
+    both = ~(pd.isna(mine) | pd.isna(theirs))
+    return int(both.sum()), int((mine[both] != theirs[both]).sum())
+
+
+# Policies that placed no pod: why, and which metrics still say something about them.
+STILL_COMPARED = (
+    "scheduled_pods",
+    "unscheduled_pods",
+    "unscheduled_by_reason",
+    "failed_pods",
+    "submitted_jobs",
+    "completed_jobs",
+    "lost_jobs",
+    "never_started_jobs",
+    "still_running_jobs",
+    "deleted_jobs",
+)
+"""An empty cluster is balanced and has no fragments, but that is no merit: only these are compared with it."""
+
+
+@dataclass
+class Refusals:
+    """How often nodes were rejected, over the decisions of runs in which no pod was placed."""
+
+    nodes: int = 0
+    """Most nodes that one decision looked at."""
+    counts: Counter[tuple[str, str]] = field(default_factory=Counter)
+    """(plugin, reason) -> nodes rejected."""
+
+    def add(self, run: RunTables) -> None:
+        """Count the decisions of one more run."""
+        decisions = run.run.arrow("decisions", ["evaluated", "rejections"])
+        self.nodes = max(self.nodes, pc.max(decisions["evaluated"]).as_py() or 0)
+        each = pa.Table.from_struct_array(pc.list_flatten(decisions["rejections"]))
+        for row in each.group_by(["plugin", "reason"]).aggregate([("nodes", "sum")]).to_pylist():
+            self.counts[row["plugin"], row["reason"]] += row["nodes_sum"]
+
+    def sentence(self) -> str:
+        """all 1,213 nodes rejected by SsdMemory: no SSD"""
+        if not self.counts:
+            return "no node was ever looked at for them"
+        (plugin, reason), most = self.counts.most_common(1)[0]
+        total = self.counts.total()
+        if most == total:
+            return f"all {self.nodes:,} nodes rejected by {plugin}: {reason}"
+        others = [f"{name}: {why}" for (name, why), _ in self.counts.most_common(3)[1:]]
+        share = f"{100 * most / total:.0f} %"
+        return f"every node rejected, {share} of them by {plugin}: {reason}; others by {', '.join(others)}"
+
+
+def placed_nothing(run: RunTables) -> bool:
+    """Whether pods were created and none ever got a node."""
+    return bool(len(run.pods)) and not run.pods["t_scheduled_us"].notna().any()
+
+
+def sentences(
+    refusals: Mapping[tuple[str, str], Refusals], policies: Iterable[str], workloads: Iterable[str]
+) -> list[str]:
+    """A sentence for each policy that placed no pod; ``refusals`` by (policy, workload)."""
+    told, many = [], len(list(workloads))
+    for policy in policies:
+        mine = {workload: found for (name, workload), found in refusals.items() if name == policy}
+        if mine:
+            where = f" on {len(mine)} of {many} workloads" if many > 1 else ""
+            told.append(f"{policy} placed no pod{where}: {next(iter(mine.values())).sentence()}.")
+    return told

@@ -1,0 +1,146 @@
+"""Decide whether one policy did less work than another. Such a policy is never named the winner.
+
+The rule is documented in docs/background/censoring.md. Reports and ``ksched tune`` both apply it through
+:func:`shortfall`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+import numpy as np
+import pandas as pd
+
+from ksched.accounting import states
+from ksched.report.data.job_classes import seconds
+from ksched.report.data.occupancy import REQUEST, mean_capacity
+from ksched.report.data.results import REPLICA_KEY, RunTables, last_attempts
+
+TOLERANCE = 0.01
+"""Relative difference below which two volumes of work count as equal."""
+MIN_UPTIME = 0.5
+"""Share of its lifetime for which a service that the trace deletes must have had a node."""
+_EPSILON = 1e-12
+
+
+class Work(NamedTuple):
+    """What a run did, as shares of what was submitted to it.
+
+    Attributes:
+        jobs: Jobs that completed, services that were served, or jobs that were placed.
+        volume: Resource-seconds delivered; in a replay without times, the demand for ``resource`` that was placed.
+        lost: Jobs that were lost.
+        cut_off: Whether the run ended while a job with a known run time was running.
+        resource: The scarce resource of a replay without times; otherwise empty.
+    """
+
+    jobs: float
+    volume: float
+    lost: float = 0.0
+    cut_off: bool = False
+    resource: str = ""
+
+
+WorkBySeed = Mapping[str, Work]
+
+
+class Shortfall(NamedTuple):
+    """The measure (``jobs``, ``work`` or a resource) in which a policy is behind another, and the share of each."""
+
+    measure: str
+    share: float
+    other_share: float
+
+
+def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
+    """Return how a policy did less work than another on average over their common seeds, or None if it did not."""
+    seeds = [seed for seed in mine if seed in other]
+    if not seeds:
+        return None
+    a, b = (_mean([side[seed] for seed in seeds]) for side in (mine, other))
+    if a.volume < b.volume * (1 - TOLERANCE):
+        return Shortfall(a.resource or "work", a.volume, b.volume)
+    if a.resource and a.volume > b.volume + _EPSILON:
+        return None  # fewer but larger pods fill the cluster better
+    # Which jobs end just before a horizon is chance; losing a job is not.
+    slack = TOLERANCE if a.cut_off and a.lost <= b.lost + _EPSILON else _EPSILON
+    return Shortfall("jobs", a.jobs, b.jobs) if a.jobs < b.jobs * (1 - slack) else None
+
+
+def _mean(runs: list[Work]) -> Work:
+    jobs, volume, lost = (sum(values) / len(runs) for values in zip(*(run[:3] for run in runs), strict=True))
+    return Work(jobs, volume, lost, any(run.cut_off for run in runs), runs[0].resource)
+
+
+class WorkMeter:
+    """Measures the runs of one workload and seed together, so that a replica weighs the same under every policy."""
+
+    def __init__(self) -> None:
+        self._replicas: dict[str, pd.DataFrame] = {}
+        self._timed: dict[str, bool] = {}
+        self._capacity: dict[str, float] = {}
+
+    def add(self, policy: str, run: RunTables) -> None:
+        """Keep a few numbers for each replica of a policy's run."""
+        replicas, timed = run.replicas, run.run.pending_time_meaningful
+        lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
+        running = replicas["state"] == states.STILL_RUNNING
+        deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
+        self._replicas[policy] = (
+            replicas[["nominal_s", "useful_s", *REQUEST.values()]]
+            .assign(
+                job=pd.factorize(replicas["job"])[0],
+                lifetime=lifetime,
+                completed=replicas["state"] == states.COMPLETED,
+                lost=replicas["state"].isin(states.LOST),
+                running=running,
+                served=(running | deleted_in_service) & last_attempts(run, run.held_node, False),
+            )
+            .set_index(pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False).to_numpy())
+        )
+        self._timed[policy] = timed
+        self._capacity = mean_capacity(run) | self._capacity
+
+    def measure(self) -> dict[str, Work]:
+        """Return the work of each policy."""
+        # Results of earlier versions know a run time only under the policies that completed the replica.
+        durations = pd.concat(one[["nominal_s", "lifetime"]] for one in self._replicas.values()).groupby(level=0).max()
+        scarce = self._scarce_resource()
+        return {
+            policy: self._delivered(one, durations.loc[one.index]) if self._timed[policy] else _placed(one, scarce)
+            for policy, one in self._replicas.items()
+        }
+
+    def _delivered(self, replicas: pd.DataFrame, durations: pd.DataFrame) -> Work:
+        nominal = replicas["nominal_s"].fillna(durations["nominal_s"])
+        is_batch = nominal.notna()
+        done = replicas["completed"] | (replicas["served"] & ~is_batch)
+        progress = (replicas["useful_s"] / nominal).fillna(0.0).clip(upper=1.0).mask(replicas["lost"], 0.0)
+        shares = [replicas[REQUEST[resource]] / amount for resource, amount in self._capacity.items()]
+        size = nominal.fillna(durations["lifetime"]) * np.max(shares, axis=0, initial=0.0)
+        flags = pd.DataFrame({"done": done, "unfinished": is_batch & ~done, "lost": replicas["lost"]})
+        jobs = flags.groupby(replicas["job"]).any()
+        return Work(
+            jobs=_share((jobs["done"] & ~jobs["unfinished"] & ~jobs["lost"]).sum(), len(jobs)),
+            volume=_share((size * progress.mask(done, 1.0)).sum(), size.sum()),
+            lost=_share(jobs["lost"].sum(), len(jobs)),
+            cut_off=bool((is_batch & replicas["running"]).any()),
+        )
+
+    def _scarce_resource(self) -> str:
+        """Choose GPUs if some policy left a request for them unplaced, otherwise the resource most in demand."""
+        runs = list(self._replicas.values())
+        if "gpu" in self._capacity and any(one["gpu_milli"][~one["served"]].any() for one in runs):
+            return "gpu"
+        return max(self._capacity, key=lambda r: runs[0][REQUEST[r]].sum() / self._capacity[r], default="cpu")
+
+
+def _placed(replicas: pd.DataFrame, resource: str) -> Work:
+    demand, jobs = replicas[REQUEST[resource]], replicas["served"].groupby(replicas["job"]).all()
+    volume = _share(demand[replicas["served"]].sum(), demand.sum())
+    return Work(_share(jobs.sum(), len(jobs)), volume, resource=resource)
+
+
+def _share(part: float, whole: float) -> float:
+    return float(part / whole) if whole else 1.0

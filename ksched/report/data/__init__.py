@@ -1,0 +1,1 @@
+"""Open result directories and read their tables."""

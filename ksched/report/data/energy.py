@@ -1,0 +1,74 @@
+"""The energy of a run's nodes, from what pods held on them over time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+import pandas as pd
+
+from ksched.documents import Document, validated
+from ksched.power import EnergyOptions, NodePower
+from ksched.power.options import HOURS
+from ksched.report.data.occupancy import node_intervals
+from ksched.report.data.results import RunTables, once_a_run
+
+Floats = npt.NDArray[np.floating[Any]]
+_HOUR_US = 3_600_000_000
+_MILLI = 1000
+"""Tables have cores and GPUs in thousandths."""
+
+
+def energy_options(run: RunTables) -> EnergyOptions | None:
+    """The experiment's key ``energy``; None where it has none."""
+    written = run.run.experiment.get("energy")
+    if written is None or written is False:
+        return None
+    return validated(EnergyOptions, Document(written, "experiment.yaml: energy"))
+
+
+def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequence[float] = 1.0) -> float:
+    """What all nodes draw over the run, each hour of the day times its ``rate``."""
+    edges, paid = _paid_hours(run.run.t_end_us, rate)
+    found = _intervals(run)
+    watts = _watts(found, options)
+    hours = np.interp(found["end"], edges, paid) - np.interp(found["begin"], edges, paid)
+    return float((watts * hours).sum()) * options.overhead / 1000
+
+
+def final_watts(run: RunTables, options: EnergyOptions) -> float:
+    """What all nodes draw when the run ends."""
+    nodes = run.nodes[run.nodes["t_remove_us"].isna()]
+    held = nodes.rename(columns={"final_cpu_milli": "cpu", "final_gpu_milli": "gpu", "final_pods": "pods"})
+    return float(_watts(held, options).sum()) * options.overhead
+
+
+def _paid_hours(end_us: int, rate: float | Sequence[float]) -> tuple[Floats, Floats]:
+    """Times, and the hours until each, every hour times its rate; between them it grows evenly."""
+    hours = max(1, -(-end_us // _HOUR_US))
+    by_hour = np.broadcast_to(np.asarray(rate, dtype=np.float64), (HOURS,) if np.ndim(rate) else ())
+    each = np.resize(by_hour, hours)
+    return np.arange(hours + 1) * float(_HOUR_US), np.concatenate([[0.0], np.cumsum(each)])
+
+
+@once_a_run
+def _intervals(run: RunTables) -> pd.DataFrame:
+    """Return the intervals of constant allocation, each with its node's hardware."""
+    intervals = node_intervals(run)
+    hardware = run.nodes[["node", "cpu_milli", "gpu_count", "gpu_model"]].take(intervals["row"].to_numpy())
+    return hardware.reset_index(drop=True).join(intervals.assign(end=intervals["end"].clip(upper=run.run.t_end_us)))
+
+
+def _watts(held: pd.DataFrame, options: EnergyOptions) -> Floats:
+    """What the node of each row draws while it holds so much."""
+    watts = NodePower(options).watts(
+        held["node"].to_numpy(dtype="object"),
+        held["cpu"].to_numpy() / _MILLI,
+        held["cpu_milli"].to_numpy() / _MILLI,
+        held["gpu_model"].astype("object").fillna("").to_numpy(dtype="object"),
+        held["gpu"].to_numpy() / _MILLI,
+        held["gpu_count"].to_numpy(),
+    )
+    return np.where(held["pods"].to_numpy() > 0, watts, 0.0) if options.switch_off_empty else watts

@@ -1,0 +1,117 @@
+"""What pods held on each node over time, exactly, from the tables ``pods`` and ``nodes``."""
+
+from __future__ import annotations
+
+import numpy as np
+import numpy.typing as npt
+import pandas as pd
+
+from ksched.report.data.results import RunTables, once_a_run
+
+Ints = npt.NDArray[np.int64]
+
+REQUEST = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
+"""Resource -> the column of ``pods``, ``replicas`` and ``jobs`` that requests it."""
+_SHARE_UNIT = 3_600_000
+"""Shares of a node are summed as integers in this unit, so that rounding errors do not accumulate over a run."""
+
+
+def node_capacity(nodes: pd.DataFrame, resource: str) -> Ints:
+    """Return each node's capacity, in the unit of requests."""
+    column = nodes["gpu_count"] * 1000 if resource == "gpu" else nodes[REQUEST[resource]]
+    return column.to_numpy(dtype=np.int64)
+
+
+def mean_capacity(run: RunTables) -> dict[str, float]:
+    """Return the cluster's mean capacity over the run, for each resource that it has."""
+    end = run.run.t_end_us
+    added, removed = _lifetimes(run)
+    present = (np.minimum(removed, end) - added).clip(min=0) / end if end else 1.0
+    totals = {resource: float((node_capacity(run.nodes, resource) * present).sum()) for resource in REQUEST}
+    return {resource: total for resource, total in totals.items() if total > 0}
+
+
+def _lifetimes(run: RunTables) -> tuple[Ints, Ints]:
+    added = run.nodes["t_add_us"].to_numpy(dtype=np.int64, na_value=0)
+    return added, run.nodes["t_remove_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us + 1)
+
+
+@once_a_run
+def node_intervals(run: RunTables) -> pd.DataFrame:
+    """Split each node's lifetime into intervals of constant allocation.
+
+    Returns:
+        The columns ``row`` (of ``nodes``), ``begin`` and ``end`` in us, and the ``cpu``, ``memory``, ``gpu`` and
+        ``pods`` held. The final state lasts until 1 us after the run, so that it always has an interval.
+    """
+    added, removed = _lifetimes(run)
+    pods = run.pods.loc[run.held_node, ["node", "t_scheduled_us", "t_end_us", *REQUEST.values()]]
+    row = _node_rows(run.nodes, added, pods)
+    pods, row = pods[row >= 0], row[row >= 0]
+    # A resized node has several rows without a gap between them. They form one stay, which pods can span.
+    names = pd.factorize(run.nodes["node"])[0]
+    rows = np.lexsort((added, names))
+    position, names, added, removed = np.argsort(rows), names[rows], added[rows], removed[rows]
+    joins = np.ones(len(rows), dtype=np.bool_)
+    joins[1:] = (names[1:] != names[:-1]) | (added[1:] != removed[:-1])
+    stay = np.cumsum(joins) - 1
+    pod_stay = stay[position[row]]
+    node_left = removed[np.roll(joins, -1)][pod_stay]
+    begin = np.minimum(pods["t_scheduled_us"].to_numpy(dtype=np.int64), node_left)
+    end = np.clip(pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us + 1), begin, node_left)
+
+    at, on = np.concatenate([added, begin, end, removed]), np.concatenate([stay, pod_stay, pod_stay, stay])
+    order = np.lexsort((at, on))
+    at, on = at[order], on[order]
+    lasting = np.flatnonzero((on[1:] == on[:-1]) & (at[1:] > at[:-1]))
+    last_added = np.maximum.accumulate(np.where(order < len(rows), order, 0))
+    columns = {"row": rows[last_added[lasting]], "begin": at[lasting], "end": at[lasting + 1]}
+    no_change = np.zeros(len(rows), dtype=np.int64)
+    amounts = {resource: pods[column].to_numpy(dtype=np.int64) for resource, column in REQUEST.items()}
+    for name, amount in {**amounts, "pods": np.ones(len(pods), dtype=np.int64)}.items():
+        # Everything is released by the end of a stay, so the sum is zero again for the next one.
+        columns[name] = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]
+    return pd.DataFrame(columns)
+
+
+def _node_rows(nodes: pd.DataFrame, added: Ints, pods: pd.DataFrame) -> Ints:
+    """Find the row of ``nodes`` that each pod was bound to, or -1. A node that rejoins has several rows."""
+    codes, names = pd.factorize(nodes["node"])
+    lifetimes = pd.DataFrame({"node": codes, "t": added, "row": np.arange(len(nodes))}).sort_values("t", kind="stable")
+    bound = pods["t_scheduled_us"].to_numpy(dtype=np.int64)
+    bindings = pd.DataFrame({"node": names.get_indexer(pd.Index(pods["node"])), "t": bound}).sort_values("t")
+    rows = np.empty(len(pods), dtype=np.int64)
+    rows[bindings.index] = pd.merge_asof(bindings, lifetimes, on="t", by="node")["row"].fillna(-1)
+    return rows
+
+
+@once_a_run
+def cluster_states(run: RunTables) -> pd.DataFrame:
+    """Return the state of the cluster after every change.
+
+    The columns are named as in ``samples``: ``t_us``, ``allocated_<resource>`` and ``imbalance_<resource>``.
+    """
+    intervals = node_intervals(run)
+    times, position = np.unique(np.concatenate([intervals["begin"], intervals["end"], [0]]), return_inverse=True)
+
+    def total(values: Ints) -> Ints:
+        changes = np.zeros(len(times), dtype=np.int64)
+        np.add.at(changes, position[:-1], np.concatenate([values, -values]))
+        return np.cumsum(changes)
+
+    result = pd.DataFrame({"t_us": times})
+    for resource in run.resources:
+        capacity = node_capacity(run.nodes, resource)[intervals["row"]]
+        held = np.where(capacity > 0, intervals[resource], 0)
+        share = np.rint(held / np.maximum(capacity, 1) * _SHARE_UNIT).astype(np.int64)
+        nodes = np.maximum(total(np.sign(capacity)), 1)
+        variance = total(share**2) / nodes - (total(share) / nodes) ** 2
+        result[f"allocated_{resource}"] = total(held) / np.maximum(total(capacity), 1)
+        result[f"imbalance_{resource}"] = np.sqrt(np.maximum(variance, 0)) / _SHARE_UNIT
+    return result[result["t_us"] <= run.run.t_end_us]
+
+
+def state_series(run: RunTables, measure: str) -> pd.DataFrame:
+    """Return the table to read a measure from: the exact states where they exist, otherwise the samples."""
+    is_exact = run.run.pending_time_meaningful and measure in ("allocated", "imbalance")
+    return cluster_states(run) if is_exact else run.samples

@@ -1,0 +1,1 @@
+"""Files written beside the report."""

@@ -1,0 +1,1 @@
+"""Reduce result tables to the series that charts draw."""

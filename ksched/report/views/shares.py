@@ -1,0 +1,89 @@
+"""Who had how much of the cluster, and when: shares by user, tenant or queue."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import numpy.typing as npt
+import pandas as pd
+
+from ksched.report.data.job_classes import end_seconds, seconds
+from ksched.report.data.occupancy import REQUEST, mean_capacity
+
+if TYPE_CHECKING:
+    from ksched.report.data.results import RunTables
+
+Floats = npt.NDArray[np.float64]
+LARGEST = 8
+"""So many users, tenants or queues are told apart; the others are one."""
+OTHERS = "all others"
+
+
+def owners(run: RunTables, by: str) -> pd.Series[Any]:
+    """Whose each job is (``by`` user, tenant or queue): one of the :data:`LARGEST` with most jobs, or all others; only
+    jobs whose owner is known. Who is large follows from the trace alone, not from the policy.
+
+    The owners are the categories of the series, most jobs first, all others last.
+    """
+    submitters = run.optional("submitters")
+    if submitters is None:
+        return pd.Series(dtype="category")
+    named = submitters.set_index("workload")[by].dropna().astype("object")
+    counts = named.value_counts().sort_index().sort_values(ascending=False, kind="stable")
+    if len(counts) <= LARGEST + 1:
+        return named.astype(pd.CategoricalDtype(counts.index))
+    largest = counts.index[:LARGEST]
+    return named.where(named.isin(largest), OTHERS).astype(pd.CategoricalDtype([*largest, OTHERS]))
+
+
+def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: float | None = None) -> pd.DataFrame:
+    """Dominant share of the cluster that each owner's pods held, as means over equal spans of the run,
+    or of the time ``until_s``.
+
+    The index is the middle of each span in seconds, a column is an owner. The dominant share is that of the resource of
+    which it has most (Ghodsi et al., 2011), 0 to 1, of what the nodes offer on average over the run.
+    """
+    named = owners(run, by)
+    end = run.run.t_end_us / 1e6
+    if not len(named) or not end > 0 or not capacity(run) or not run.run.pending_time_meaningful:
+        return pd.DataFrame()
+    pods = run.pods
+    owner = pods["workload"].astype("object").map(named.astype("object"))
+    begins, ends = held(run)
+    edges = np.linspace(0.0, until_s or end, points + 1)
+    total = capacity(run)
+    shares = {}
+    for name in named.cat.categories:
+        mine = (owner == name).to_numpy()
+        amounts = {asked: pods[asked].to_numpy(dtype="float64")[mine] for asked in total}
+        parts = [np.diff(integral(begins[mine], ends[mine], amounts[asked], edges)) / total[asked] for asked in total]
+        shares[name] = np.max(parts, axis=0) / np.diff(edges)
+    return pd.DataFrame(shares, index=pd.Index((edges[1:] + edges[:-1]) / 2, name="time_s"))
+
+
+def held(run: RunTables) -> tuple[Floats, Floats]:
+    """From when until when each pod had a node, in seconds; NaN where it had none."""
+    begins = np.where(run.held_node, seconds(run.pods["t_scheduled_us"]), np.nan)
+    return begins, np.where(np.isnan(begins), np.nan, end_seconds(run))
+
+
+def capacity(run: RunTables) -> dict[str, float]:
+    """What the nodes offer on average over the run, by the column of ``pods`` that asks for it; not what none has."""
+    return {REQUEST[resource]: amount for resource, amount in mean_capacity(run).items()}
+
+
+def integral(begins: Floats, ends: Floats, amounts: Floats, times: Floats) -> Floats:
+    """At each of ``times``, what has been held until then: the sum over pods of amount times time."""
+    known = np.isfinite(begins)
+    return _ramps(begins[known], amounts[known], times) - _ramps(ends[known], amounts[known], times)
+
+
+def _ramps(since: Floats, slopes: Floats, times: Floats) -> Floats:
+    """Sum of ramps that begin at ``since`` and rise with ``slopes``."""
+    order = np.argsort(since, kind="stable")
+    since, slopes = since[order], slopes[order]
+    rise = np.concatenate([[0.0], np.cumsum(slopes)])
+    offset = np.concatenate([[0.0], np.cumsum(slopes * since)])
+    begun = np.searchsorted(since, times, side="right")
+    return np.asarray(rise[begun] * times - offset[begun])

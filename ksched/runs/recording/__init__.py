@@ -1,0 +1,1 @@
+"""Record the result tables of a run."""

@@ -1,0 +1,412 @@
+"""Tables ``pods`` and ``nodes``: a row for every pod and every node that ever existed."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.accounting.arrays import Groups
+from ksched.objects import CPU, MEMORY, Node, Pod, allocatable_amounts, node_devices
+from ksched.objects.job_identity import job_name
+from ksched.objects.resources import PODS
+from ksched.objects.wellknown import FAILED, FINISHED, RUNNING, ZONE_LABEL
+from ksched.runs.jobs.interruptions import PREEMPTION, Interruption, interruption_of
+from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
+from ksched.tables import NodeTable, PodView, SpecInfo, compile_spec
+from ksched.tables.pod_view import completion_index, pairing_id
+from ksched.units import SECOND
+
+Ints = npt.NDArray[np.int64]
+
+
+_ROOM = 1024
+"""Rows by which columns that are filled in later grow at once: a multiple of BLOCK."""
+_NEVER = array("q", [NEVER]) * _ROOM
+_ZERO = array("i", [0]) * _ROOM
+_NO_WORK = array("q", [0]) * _ROOM
+_NO_REPLICA = array("i", [-1]) * _ROOM
+
+_Requests = tuple[int, int, int, int, int]
+"""Millicores, bytes, milli-GPU, GPUs and priority."""
+
+
+class FirstPods(NamedTuple):
+    """Columns with an entry for every pod; times in us or NEVER. ``first``: no pod of its workload and index came
+    before."""
+
+    workload: pa.ChunkedArray
+    first: npt.NDArray[np.bool_]
+    created: Ints
+    bound: Ints
+    running: Ints
+    left: Ints
+    attempts: Ints
+
+
+class PodLog:
+    """One row per pod, in order of creation. Only living pods are in the index from uid to row.
+
+    Names and specs are appended a block of pods at a time. Columns that are filled in later grow by many rows at once,
+    so that a new pod costs nothing there. The job ledger fills in replicas, work and completions by row.
+    """
+
+    def __init__(self) -> None:
+        self._unwritten: list[Pod] = []
+        self._names = Texts()
+        self._workload = Texts()
+        self._job = Texts()
+        self._index = array("i")
+        self._replica = array("i")
+        self._t_create = array("q")
+        self._requests = array("i")
+        self._codes: dict[_Requests, int] = {}
+        """What pods request, numbered as it first occurs; ``_requests`` has the number of each pod's."""
+        self._t_scheduled = array("q")
+        self._t_running = array("q")
+        self._t_finished = array("q")
+        self._t_deleted = array("q")
+        self._t_end = array("q")
+        self._t_stopped = array("q")
+        self._useful_ns = array("q")
+        self._wasted_ns = array("q")
+        self._interrupted: set[int] = set()
+        """Rows of existing pods whose outcome is final."""
+        self._node = Labels()
+        self._outcome = Labels()
+        self._reason = Labels()
+        self._attempts = array("i")
+        self._tried = array("i")
+        """Rows in the order in which the scheduler first tried to place them."""
+        self._room = 0
+        self._row: dict[str, int] = {}
+        self.cut_off: set[tuple[str, int]] = set()
+        """Workload and index of pods of whose run time the trace knows only a part."""
+        self.pending = 0
+        """Pods that exist and have no node."""
+        self.running = 0
+        """Pods that have a node and have not ended."""
+        self.scheduled = 0
+        """Pods that ever got a node."""
+
+    def __len__(self) -> int:
+        return len(self._t_create)
+
+    @property
+    def tried(self) -> int:
+        """Pods that the scheduler tried to place."""
+        return len(self._tried)
+
+    def added(self, pod: Pod, t_us: int) -> None:
+        """A pod was created."""
+        spec = pod.spec
+        row = len(self._t_create)
+        if not row % BLOCK:
+            self._write()
+            if row == self._room:
+                self._make_room()
+        self._row[pod.metadata.uid or pod.key] = row
+        self._t_create.append(t_us)
+        self._unwritten.append(pod)
+        if spec.scheduling_gates:
+            self._outcome[row] = "gated"
+        self.pending += 1
+        if spec.node_name:
+            self.changed(pod, t_us)
+
+    def _write(self) -> None:
+        """Append names and specs of the latest pods to the columns."""
+        pods, self._unwritten = self._unwritten, []
+        names, annotations = [pod.key for pod in pods], [pod.metadata.annotations for pod in pods]
+        self._names.extend(names)
+        self._workload.extend(map(pairing_id, annotations, names))
+        self._job.extend(map(job_name, pods))
+        self._index.extend(map(completion_index, annotations))
+        codes, requests = self._codes, [_requests_of(compile_spec(pod.spec)) for pod in pods]
+        self._requests.extend([codes.setdefault(request, len(codes)) for request in requests])
+
+    def _make_room(self) -> None:
+        self._room += _ROOM
+        for times_of in (
+            self._t_scheduled,
+            self._t_running,
+            self._t_finished,
+            self._t_deleted,
+            self._t_end,
+            self._t_stopped,
+        ):
+            times_of.extend(_NEVER)
+        self._attempts.extend(_ZERO)
+        self._replica.extend(_NO_REPLICA)
+        self._useful_ns.extend(_NO_WORK)
+        self._wasted_ns.extend(_NO_WORK)
+        self._node.fill(None, _ROOM)
+        self._reason.fill(None, _ROOM)
+        self._outcome.fill("pending", _ROOM)
+
+    def changed(self, pod: Pod, t_us: int) -> None:
+        """A pod was bound, or its status moved on."""
+        meta = pod.metadata
+        row = self._row.get(meta.uid or "")
+        if row is None:
+            return
+        node = pod.spec.node_name
+        if node and self._t_scheduled[row] == NEVER:
+            self._t_scheduled[row] = t_us
+            self._node[row] = node
+            if row not in self._interrupted:
+                self._outcome[row] = "scheduled"
+                self._reason[row] = None
+            self.pending -= 1
+            self.running += 1
+            self.scheduled += 1
+        phase = pod.status.phase
+        if phase == RUNNING and self._t_running[row] == NEVER:
+            self._t_running[row] = t_us
+        elif phase in FINISHED and self._t_end[row] == NEVER:
+            self._left(row, t_us)
+        elif not meta.deletion_timestamp or self._t_end[row] != NEVER:
+            return
+        if (phase == FAILED or meta.deletion_timestamp) and row not in self._interrupted:
+            cause = interruption_of(pod)
+            if cause is not None:
+                self.interrupted(row, cause)
+
+    def assigned(self, row: int, replica: int) -> None:
+        """Record which replica a pod is an attempt of."""
+        self._replica[row] = replica
+
+    def interrupted(self, row: int, cause: Interruption) -> None:
+        """Record that a pod is stopped before its end."""
+        self._interrupted.add(row)
+        self._outcome[row] = cause.outcome
+        self._reason[row] = None if cause is PREEMPTION else cause.reason
+
+    def completed(self, row: int) -> None:
+        """Record that a pod which has just ended did all its work."""
+        self._t_finished[row] = self._t_end[row]
+        self._outcome[row] = "scheduled"
+        self._reason[row] = None
+
+    def worked(self, row: int, useful_ns: int, wasted_ns: int, stopped_ns: int | None) -> None:
+        """Add one execution of a pod's process."""
+        self._useful_ns[row] += useful_ns
+        self._wasted_ns[row] += wasted_ns
+        self._t_stopped[row] = NEVER if stopped_ns is None else stopped_ns // 1000
+
+    def deleted(self, pod: Pod, t_us: int) -> None:
+        """A pod is gone from the api-server."""
+        row = self._row.pop(pod.metadata.uid or "", None)
+        if row is None:
+            return
+        if pod.metadata.deletion_timestamp:  # else it had ended, and was removed by garbage collection
+            self._t_deleted[row] = t_us
+        if self._t_end[row] == NEVER:
+            self._left(row, t_us)
+        self._interrupted.discard(row)
+
+    def _left(self, row: int, t_us: int) -> None:
+        self._t_end[row] = t_us
+        if self._t_scheduled[row] == NEVER:
+            self.pending -= 1
+        else:
+            self.running -= 1
+
+    def attempted(self, pod: PodView, attempt: int, reason: str | None) -> None:
+        """The scheduler tried to place a pod; ``reason`` says why it could not."""
+        row = self._row.get(pod.uid)
+        if row is None:
+            return
+        if not self._attempts[row]:
+            self._tried.append(row)
+        self._attempts[row] = attempt
+        if reason is not None and self._t_scheduled[row] == NEVER and row not in self._interrupted:
+            self._outcome[row] = "unschedulable"
+            self._reason[row] = reason
+
+    def _incarnations(self) -> Ints:
+        """Count, for each pod, the earlier pods of its workload and index."""
+        self._write()
+        return Groups.of(self._workload.to_arrow(), numbers(self._index).astype(np.int64)).ranks()
+
+    def to_arrow(self, *, can_end: bool) -> pa.Table:
+        """Build the table. ``can_end``: whether pods of this run end at all, so that living ones are censored."""
+        before, here = self._incarnations(), slice(len(self))
+        ended = times(self._t_end[here])
+        censored = pc.and_(pc.is_null(ended), can_end)
+        if self.cut_off:
+            of = zip(self._workload.to_arrow()[here].to_pylist(), self._index[here], strict=True)
+            censored = pc.or_(censored, pa.array([pod in self.cut_off for pod in of]))
+        i32 = pa.int32()
+        requests = self._requested(numbers(self._requests[here]))
+        return pa.table(
+            {
+                "pod": self._names.to_arrow()[here],
+                "workload": self._workload.to_arrow()[here],
+                "index": integers(self._index[here], i32),
+                "incarnation": pa.array(before[here]).cast(i32),
+                "t_create_us": integers(self._t_create[here]),
+                "t_scheduled_us": times(self._t_scheduled[here]),
+                "t_running_us": times(self._t_running[here]),
+                "t_finished_us": times(self._t_finished[here]),
+                "t_deleted_us": times(self._t_deleted[here]),
+                "node": self._node.to_strings(here),
+                "outcome": self._outcome.to_arrow(here),
+                "reason": self._reason.to_strings(here),
+                "attempts": integers(self._attempts[here], i32),
+                "cpu_milli": pa.array(requests[:, 0]),
+                "memory_b": pa.array(requests[:, 1]),
+                "gpu_milli": pa.array(requests[:, 2]),
+                "gpu_count": pa.array(requests[:, 3]).cast(i32),
+                "priority": pa.array(requests[:, 4]).cast(i32),
+                "censored": censored,
+                "job": self._job.to_arrow(),
+                "replica": integers(self._replica[here], i32),
+                "t_end_us": ended,
+                "t_stopped_us": times(self._t_stopped[here]),
+                "useful_s": numbers(self._useful_ns)[here] / SECOND,
+                "wasted_s": numbers(self._wasted_ns)[here] / SECOND,
+            }
+        )
+
+    def _requested(self, codes: Ints) -> Ints:
+        """int64[pods, 5]: what the pods of these codes request (_Requests)."""
+        requests: Ints = np.array(list(self._codes), dtype=np.int64).reshape(-1, 5)
+        return requests.take(codes, axis=0)
+
+    def row(self, uid: str) -> int | None:
+        """The row of a pod that exists."""
+        return self._row.get(uid)
+
+    def names(self) -> pa.ChunkedArray:
+        """Namespace and name of every pod."""
+        self._write()
+        return self._names.to_arrow()
+
+    def start_times(self) -> tuple[Ints, Ints, Ints]:
+        """When each pod was created, bound and running, in us or NEVER."""
+        count = len(self)
+        return numbers(self._t_create), numbers(self._t_scheduled)[:count], numbers(self._t_running)[:count]
+
+    def first_incarnations(self) -> FirstPods:
+        """Columns of all pods, and which of them are the first of their workload and index."""
+        count = len(self)
+        created, bound, running = self.start_times()
+        left = numbers(self._t_end)[:count]
+        first = self._incarnations() == 0
+        attempts = numbers(self._attempts)[:count]
+        return FirstPods(self._workload.to_arrow(), first, created, bound, running, left, attempts)
+
+    def demand(self, *, as_tried: bool = False) -> Ints:
+        """What the first k pods request together, int64[pods + 1, 3] by k: millicores, bytes and milli-GPU.
+
+        The first to be created, or ``as_tried`` the first that the scheduler tried to place.
+        """
+        self._write()
+        codes = numbers(self._requests)
+        if as_tried:
+            codes = codes[numbers(self._tried)]
+        demand = np.zeros((len(codes) + 1, 3), dtype=np.int64)
+        np.cumsum(self._requested(codes)[:, :3], axis=0, out=demand[1:])
+        return demand
+
+
+class _Specs:
+    """The specs of many pods: thousands of pods share a few specs, each of which is read once."""
+
+    def __init__(self, infos: Sequence[SpecInfo]) -> None:
+        self._distinct = {info: number for number, info in enumerate(dict.fromkeys(infos))}
+        self._numbers = np.fromiter(map(self._distinct.__getitem__, infos), dtype=np.intp, count=len(infos))
+
+    def read(self, read: Callable[[SpecInfo], int | tuple[int, ...]]) -> Ints:
+        """int64[pods] or int64[pods, k]: ``read`` of every pod's spec."""
+        return np.array([read(info) for info in self._distinct], dtype=np.int64)[self._numbers]
+
+
+class NodeLog:
+    """One row per lifetime of a node, in order of joining."""
+
+    def __init__(self) -> None:
+        self._rows: list[tuple[Node, int]] = []
+        self._removed: dict[int, int] = {}
+        self._row: dict[str, int] = {}
+
+    def added(self, node: Node, t_us: int) -> None:
+        """A node joined."""
+        self._row[node.name] = len(self._rows)
+        self._rows.append((node, t_us))
+
+    def changed(self, node: Node, t_us: int) -> None:
+        """Begin a new row if a node has been resized."""
+        row = self._row.get(node.name)
+        if row is not None and self._rows[row][0].status.allocatable != node.status.allocatable:
+            self.deleted(node, t_us)
+            self.added(node, t_us)
+
+    def deleted(self, node: Node, t_us: int) -> None:
+        """A node left."""
+        row = self._row.pop(node.name, None)
+        if row is not None:
+            self._removed[row] = t_us
+
+    def to_arrow(self, table: NodeTable) -> pa.Table:
+        """The table ``nodes``; what is requested at the end comes from the scheduler's ``table``."""
+        nodes = [node for node, _ in self._rows]
+        allocatable = [allocatable_amounts(node.status) for node in nodes]
+        devices = [node_devices(node) for node in nodes]
+        final = self._final(table)
+
+        def column(values: list[int], kind: pa.DataType | None = None) -> pa.Array:
+            return pa.array(values, kind or pa.int64())
+
+        return pa.table(
+            {
+                "node": pa.array([node.name for node in nodes], pa.string()),
+                "t_add_us": column([t for _, t in self._rows]),
+                "t_remove_us": pa.array([self._removed.get(row) for row in range(len(nodes))], pa.int64()),
+                "cpu_milli": column([amounts.get(CPU, 0) for amounts in allocatable]),
+                "memory_b": column([amounts.get(MEMORY, 0) for amounts in allocatable]),
+                "pods": column([amounts.get(PODS, 0) for amounts in allocatable]),
+                "gpu_count": column([d.count for d in devices], pa.int32()),
+                "gpu_model": pa.array([d.model for d in devices], pa.string()),
+                "zone": pa.array([node.metadata.labels.get(ZONE_LABEL, "") for node in nodes], pa.string()),
+                "final_cpu_milli": pa.array(final[:, 0]),
+                "final_memory_b": pa.array(final[:, 1]),
+                "final_pods": pa.array(final[:, 2]),
+                "final_gpu_milli": pa.array(final[:, 3]),
+            }
+        )
+
+    def _final(self, table: NodeTable) -> Ints:
+        """Requested cpu, memory, pods and milli-GPU at the end, int64[nodes, 4]; zero for a node that left."""
+        rows: list[int] = []
+        infos: list[SpecInfo] = []
+        for name, row in self._row.items():
+            if name in table.index:
+                on_node = [placed.pod.info for placed in table.pods_on(name)]
+                rows += [row] * len(on_node)
+                infos += on_node
+        final = np.zeros((len(self._rows), 4), dtype=np.int64)
+        if infos:
+            np.add.at(final, rows, _Specs(infos).read(_held))
+        return final
+
+
+def _requests_of(info: SpecInfo) -> _Requests:
+    return (*requested(info), info.gpu.count if info.gpu else 0, info.priority)
+
+
+def requested(info: SpecInfo) -> tuple[int, int, int]:
+    """Return the millicores, bytes and milli-GPUs that a spec requests."""
+    return (info.requests.get(CPU, 0), info.requests.get(MEMORY, 0), info.gpu.total_milli if info.gpu else 0)
+
+
+def _held(info: SpecInfo) -> tuple[int, int, int, int]:
+    """What a pod counts for on its node: cpu, memory, pods and milli-GPU."""
+    cpu, memory, gpu_milli = requested(info)
+    return cpu, memory, 1, gpu_milli

@@ -1,1 +1,0 @@
-"""The key ``traffic`` of an experiment: which workloads call which, and what becomes of their requests."""

@@ -1,0 +1,1 @@
+"""Decode request bodies and encode responses: JSON, YAML and protobuf."""

@@ -1,0 +1,1 @@
+"""Handlers of API requests, by verb and subresource."""

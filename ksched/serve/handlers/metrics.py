@@ -1,0 +1,165 @@
+"""What nodes and pods use, as metrics-server says it (``metrics.k8s.io``): for ``kubectl top``.
+
+A pod uses what its node's kubelet measures, or what it requests where nothing says how much that is. A workload's load
+(:mod:`ksched.cluster.controllers.apps.scaling`) goes before both.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
+
+from ksched.cluster.apiserver.errors import not_found
+from ksched.cluster.apiserver.selection import Selection
+from ksched.cluster.controllers.apps.scaling import LOAD, usage_of
+from ksched.cluster.controllers.common.pods import is_active, ready_since
+from ksched.objects import Deployment, KubeObject, Node, Pod, ReplicaSet, StatefulSet
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.serve.backend import Backend
+from ksched.serve.handlers.reading import selection_of
+from ksched.serve.messages import Request, Response, not_served, wrong_method
+
+_API: Final = "metrics.k8s.io/v1beta1"
+PREFIX: Final = f"/apis/{_API}/"
+_RESOURCES = ("cpu", "memory")
+_NANO_OF_MILLI = 10**6
+_LOADED = (Deployment, ReplicaSet, StatefulSet)
+"""Kinds whose annotations may state a load."""
+
+
+def _resource(plural: str, kind: str, scope: str) -> dict[str, Any]:
+    group, version = _API.split("/")
+    response = {"group": group, "version": version, "kind": kind}
+    return {
+        "resource": plural,
+        "responseKind": response,
+        "scope": scope,
+        "singularResource": "",
+        "verbs": ["get", "list"],
+    }
+
+
+GROUP: Final = {
+    "metadata": {"name": "metrics.k8s.io"},
+    "versions": [
+        {
+            "version": "v1beta1",
+            "resources": [_resource("nodes", "NodeMetrics", "Cluster"), _resource("pods", "PodMetrics", "Namespaced")],
+            "freshness": "Current",
+        }
+    ],
+}
+"""How discovery describes this."""
+
+Usage = dict[str, dict[str, int]]
+"""What each container of a pod uses of each resource, in thousandths."""
+
+
+class Metrics:
+    """Answers below ``PREFIX``."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+
+    async def answer(self, request: Request) -> Response:
+        """The metrics of one node or pod, or a list of them."""
+        if request.method != "GET":
+            raise wrong_method()
+        parts = request.path.removeprefix(PREFIX).strip("/").split("/")
+        namespace = None
+        if parts[0] == "namespaces" and len(parts) >= 3:
+            namespace, parts = parts[1], parts[2:]
+        if parts[0] not in ("nodes", "pods") or len(parts) > 2 or (namespace is not None and parts[0] == "nodes"):
+            raise not_served()
+        model: type[KubeObject] = Node if parts[0] == "nodes" else Pod
+        selected = await self._all(selection_of(model, namespace, request), model)
+        if len(parts) == 2:
+            selected = [obj for obj in selected if obj.name == parts[1]]
+        found = await (self._of_nodes(selected) if model is Node else self._of_pods(selected))
+        kind = f"{model.KIND}Metrics"
+        if len(parts) == 1:
+            return Response(200, {"kind": f"{kind}List", "apiVersion": _API, "metadata": {}, "items": found})
+        if not found:
+            raise not_found(f"{parts[0]}.metrics.k8s.io", parts[1])
+        return Response(200, {"kind": kind, "apiVersion": _API} | found[0])
+
+    async def _all(self, selection: Selection, model: type[KubeObject]) -> Sequence[Any]:
+        page = await self._backend.ask(self._backend.api.page_cached, model, selection)
+        found: Sequence[Any] = page.items
+        return found
+
+    async def _of_nodes(self, nodes: Sequence[Node]) -> list[dict[str, Any]]:
+        used: dict[str | None, Counter[str]] = {node.name: Counter() for node in nodes}
+        pods = [pod for pod in await self._all(Selection(Pod), Pod) if pod.spec.node_name in used]
+        for pod, usage in await self._usages(pods):
+            for container in usage.values():
+                used[pod.spec.node_name].update(container)
+        return [self._item(node) | {"usage": _quantities(used[node.name])} for node in nodes]
+
+    async def _of_pods(self, pods: Sequence[Pod]) -> list[dict[str, Any]]:
+        return [
+            self._item(pod)
+            | {"containers": [{"name": name, "usage": _quantities(used)} for name, used in usage.items()]}
+            for pod, usage in await self._usages(pods)
+        ]
+
+    def _item(self, obj: KubeObject) -> dict[str, Any]:
+        now, meta = self._backend.cluster.clock.timestamp(), obj.metadata
+        described: dict[str, Any] = {"name": meta.name, "creationTimestamp": now}
+        if meta.namespace:
+            described["namespace"] = meta.namespace
+        if meta.labels:
+            described["labels"] = dict(meta.labels)
+        return {"metadata": described, "timestamp": now, "window": "15s"}
+
+    async def _usages(self, pods: Sequence[Pod]) -> Iterable[tuple[Pod, Usage]]:
+        """Those of these pods that run, and what they use."""
+        running = [pod for pod in pods if is_active(pod) and ready_since(pod) is not None]
+        found = {pod.metadata.uid or "": (pod, self._used(pod)) for pod in running}
+        loaded = [
+            workload
+            for model in _LOADED
+            for workload in await self._all(Selection(model), model)
+            if any(name.startswith(LOAD) for name in workload.metadata.annotations)
+        ]
+        if found and loaded:
+            everyone = await self._all(Selection(Pod), Pod)
+            for workload in loaded:
+                _put_load(workload, everyone, found)
+        return found.values()
+
+    def _used(self, pod: Pod) -> Usage:
+        """By its kubelet, else by its requests."""
+        kubelet = self._backend.cluster.kubelets.by_node.get(pod.spec.node_name or "")
+        measured = {} if kubelet is None else kubelet.used(pod)
+        return _requested(pod) | {
+            name: {"cpu": used.cpu, "memory": 1000 * used.memory} for name, used in measured.items()
+        }
+
+
+def _requested(pod: Pod) -> Usage:
+    requests = {
+        container.name or "": {} if container.resources is None else container.resources.requests
+        for container in pod.spec.containers
+    }
+    return {
+        name: {resource: asked[resource].milli_value() if resource in asked else 0 for resource in _RESOURCES}
+        for name, asked in requests.items()
+    }
+
+
+def _put_load(workload: Any, pods: Sequence[Pod], found: Mapping[str, tuple[Pod, Usage]]) -> None:
+    """Let those found of a workload's pods use what its load says, each container the same."""
+    selects = LabelSelectorMatcher(workload.spec.selector).matches
+    mine = [pod for pod in pods if pod.namespace == workload.namespace and selects(pod.metadata.labels)]
+    for resource in _RESOURCES:
+        for uid, used in (usage_of(workload, mine, resource) or {}).items():
+            containers = found[uid][1] if uid in found else {}
+            for usage in containers.values():
+                usage[resource] = used // len(containers)
+
+
+def _quantities(usage: Mapping[str, int]) -> dict[str, str]:
+    return {resource: str(Quantity(usage.get(resource, 0) * _NANO_OF_MILLI)) for resource in _RESOURCES}

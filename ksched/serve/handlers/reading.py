@@ -1,0 +1,314 @@
+"""get, list and watch."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections import OrderedDict, deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
+from typing import Any, NamedTuple
+
+from ksched.cluster.apiserver import errors
+from ksched.cluster.apiserver.cacher import ADDED, ERROR, WatchEvent
+from ksched.cluster.apiserver.errors import ApiError, bad_request
+from ksched.cluster.apiserver.selection import Selection
+from ksched.cluster.apiserver.server import Page as Revision
+from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.serve.backend import Backend
+from ksched.serve.codecs.encoding import encode
+from ksched.serve.codecs.negotiation import Form
+from ksched.serve.handlers.selectors import parse_labels
+from ksched.serve.messages import Request, Response, failure
+from ksched.serve.registry.resources import Served
+
+# Lists that clients read in pages.
+#
+# All pages show the list as it was at the first. What a client has yet to see is kept here for a while, so that etcd may
+# compact that revision meanwhile.
+_MOST = 64
+"""So many lists may be under way; the one that was read longest ago goes first."""
+_EXPIRED = (
+    "The provided continue parameter is too old to display a consistent list result. You must start a new list without "
+    "the continue parameter."
+)
+
+
+class Page(NamedTuple):
+    """A part of a list; ``token`` leads to the next one, "" at the end, and ``remaining`` is how many are left."""
+
+    items: list[Any]
+    resource_version: str
+    token: str = ""
+    remaining: int = 0
+
+
+class _UnderWay(NamedTuple):
+    items: Sequence[Any]
+    """All objects of the resource and namespace, in order."""
+    resource_version: str
+
+
+class Pages:
+    """The lists under way of all clients."""
+
+    def __init__(self) -> None:
+        self._under_way: OrderedDict[str, _UnderWay] = OrderedDict()
+
+    def first(self, items: Sequence[Any], resource_version: str, selection: Selection, limit: int) -> Page:
+        """The first page of a list that was read whole."""
+        return self._cut(_UnderWay(items, resource_version), 0, selection, limit)
+
+    async def following(
+        self, token: str, selection: Selection, limit: int, read: Callable[[int], Awaitable[Any]]
+    ) -> Page:
+        """The page that ``token`` leads to; ``read(revision)`` reads the whole list again if it is no longer here."""
+        revision, start = _read(token)
+        under_way = self._under_way.pop(token, None)
+        if under_way is None:
+            try:
+                found = await read(revision)
+            except ApiError as error:
+                if "compacted" in error.message:
+                    raise ApiError(410, "Expired", _EXPIRED) from None
+                raise
+            under_way = _UnderWay(found.items, found.resource_version)
+        else:
+            self._keep(token, under_way)  # the client may ask again
+        offset = next((i for i, item in enumerate(under_way.items) if _place(item) > start), len(under_way.items))
+        return self._cut(under_way, offset, selection, limit)
+
+    def _cut(self, under_way: _UnderWay, offset: int, selection: Selection, limit: int) -> Page:
+        items, version = under_way
+        found: list[Any] = []
+        for index in range(offset, len(items)):
+            if limit and len(found) == limit:
+                token = _write(version, _place(items[index - 1]))
+                self._keep(token, under_way)
+                return Page(found, version, token, len(items) - index)
+            if selection.matches(items[index]):
+                found.append(items[index])
+        return Page(found, version)
+
+    def _keep(self, token: str, under_way: _UnderWay) -> None:
+        self._under_way[token] = under_way
+        if len(self._under_way) > _MOST:
+            self._under_way.popitem(last=False)
+
+
+def _place(obj: Any) -> str:
+    """Where an object stands in a list."""
+    meta = obj.metadata
+    return f"{meta.namespace}/{meta.name}" if meta.namespace else str(meta.name)
+
+
+def _write(version: str, after: str) -> str:
+    content = json.dumps({"v": "meta.k8s.io/v1", "rv": int(version), "start": f"{after}\0"}, separators=(",", ":"))
+    return base64.urlsafe_b64encode(content.encode()).decode().rstrip("=")
+
+
+def _read(text: str) -> tuple[int, str]:
+    """(revision, the last object seen)."""
+    try:
+        content = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+    except ValueError as error:
+        raise bad_request(f"invalid continue token: continue key is not valid: {error}") from None
+    try:
+        token = json.loads(content)
+        return int(token["rv"]), str(token["start"]).removesuffix("\0")
+    except (ValueError, KeyError, TypeError):
+        first = content.decode("latin-1")[:1]
+        shown = repr(first) if first.isprintable() and first.isascii() else f"'\\u{ord(first or ' '):04x}'"
+        raise bad_request(
+            f"invalid continue token: continue key is not valid: invalid character {shown} looking for beginning of "
+            "value"
+        ) from None
+
+
+MOST_WAITING = 10_000
+"""Events that may wait for a slow client. With more its watch ends, as upstream's does; the client begins again."""
+_LONGEST_WATCH_S = 3600
+_PATIENCE_S = 3
+"""How long the api-server waits for a revision that it has not seen."""
+_BOOKMARK_PERIOD_S = 60
+
+
+class Reader:
+    """Answers what changes nothing."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self._pages = Pages()
+
+    async def get(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
+        """One object."""
+        form = Form(request)
+        await self._await_revision(_revision(request.option("resourceVersion")))
+        found = await self._backend.ask(self._backend.api.get, served.model, namespace, name)
+        return form.response(200, served, [served.encode(found)], None)
+
+    async def list(self, served: Served, namespace: str | None, request: Request) -> Response:
+        """Many objects, in pages if the client wants that."""
+        form = Form(request)
+        selection = selection_of(served.model, namespace, request)
+        return listed(form, served, selection, await self.page(served, selection, request))
+
+    async def page(self, served: Served, selection: Selection, request: Request) -> Page:
+        """The objects that the options of a list ask for."""
+        _check_list_options(request)
+        limit = max(int(request.option("limit") or 0), 0)
+        token, version = request.option("continue"), request.option("resourceVersion")
+        read = partial(self._read, served, selection.namespace)
+        if token:
+            if version and version != "0":
+                raise bad_request("specifying resource version is not allowed when using continue")
+            return await self._pages.following(token, selection, limit, read)
+        if version == "0":  # from the watch cache, which knows no limit
+            found = await self._backend.ask(self._backend.api.page_cached, served.model, selection)
+            return Page(found.items, found.resource_version)
+        revision = _revision(version)
+        await self._await_revision(revision)
+        exact = request.option("resourceVersionMatch") == "Exact" or (limit and revision)
+        found = await read(revision if exact else 0)
+        return self._pages.first(found.items, found.resource_version, selection, limit)
+
+    async def _read(self, served: Served, namespace: str | None, revision: int) -> Any:
+        """All objects of a resource and namespace as of a revision, 0 for now."""
+        api = self._backend.api
+        everything = Selection(served.model, namespace)
+        return await self._backend.ask(api.page, served.model, everything, Revision(revision=revision))
+
+    async def _await_revision(self, revision: int) -> None:
+        current = self._backend.cluster.etcd.store.revision
+        if revision <= current:
+            return
+        await self._backend.pace.wait(_PATIENCE_S)
+        current = self._backend.cluster.etcd.store.revision
+        if revision > current:
+            message = f"Timeout: Too large resource version: {revision}, current: {current}"
+            cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
+            raise ApiError(504, "Timeout", message, {"causes": [cause]}, retry_after=1)
+
+    def watch(self, served: Served, namespace: str | None, request: Request) -> Response:
+        """Changes as they come."""
+        form = Form(request)
+        selection = selection_of(served.model, namespace, request)
+        _check_list_options(request, watch=True)
+        if request.option("sendInitialEvents") == "true":
+            message = (
+                "a watch stream was requested by the client but the required storage feature RequestWatchProgress is "
+                "disabled"
+            )
+            return Response(200, stream=_refusal(ApiError(500, "InternalError", message)))
+        version = request.option("resourceVersion")
+        timeout = min(int(request.option("timeoutSeconds") or _LONGEST_WATCH_S), _LONGEST_WATCH_S)
+        return Response(200, stream=self._events(served, selection, form, version or "0", timeout, request))
+
+    async def _events(
+        self, served: Served, selection: Selection, form: Form, version: str, timeout: int, request: Request
+    ) -> AsyncIterator[dict[str, Any]]:
+        api, pace = self._backend.api, self._backend.pace
+        waiting: deque[WatchEvent] = deque()
+        since = int(version)
+        if since == 0:
+            listed = await self._backend.ask(api.page_cached, served.model, selection)
+            waiting.extend(WatchEvent(ADDED, item) for item in listed.items)
+            since = int(listed.resource_version)
+        bookmarks = request.option("allowWatchBookmarks") == "true"
+        try:
+            watcher = api.watch(served.model, selection, since, lambda event: _put(waiting, event, pace))
+        except ApiError as error:
+            yield _event(ERROR, failure(error).body)
+            return
+        deadline = pace.now() + timeout
+        next_bookmark = pace.now() + _BOOKMARK_PERIOD_S
+        try:
+            while True:
+                while waiting:
+                    event = waiting.popleft()
+                    if event.type == ERROR:
+                        yield _event(ERROR, failure(event.object).body)
+                        return
+                    document = form.present(served, [served.encode(event.object)], None)
+                    yield _event(event.type, document)
+                now = pace.now()
+                if now >= deadline:
+                    return
+                if bookmarks and now >= next_bookmark:
+                    next_bookmark += _BOOKMARK_PERIOD_S
+                    bookmark = _bookmark(served, self._backend.cluster.etcd.store.revision)
+                    yield _event("BOOKMARK", form.present(served, [bookmark], None))
+                await pace.wait_for_change(min(deadline, next_bookmark) - now)
+        finally:
+            api.unwatch(served.model, watcher)
+
+
+def _put(waiting: deque[WatchEvent], event: WatchEvent, pace: Any) -> None:
+    if len(waiting) >= MOST_WAITING:
+        waiting.clear()
+        event = WatchEvent(ERROR, errors.gone(0, 0))
+    waiting.append(event)
+    pace.changed()
+
+
+async def _refusal(error: ApiError) -> AsyncIterator[dict[str, Any]]:
+    yield _event(ERROR, failure(error).body)
+
+
+def _event(kind: str, document: Any) -> dict[str, Any]:
+    return {"type": kind, "object": document}
+
+
+def _bookmark(served: Served, revision: int) -> dict[str, Any]:
+    """An object that says nothing but how far the watch has come."""
+    resource, metadata = served.resource, {"resourceVersion": str(revision)}
+    return encode({"kind": resource.kind, "apiVersion": resource.api_version, "metadata": metadata}, served.go_type)
+
+
+def listed(form: Form, served: Served, selection: Selection, found: Page) -> Response:
+    """The answer with a page of what is selected."""
+    metadata: dict[str, Any] = {"resourceVersion": found.resource_version}
+    if found.token:
+        metadata["continue"] = found.token
+        if selection.by_namespace_alone:
+            metadata["remainingItemCount"] = found.remaining
+    return form.response(200, served, [served.encode(item) for item in found.items], metadata)
+
+
+def selection_of(model: type[KubeObject], namespace: str | None, request: Request) -> Selection:
+    """What the selectors of a request select."""
+    labels = request.option("labelSelector")
+    fields = request.option("fieldSelector")
+    return Selection(model, namespace, parse_labels(labels) if labels else None, fields)
+
+
+def _check_list_options(request: Request, *, watch: bool = False) -> None:
+    for name in ("limit", "timeoutSeconds"):
+        text = request.option(name)
+        if text and not text.removeprefix("-").isdecimal():
+            raise bad_request(f'strconv.ParseInt: parsing "{text}": invalid syntax')
+    version, match = request.option("resourceVersion") or "", request.option("resourceVersionMatch") or ""
+    _revision(version, watch=watch)
+    violated = FieldErrors()
+    path = "resourceVersionMatch"
+    if request.option("sendInitialEvents") is not None and match != "NotOlderThan":
+        violated.forbidden(path, "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan")
+    elif match and not version and request.option("sendInitialEvents") is None:
+        violated.forbidden(path, "resourceVersionMatch is forbidden unless resourceVersion is provided")
+    elif match and request.option("continue"):
+        violated.forbidden(path, "resourceVersionMatch is forbidden when continue is provided")
+    elif match not in ("", "Exact", "NotOlderThan"):
+        violated.unsupported(path, match, ("Exact", "NotOlderThan", ""))
+    elif match == "Exact" and version == "0":
+        violated.forbidden(path, 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
+    if violated:
+        raise errors.invalid("ListOptions.meta.k8s.io", "", violated)
+
+
+def _revision(text: str | None, *, watch: bool = False) -> int:
+    """The revision that a request names, 0 if it names none."""
+    if text and not text.isdecimal():
+        message = f'resourceVersion: Invalid value: "{text}": strconv.ParseUint: parsing "{text}": invalid syntax'
+        raise errors.internal(message) if watch else bad_request(f"invalid resource version: {message}")
+    return int(text or 0)

@@ -1,0 +1,180 @@
+"""The api-server's HTTP interface without HTTP: from a request's path and method to its response."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.serve.backend import Backend
+from ksched.serve.discovery.documents import Document
+from ksched.serve.handlers import metrics, reviews
+from ksched.serve.handlers.metrics import Metrics
+from ksched.serve.handlers.reading import Reader
+from ksched.serve.handlers.subresources import Subresources
+from ksched.serve.handlers.warnings import DEPRECATED_RESOURCES
+from ksched.serve.handlers.writing import Writer
+from ksched.serve.messages import Request, Response, failure, not_served, too_large, wrong_method
+from ksched.serve.registry import pod_groups
+from ksched.serve.registry.definitions import Definitions
+from ksched.serve.registry.resources import Catalogue, Served
+
+_MOST_BYTES = 3 * 1024 * 1024
+"""Larger bodies are refused, as upstream's api-server does."""
+
+
+class Target(NamedTuple):
+    """What a path leads to."""
+
+    served: Served
+    namespace: str | None
+    name: str | None
+    subresource: str | None
+    watch: bool = False
+
+
+class Door:
+    """Answers requests to the api-server behind ``backend``, and for ``usage`` to a metrics-server, too."""
+
+    def __init__(self, backend: Backend, *, usage: bool = False) -> None:
+        self.backend = backend
+        self.metrics = Metrics(backend) if usage else None
+        self.catalogue = Catalogue(backend.api)
+        extensions = [metrics.GROUP] if usage else []
+        if any(scheduler.objects.pod_groups is not None for scheduler in backend.cluster.schedulers):
+            pod_groups.serve_pod_groups(self.catalogue)
+            extensions.append(pod_groups.GROUP)
+        self.definitions = Definitions(backend.api, backend.cluster.clock, self.catalogue, extensions)
+        self.reader = Reader(backend)
+        self.writer = Writer(backend, self.reader)
+        self.subresources = Subresources(backend)
+
+    async def answer(self, request: Request) -> Response:
+        """The response; errors are responses, too."""
+        request = request._replace(clock=self.backend.cluster.clock)
+        try:
+            check_size(len(request.body))
+            return await self._answer(request)
+        except ApiError as error:
+            return failure(error)
+
+    async def _answer(self, request: Request) -> Response:
+        if request.method == "GET":
+            published = self.definitions.documents.find(request.path.rstrip("/") or "/", request.accept, request.query)
+            if published is not None:
+                return _published(published, request)
+        if self.metrics is not None and request.path.startswith(metrics.PREFIX):
+            return await self.metrics.answer(request)
+        target = self._target(request.path)
+        if target is None:
+            return Response(404, "404 page not found\n", {"Content-Type": "text/plain; charset=utf-8"})
+        answer = self._answer_whole if target.subresource is None else self._answer_part
+        resource = target.served.resource
+        deprecated = DEPRECATED_RESOURCES.get((resource.group, resource.version, resource.plural))
+        if deprecated is None or target.subresource not in (None, *resource.subresources):
+            return await answer(target, request)
+        try:
+            response = await answer(target, request)
+        except ApiError as error:
+            response = failure(error)
+        response.warnings.insert(0, deprecated)
+        return response
+
+    async def _answer_whole(self, target: Target, request: Request) -> Response:
+        served, namespace, name = target.served, target.namespace, target.name
+        method, verbs = request.method, served.resource.verbs
+        if served.resource.namespaced and namespace is None and method != "GET":
+            raise wrong_method()
+        if served.resource.kind == "Binding" and method == "POST":
+            return await self.subresources.bind(served, namespace, "", request)
+        if served.resource.kind in reviews.ANSWERS and method == "POST":
+            return reviews.answer(served, request)
+        if name is None:
+            if method == "GET" and (target.watch or request.option("watch") in ("true", "1")):
+                return self.reader.watch(served, namespace, request)
+            if method == "GET" and "list" in verbs:
+                return await self.reader.list(served, namespace, request)
+            if method == "POST" and "create" in verbs:
+                return await self.writer.create(served, namespace, request)
+            if method == "DELETE" and "deletecollection" in verbs:
+                return await self.writer.delete_many(served, namespace, request)
+            raise wrong_method()
+        if method == "GET" and "get" in verbs:
+            return await self.reader.get(served, namespace, name, request)
+        if method == "PUT" and "update" in verbs:
+            return await self.writer.update(served, namespace, name, None, request)
+        if method == "PATCH" and "patch" in verbs:
+            return await self.writer.patch(served, namespace, name, None, request)
+        if method == "DELETE" and "delete" in verbs:
+            return await self.writer.delete(served, namespace, name, request)
+        raise wrong_method()
+
+    async def _answer_part(self, target: Target, request: Request) -> Response:
+        served, namespace, name, part = target.served, target.namespace, target.name, target.subresource
+        assert name is not None and part is not None
+        method = request.method
+        if part not in served.resource.subresources:
+            raise not_served()
+        handler = self.subresources.handler(method, part)
+        if handler is not None:
+            return await handler(self.subresources, served, namespace, name, request)
+        if part not in _WHOLE:
+            raise wrong_method()
+        part = _PARTS_OF_STATUS.get(part, part)
+        if method == "GET":
+            return await self.reader.get(served, namespace, name, request)
+        if method == "PUT":
+            return await self.writer.update(served, namespace, name, part, request)
+        if method == "PATCH":
+            return await self.writer.patch(served, namespace, name, part, request)
+        raise wrong_method()
+
+    def _target(self, path: str) -> Target | None:
+        """Where a path leads. None: nowhere; ApiError 404: nothing of that name is served."""
+        parts = path.strip("/").split("/")
+        if parts[0] == "api" and len(parts) >= 2:
+            group, version, rest = "", parts[1], parts[2:]
+        elif parts[0] == "apis" and len(parts) >= 3:
+            group, version, rest = parts[1], parts[2], parts[3:]
+            if not self.catalogue.has_group(group):
+                return None
+        else:
+            return None
+        watch = bool(rest) and rest[0] == "watch"
+        if watch:
+            rest = rest[1:]
+        namespace = None
+        if len(rest) >= 3 and rest[0] == "namespaces" and not _is_part_of_namespace(rest):
+            namespace, rest = rest[1], rest[2:]
+        if not rest or len(rest) > 3:
+            raise not_served()
+        served = self.catalogue.find(group, version, rest[0])
+        if served is None or (namespace is not None and not served.resource.namespaced):
+            raise not_served()
+        name, part = (*rest[1:], None, None)[:2]
+        return Target(served, namespace, name, part, watch)
+
+
+def check_size(body: int) -> None:
+    """Raise ApiError 413 for a body of more bytes than are taken."""
+    if body > _MOST_BYTES:
+        raise too_large(f"limit is {_MOST_BYTES}")
+
+
+def _published(document: Document, request: Request) -> Response:
+    """The answer with a document, without it if the client has it already."""
+    headers = {"Content-Type": document.content_type, "Cache-Control": document.cache_control}
+    if document.etag is not None:
+        headers["ETag"] = document.etag
+        if request.headers.get("if-none-match") == document.etag:
+            return Response(304, b"", headers)
+    return Response(200, document.body, headers)
+
+
+_WHOLE = ("status", "finalize", "approval", "ephemeralcontainers", "resize")
+"""Subresources that take and give the whole object."""
+_PARTS_OF_STATUS = {"approval": "status"}
+"""Subresources for conditions that only some may set. Here everybody may."""
+
+
+def _is_part_of_namespace(rest: list[str]) -> bool:
+    return len(rest) == 3 and rest[2] in ("status", "finalize")

@@ -1,0 +1,342 @@
+"""create, update, patch, delete and deletecollection, of objects and of their status."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, NamedTuple
+
+from ksched.cluster.apiserver import errors
+from ksched.cluster.apiserver.deletion import BACKGROUND, FOREGROUND, ORPHAN, DeleteOptions, ready_to_remove
+from ksched.cluster.apiserver.errors import ApiError, bad_request
+from ksched.objects.kinds import default
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.serve.backend import Backend
+from ksched.serve.codecs.bodies import decode_as, read_as, read_body
+from ksched.serve.codecs.negotiation import Form
+from ksched.serve.handlers.reading import Reader, listed, selection_of
+from ksched.serve.handlers.warnings import warnings_of
+from ksched.serve.messages import Request, Response, status
+from ksched.serve.patch.apply import Application, read_configuration
+from ksched.serve.patch.managed_fields import Author
+from ksched.serve.patch.patches import APPLY_PATCH, Patch, form_of
+from ksched.serve.patch.tracking import applied, managed, tracked
+from ksched.serve.registry.resources import Served
+from ksched.serve.schema import type_of
+
+# What may be said along with a write: dry run, field validation, how to delete.
+_VALIDATIONS = ("", "Ignore", "Strict", "Warn")
+
+
+class WriteOptions(NamedTuple):
+    """``validation``: what becomes of unknown fields, Ignore, Warn or Strict."""
+
+    dry_run: bool
+    validation: str
+
+
+def write_options(request: Request, kind: str) -> WriteOptions:
+    """The options of a create, update or patch; ``kind`` is what errors call them: CreateOptions."""
+    violated = FieldErrors()
+    dry_run = _check_dry_run(violated, request.query.get("dryRun", []))
+    validation = request.option("fieldValidation") or ""
+    if validation not in _VALIDATIONS:
+        violated.unsupported("fieldValidation", validation, _VALIDATIONS)
+    if violated:
+        raise errors.invalid(f"{kind}.meta.k8s.io", "", violated)
+    return WriteOptions(dry_run, validation or "Warn")
+
+
+def delete_options(request: Request) -> tuple[DeleteOptions, bool]:
+    """(how to delete, whether it is a dry run), from the body or else the query."""
+    given: dict[str, Any] = {}
+    if request.body.strip():
+        document = read_body(request, "DeleteOptions")
+        given, _ = decode_as(
+            {"kind": "DeleteOptions"} | document,
+            "DeleteOptions",
+            str(document.get("apiVersion") or "v1"),
+            type_of("meta/v1.DeleteOptions"),
+            "Ignore",
+        )
+    else:
+        for name in ("gracePeriodSeconds", "orphanDependents", "propagationPolicy"):
+            text = request.option(name)
+            if text is not None:
+                given[name] = text if name == "propagationPolicy" else json.loads(text)
+        if "dryRun" in request.query:
+            given["dryRun"] = request.query["dryRun"]
+    return read_delete_options(given)
+
+
+def read_delete_options(given: dict[str, Any]) -> tuple[DeleteOptions, bool]:
+    """(how to delete, whether it is a dry run). Raises ApiError 422."""
+    violated = FieldErrors()
+    dry_run = _check_dry_run(violated, given.get("dryRun") or [])
+    propagation, orphan = given.get("propagationPolicy"), given.get("orphanDependents")
+    if propagation is not None and orphan is not None:
+        why = "orphanDependents and deletionPropagation cannot be both set"
+        violated.invalid("propagationPolicy", propagation, why)
+    elif propagation not in (None, BACKGROUND, FOREGROUND, ORPHAN):
+        violated.unsupported("propagationPolicy", propagation, (FOREGROUND, BACKGROUND, ORPHAN, "nil"))
+    if violated:
+        raise errors.invalid("DeleteOptions.meta.k8s.io", "", violated)
+    if orphan is not None:
+        propagation = ORPHAN if orphan else BACKGROUND
+    preconditions = given.get("preconditions") or {}
+    grace = given.get("gracePeriodSeconds")
+    options = DeleteOptions(
+        uid=preconditions.get("uid"),
+        grace_seconds=1 if grace is not None and grace < 0 else grace,
+        propagation=propagation,
+        resource_version=preconditions.get("resourceVersion"),
+    )
+    return options, dry_run
+
+
+def _check_dry_run(violated: FieldErrors, given: list[str]) -> bool:
+    if any(value != "All" for value in given):
+        violated.unsupported("dryRun", given, ("All",))
+    return bool(given)
+
+
+_RETURNED = frozenset(
+    {
+        "pods", "services", "serviceaccounts", "podtemplates", "persistentvolumes", "persistentvolumeclaims",
+        "resourcequotas", "storageclasses", "volumeattachments", "csidrivers", "csinodes", "volumeattributesclasses",
+    }
+)  # fmt: skip
+"""Resources of which a deletion answers with the object, not with a Status (ReturnDeletedObject)."""
+
+
+class Place(NamedTuple):
+    """What a request writes to: an object, or a subresource that takes the whole object."""
+
+    served: Served
+    namespace: str | None
+    name: str
+    subresource: str | None
+
+
+class Writer:
+    """Answers what changes objects."""
+
+    def __init__(self, backend: Backend, reader: Reader) -> None:
+        self._backend = backend
+        self._reader = reader
+
+    def _author(self, request: Request, subresource: str | None) -> Author:
+        return Author(request.manager, subresource, self._backend.cluster.clock.timestamp())
+
+    # -- create and update --------------------------------------------------------------------------------------
+
+    async def create(self, served: Served, namespace: str | None, request: Request) -> Response:
+        """POST to a collection."""
+        form, options = Form(request), write_options(request, "CreateOptions")
+        document, warnings = self.read(served, request, options)
+        _put_into(document, served, namespace)
+        warnings += _join_owners(document)
+        obj = tracked(served, None, document, self._author(request, None))
+        with _told(warnings):
+            stored = await self._backend.ask(self._backend.writing(dry_run=options.dry_run).create, obj)
+        return self.answered(form, served, 201, stored, warnings + warnings_of(stored))
+
+    async def update(
+        self, served: Served, namespace: str | None, name: str, subresource: str | None, request: Request
+    ) -> Response:
+        """PUT of an object or its status."""
+        form, options = Form(request), write_options(request, "UpdateOptions")
+        document, warnings = self.read(served, request, options)
+        place = Place(served, namespace, name, subresource)
+        _check_place(document, place)
+        warnings += _join_owners(document)
+        author = self._author(request, subresource)
+        with _told(warnings):
+            stored = await self._change(place, options, lambda current: tracked(served, current, document, author))
+        return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
+
+    def read(self, served: Served, request: Request, options: WriteOptions) -> tuple[dict[str, Any], list[str]]:
+        """(the object in the body, warnings)."""
+        resource = served.resource
+        document, warnings = read_as(request, resource.kind, resource.api_version, served.go_type, options.validation)
+        if resource.is_custom:
+            document |= {"kind": resource.kind, "apiVersion": resource.api_version}
+            document["metadata"] = document.get("metadata") or {}
+        return document, warnings
+
+    async def _change(self, place: Place, options: WriteOptions, change: Callable[[Any], Any]) -> Any:
+        """What is stored after ``change`` of the newest revision."""
+        api = self._backend.writing(dry_run=options.dry_run)
+        version = None
+
+        def checked(current: Any) -> Any:
+            nonlocal version
+            version = current.metadata.resource_version
+            wanted = change(current)
+            api.check_preconditions(wanted, current)
+            return wanted
+
+        served, namespace, name, subresource = place
+        stored = await self._backend.ask(api.patch, served.model, namespace, name, checked, subresource, None)
+        if not ready_to_remove(stored):
+            return stored
+        # The change has ended a deletion: it is answered with the object as it was left, not as it was removed.
+        return stored.replaced(metadata=stored.metadata.replaced(resource_version=version))
+
+    def answered(self, form: Form, served: Served, code: int, obj: Any, warnings: list[str]) -> Response:
+        """The answer with one object."""
+        response = form.response(code, served, [served.encode(obj)], None)
+        response.warnings += warnings
+        return response
+
+    # -- patch --------------------------------------------------------------------------------------------------
+
+    async def patch(
+        self, served: Served, namespace: str | None, name: str, subresource: str | None, request: Request
+    ) -> Response:
+        """PATCH in one of its four forms."""
+        kind = form_of(request, served.go_type)
+        place = Place(served, namespace, name, subresource)
+        if kind == APPLY_PATCH:
+            return await self._apply(place, request)
+        form, options = Form(request), _patch_options(request, is_apply=False)
+        patch = Patch(request.body, kind)
+        author = self._author(request, subresource)
+        warnings: list[str] = []
+
+        def change(current: Any) -> Any:
+            document, warnings[:] = patch.applied(served.encode(current), served, options.validation)
+            _check_place(document, place)
+            warnings.extend(_join_owners(document, " after mutating admission happens"))
+            return tracked(served, current, document, author)
+
+        with _told(warnings):
+            stored = await self._change(place, options, change)
+        return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
+
+    async def _apply(self, place: Place, request: Request) -> Response:
+        """Server-side apply, which creates the object if there is none."""
+        form, options = Form(request), _patch_options(request, is_apply=True)
+        served, force = place.served, request.option("force") == "true"
+        author = self._author(request, place.subresource)
+        application = Application(read_configuration(request.body), served, author, force=force)
+
+        def change(current: Any) -> Any:
+            document, managers = applied(served, current, application)
+            if document is None:
+                return managed(current, managers)
+            document = application.decoded(document)
+            _check_place(document, place)
+            return managed(default(served.model_of(document)), managers)
+
+        try:
+            stored = await self._change(place, options, change)
+        except ApiError as error:
+            if not error.is_not_found or place.subresource is not None:
+                raise
+            stored = await self._backend.ask(self._backend.writing(dry_run=options.dry_run).create, change(None))
+            return self.answered(form, served, 201, stored, [])
+        return self.answered(form, served, 200, stored, [])
+
+    # -- delete -------------------------------------------------------------------------------------------------
+
+    async def delete(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
+        """DELETE of one object."""
+        form = Form(request)
+        options, dry_run = delete_options(request)
+        api = self._backend.writing(dry_run=dry_run)
+        warnings = _orphans(served, options)
+        with _told(warnings):
+            last = await self._backend.ask(api.delete, served.model, namespace, name, options)
+        resource = served.resource
+        if resource.plural in _RETURNED or (last.metadata.deletion_timestamp and not ready_to_remove(last)):
+            return self.answered(form, served, 200, last, warnings)
+        details = errors.object_details(resource.name, name) | {"uid": last.metadata.uid}
+        return Response(200, status(200, details=details), warnings=warnings)
+
+    async def delete_many(self, served: Served, namespace: str | None, request: Request) -> Response:
+        """DELETE of a collection: answers with what is deleted."""
+        options, dry_run = delete_options(request)
+        api = self._backend.writing(dry_run=dry_run)
+        form, selection = Form(request), selection_of(served.model, namespace, request)
+        found = await self._reader.page(served, selection, request)
+        response = listed(form, served, selection, found)
+        for item in found.items:
+            try:
+                await self._backend.ask(api.delete, served.model, item.metadata.namespace, item.name, options)
+            except ApiError as error:
+                if not error.is_not_found:
+                    raise
+        return response
+
+
+def _patch_options(request: Request, *, is_apply: bool) -> WriteOptions:
+    violated = FieldErrors()
+    if is_apply and not request.option("fieldManager"):
+        violated.required("fieldManager", "is required for apply patch")
+    if not is_apply and request.option("force") is not None:
+        violated.forbidden("force", "may not be specified for non-apply patch")
+    if violated:
+        raise errors.invalid("PatchOptions.meta.k8s.io", "", violated)
+    return write_options(request, "PatchOptions")
+
+
+def _put_into(document: dict[str, Any], served: Served, namespace: str | None) -> None:
+    """Put the object into the namespace of the path, unless it names another one."""
+    metadata = document.setdefault("metadata", {})
+    if not served.resource.namespaced:
+        metadata.pop("namespace", None)
+    elif metadata.get("namespace") in (None, "", namespace):
+        metadata["namespace"] = namespace
+    else:
+        raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
+
+
+def _check_place(document: dict[str, Any], place: Place) -> None:
+    """Refuse an object that is not the one on the path."""
+    _put_into(document, place.served, place.namespace)
+    name = place.name
+    given = document["metadata"].get("name")
+    if not given:
+        why = f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
+        raise bad_request(why)
+    if given != name:
+        raise bad_request(f"the name of the object ({given}) does not match the name on the URL ({name})")
+
+
+def _join_owners(document: dict[str, Any], when: str = "") -> list[str]:
+    """Keep one of owner references that are the same, and warn of it."""
+    given = document["metadata"].get("ownerReferences") or []
+    kept = [owner for index, owner in enumerate(given) if owner not in given[:index]]
+    if len(kept) == len(given):
+        return []
+    document["metadata"]["ownerReferences"] = kept
+    twice = ", ".join(owner.get("uid", "") for index, owner in enumerate(given) if owner in given[:index])
+    return [
+        f".metadata.ownerReferences contains duplicate entries{when}; API server dedups owner references in 1.20+, and "
+        f"may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: {twice}"
+    ]
+
+
+@contextmanager
+def _told(warnings: list[str]) -> Iterator[None]:
+    """The client hears of these, also if its request is refused in here."""
+    try:
+        yield
+    except ApiError as error:
+        error.warnings = [*warnings, *error.warnings]
+        raise
+
+
+def _of_update(stored: Any, place: Place) -> list[str]:
+    return warnings_of(stored) if place.subresource is None else []
+
+
+def _orphans(served: Served, options: DeleteOptions) -> list[str]:
+    if served.resource.name != "jobs.batch" or options.propagation is not None:
+        return []
+    return [
+        "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or "
+        f"set propagationPolicy={ORPHAN} to suppress this warning"
+    ]

@@ -1,0 +1,266 @@
+"""Values taken apart as their shape says (structured-merge-diff, package typed): which fields differ, which are set.
+
+Values are documents as Go's encoder writes them, with the zero fields a client would see.
+"""
+
+from __future__ import annotations
+
+import json
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+from ksched.serve.codecs.go_text import go_json
+from ksched.serve.patch.field_sets import FieldSet
+from ksched.serve.schema.shapes import LEAF, PARTS, SET, Shape
+
+_MEMBER: FieldSet = {}
+_MISSING = object()
+
+
+class Comparison(NamedTuple):
+    """What an update did: fields that were added or have another value, and fields that are gone."""
+
+    changed: FieldSet
+    removed: FieldSet
+
+
+class Undivided(Exception):
+    """A list whose entries cannot be told apart."""
+
+
+def compare(before: dict[str, Any], after: dict[str, Any], shape: Shape) -> Comparison:
+    """The difference of two objects."""
+    changed: FieldSet = {}
+    removed: FieldSet = {}
+    for name in before.keys() | after.keys():
+        old, new = before.get(name, _MISSING), after.get(name, _MISSING)
+        part = shape.part(name)
+        if part is not None and old != new:
+            _note(f"f:{name}", old, new, part, changed, removed)
+    return Comparison(changed, removed)
+
+
+def _note(step: str, old: Any, new: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+    """Put what differs at ``step`` into the two sets."""
+    if old is _MISSING:
+        changed[step] = everything(new, shape)
+    elif new is _MISSING:
+        removed[step] = everything(old, shape)
+    elif shape.nature == LEAF or not (old or new) or not _are_alike(old, new, shape):
+        changed[step] = _MEMBER
+    elif shape.nature == PARTS:
+        inner = compare(old or {}, new or {}, shape)
+        _put(step, inner, changed, removed)
+    else:
+        _put(step, _compare_lists(old or [], new or [], shape), changed, removed)
+
+
+def _put(step: str, inner: Comparison, changed: FieldSet, removed: FieldSet) -> None:
+    if inner.changed:
+        changed[step] = inner.changed
+    if inner.removed:
+        removed[step] = inner.removed
+
+
+def _are_alike(old: Any, new: Any, shape: Shape) -> bool:
+    """Whether both can be divided: where a type allows anything, only objects can."""
+    kind = dict if shape.nature == PARTS else list
+    return isinstance(old or kind(), kind) and isinstance(new or kind(), kind)
+
+
+def _compare_lists(before: list[Any], after: list[Any], shape: Shape) -> Comparison:
+    old, new = _by_step(before, shape), _by_step(after, shape)
+    changed: FieldSet = {}
+    removed: FieldSet = {}
+    for step in old.keys() | new.keys():
+        left, right = old.get(step, []), new.get(step, [])
+        if left == right:
+            continue
+        assert shape.item is not None
+        if len(left) < 2 and len(right) < 2:
+            old_item, new_item = (side[0] if side else _MISSING for side in (left, right))
+            _note(step, old_item, new_item, shape.item, changed, removed)
+        # Entries that are not unique are owned together.
+        elif len(right) > 1:
+            changed[step] = _MEMBER
+            if len(left) == 1:
+                removed[step] = everything(left[0], shape.item)
+        else:
+            removed[step] = _MEMBER
+            if right:
+                changed[step] = everything(right[0], shape.item)
+    return Comparison(changed, removed)
+
+
+def _by_step(items: list[Any], shape: Shape) -> dict[str, list[Any]]:
+    found: dict[str, list[Any]] = {}
+    for item in items:
+        found.setdefault(step_of(item, shape), []).append(item)
+    return found
+
+
+def everything(value: Any, shape: Shape) -> FieldSet:
+    """A value that was not there before: itself, and all that it holds."""
+    if shape.nature == LEAF or not value or not _are_alike(value, None, shape):
+        return _MEMBER
+    found: FieldSet = {".": _MEMBER}
+    if shape.nature == PARTS:
+        for name, item in value.items():
+            part = shape.part(name)
+            if part is not None:
+                found[f"f:{name}"] = everything(item, part) if part.nature != LEAF else _MEMBER
+        return found
+    assert shape.item is not None
+    for step, items in _by_step(value, shape).items():
+        found[step] = everything(items[0], shape.item) if len(items) == 1 else _MEMBER
+    return found
+
+
+def fields_of(value: dict[str, Any], shape: Shape) -> FieldSet:
+    """What an applied configuration sets. Structs are not owned themselves, only what they hold."""
+    found: FieldSet = {}
+    for name, item in value.items():
+        part = shape.part(name)
+        if part is None:
+            continue
+        inner = _held(item, part)
+        if shape.is_map or item is None or item == {}:
+            found[f"f:{name}"] = {".": _MEMBER, **inner} if inner else _MEMBER
+        elif part.nature == LEAF or not isinstance(item, dict | list):
+            found[f"f:{name}"] = _MEMBER
+        elif inner:
+            found[f"f:{name}"] = inner
+    return found
+
+
+def _held(value: Any, shape: Shape) -> FieldSet:
+    if shape.nature == LEAF or not isinstance(value, dict | list):
+        return {}
+    if isinstance(value, dict):
+        return fields_of(value, shape) if shape.nature == PARTS else {}
+    if shape.nature == PARTS:
+        return {}
+    assert shape.item is not None
+    found: FieldSet = {}
+    for step, items in _by_step(value, shape).items():
+        inner = _held(items[0], shape.item) if len(items) == 1 else {}
+        found[step] = {".": _MEMBER, **inner} if inner else _MEMBER
+    return found
+
+
+def merged(live: Any, config: Any, shape: Shape) -> Any:
+    """``live`` with what ``config`` sets."""
+    if shape.nature == LEAF or not (live or config) or not _are_alike(live, config, shape):
+        return config
+    if shape.nature == PARTS:
+        found = dict(live or {})
+        for name, value in (config or {}).items():
+            part = shape.part(name)
+            assert part is not None
+            found[name] = merged(found[name], value, part) if name in found else value
+        return found
+    return _merged_lists(live or [], config or [], shape)
+
+
+def _merged_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
+    """Applied entries in the order of the configuration, and between them those that only the live list has."""
+    assert shape.item is not None
+    old, new = _by_step(live, shape), {step_of(item, shape): item for item in config}
+    left, right = [step_of(item, shape) for item in live], list(new)
+    shared = [step for step in right if step in old]
+    found = []
+    at = taken = 0
+    while at < len(left) or taken < len(right):
+        step = left[at] if at < len(left) else ""
+        if step and step not in new:
+            found.append(live[at])
+            at += 1
+        elif step and (taken == len(right) or (step != right[taken] and shared and step != shared[0])):
+            at += 1  # It stands elsewhere in the configuration.
+        else:
+            wanted = right[taken]
+            there = old.get(wanted, [])
+            found.append(merged(there[0], new[wanted], shape.item) if len(there) == 1 else new[wanted])
+            at += bool(step) and (step == wanted or not shared)
+            taken += 1
+            if shared and shared[0] == wanted:
+                del shared[0]
+    return found
+
+
+def without(value: Any, fields: FieldSet, shape: Shape) -> Any:
+    """``value`` without the members of ``fields``."""
+    if not fields or shape.nature == LEAF or not isinstance(value, dict | list):
+        return value
+    if isinstance(value, dict):
+        found = {}
+        for name, item in value.items():
+            taken = fields.get(f"f:{name}")
+            if taken is None:
+                found[name] = item
+            elif taken and "." not in taken:
+                part = shape.part(name)
+                assert part is not None
+                found[name] = without(item, taken, part)
+        return found
+    assert shape.item is not None
+    steps = [(item, fields.get(step_of(item, shape))) for item in value]
+    return [
+        item if taken is None else without(item, taken, shape.item)
+        for item, taken in steps
+        if taken is None or (taken and "." not in taken)
+    ]
+
+
+def with_structs(fields: FieldSet, shape: Shape) -> FieldSet:
+    """``fields``, and the structs in which they are, so that a struct goes with the last of its fields."""
+    found = {}
+    for step, there in fields.items():
+        part = shape.part(step[2:]) if step[0] == "f" else shape.item
+        if not there or part is None:
+            found[step] = there
+            continue
+        inner = with_structs(there, part)
+        is_field = step[0] == "f" and not shape.is_map
+        found[step] = {".": _MEMBER, **inner} if is_field else inner
+    return found
+
+
+def step_of(item: Any, shape: Shape) -> str:
+    """How an entry of a list is named in a set of fields. Raises Undivided."""
+    if shape.nature == SET:
+        if item is None or isinstance(item, dict | list):
+            raise Undivided(_NO_MEMBERS[type(item)])
+        return _value_step(item)
+    if not isinstance(item, dict):
+        what = "a null element" if item is None else "non-map elements"
+        raise Undivided(f"associative list with keys may not have {what}")
+    keys = tuple(key for key in shape.keys if key in item or key in shape.defaults)
+    if not keys:
+        names = " ".join(json.dumps(key) for key in shape.keys)
+        raise Undivided(
+            f"associative list with keys has an element that omits all key fields [{names}] "
+            "(and doesn't have default values for any key fields)"
+        )
+    values = [item.get(key, shape.defaults.get(key)) for key in keys]
+    try:
+        return _key_step(keys, *values)
+    except TypeError:  # A key that is no scalar.
+        return f"k:{go_json(dict(zip(keys, values, strict=True)))}"
+
+
+_NO_MEMBERS: dict[type, str] = {
+    dict: "associative list without keys has an element that's a map type",
+    list: "not supported: associative list with lists as elements",
+    type(None): "associative list without keys has an element that's an explicit null",
+}
+
+
+@lru_cache(1 << 14, typed=True)
+def _value_step(value: str | float) -> str:
+    return f"v:{go_json(value)}"
+
+
+@lru_cache(1 << 14, typed=True)
+def _key_step(keys: tuple[str, ...], *values: Any) -> str:
+    return f"k:{go_json(dict(zip(keys, values, strict=True)))}"

@@ -1,0 +1,1 @@
+"""The resources that are served, their versions, and custom resources."""

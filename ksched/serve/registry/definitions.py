@@ -1,0 +1,105 @@
+"""Follows CustomResourceDefinitions: what they define is served as long as they exist.
+
+Upstream's apiextensions-apiserver does this with controllers of its own: for discovery, for the names, for the objects
+that a definition leaves behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
+from ksched.cluster.apiserver.deletion import DeleteOptions
+from ksched.cluster.apiserver.selection import Selection
+from ksched.cluster.apiserver.server import ApiServer
+from ksched.cluster.clock import Clock
+from ksched.objects.apis.definitions import CustomResourceDefinition
+from ksched.serve.discovery import ApiResource
+from ksched.serve.discovery.custom import resources
+from ksched.serve.discovery.documents import Documents
+from ksched.serve.registry.resources import Catalogue
+
+
+class Definitions:
+    """The definitions of one api-server. ``extensions`` describes the groups that another server answers for."""
+
+    def __init__(
+        self, api: ApiServer, clock: Clock, catalogue: Catalogue, extensions: Sequence[dict[str, Any]] = ()
+    ) -> None:
+        self._api = api
+        self._clock = clock
+        self._catalogue = catalogue
+        self._defined: dict[str, CustomResourceDefinition] = {}
+        self._extensions = extensions
+        self.documents = Documents([], extensions)
+        """What clients learn the resources from."""
+        everything = Selection(CustomResourceDefinition)
+        api.page_cached(CustomResourceDefinition, everything, self._begin)
+        api.watch(CustomResourceDefinition, everything, api.etcd.store.revision, self._changed)
+
+    def _begin(self, page: Any, _: Any) -> None:
+        for definition in page.items:
+            self._define(definition)
+
+    def _changed(self, event: WatchEvent) -> None:
+        if event.type == DELETED:
+            self._forget(event.object)
+        else:
+            self._define(event.object)
+
+    def _define(self, definition: CustomResourceDefinition) -> None:
+        known = self._defined.get(definition.name)
+        if known is None or known.spec != definition.spec:
+            wanted = resources(definition.spec)
+            for resource in wanted:
+                self._catalogue.add(resource)
+            for resource in _resources(known):
+                if resource.version not in {kept.version for kept in wanted}:
+                    self._catalogue.remove(resource)
+        self._defined[definition.name] = definition
+        self._publish()
+        if not (definition.status or {}).get("conditions"):
+            self._api.patch(CustomResourceDefinition, None, definition.name, self._established, "status", None, _ignore)
+
+    def _forget(self, definition: CustomResourceDefinition) -> None:
+        """Serve its resources no more, and delete their objects."""
+        self._defined.pop(definition.name, None)
+        self._publish()
+        found = _resources(definition)
+        for resource in found:
+            served = self._catalogue.find(resource.group, resource.version, resource.plural)
+            self._catalogue.remove(resource)
+            if served is not None and resource is found[0]:
+                self._delete_all(served.model)
+
+    def _delete_all(self, model: Any) -> None:
+        def delete(page: Any, _: Any) -> None:
+            for obj in page.items:
+                self._api.delete(model, obj.metadata.namespace, obj.name, DeleteOptions(), _ignore)
+
+        self._api.page_cached(model, Selection(model), delete)
+
+    def _publish(self) -> None:
+        self.documents = Documents([definition.spec for definition in self._defined.values()], self._extensions)
+
+    def _established(self, definition: CustomResourceDefinition) -> CustomResourceDefinition:
+        """The definition with its names accepted: no other claims them."""
+        now = self._clock.timestamp()
+        conditions = [
+            {"type": kind, "status": "True", "lastTransitionTime": now, "reason": reason, "message": message}
+            for kind, reason, message in (
+                ("NamesAccepted", "NoConflicts", "no conflicts found"),
+                ("Established", "InitialNamesAccepted", "the initial names have been accepted"),
+            )
+        ]
+        accepted = {"conditions": conditions, "acceptedNames": definition.spec["names"]}
+        return definition.replaced(status=(definition.status or {}) | accepted)
+
+
+def _resources(definition: CustomResourceDefinition | None) -> list[ApiResource]:
+    return [] if definition is None else resources(definition.spec)
+
+
+def _ignore(result: Any, error: Any) -> None:
+    """For requests whose result shows in the next event."""

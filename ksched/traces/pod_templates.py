@@ -1,0 +1,48 @@
+"""Changes to the pods of a workload, whether it is a bare pod or has a template for them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from ksched.objects import Deployment, Job, KubeObject, Pod, PodSpec
+from ksched.traces.replay import Arrival, Replay
+
+
+def with_pods(obj: KubeObject, change: Callable[[Any], Mapping[str, Any]]) -> KubeObject:
+    """The object with other pods: ``change`` gives the new fields of a Pod or of a template for pods."""
+    if isinstance(obj, Pod):
+        return obj.replaced(**change(obj))
+    if isinstance(obj, Job | Deployment):
+        template = obj.spec.template
+        return obj.replaced(spec=obj.spec.replaced(template=template.replaced(**change(template))))
+    return obj
+
+
+def pods_of(obj: KubeObject) -> Any:
+    """The object itself if it is a Pod, else its template for pods."""
+    return obj.spec.template if isinstance(obj, Job | Deployment) else obj
+
+
+# Gives the workloads of a trace their images, which traces do not name.
+def with_images(replay: Replay, image_of: Callable[[str], str]) -> Replay:
+    """The same arrivals; the containers of each workload have the image that ``image_of`` says.
+
+    Pods of one template and image share their spec, as pods of one template did before.
+    """
+    specs: dict[tuple[int, str], tuple[PodSpec, PodSpec]] = {}
+
+    def with_image(spec: PodSpec, image: str) -> PodSpec:
+        known = specs.get((id(spec), image))
+        if known is None:
+            containers = tuple(container.replaced(image=image) for container in spec.containers)
+            known = specs[id(spec), image] = (spec, spec.replaced(containers=containers))
+        return known[1]
+
+    def changed(arrival: Arrival) -> Arrival:
+        image = image_of(arrival.workload)
+        objects = [with_pods(obj, lambda pod: {"spec": with_image(pod.spec, image)}) for obj in arrival.objects]
+        return replace(arrival, objects=tuple(objects))
+
+    return replay.changed(changed)

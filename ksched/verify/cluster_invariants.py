@@ -1,0 +1,305 @@
+"""What Kubernetes promises of a cluster, whatever fails in it, and of one in which nothing fails any more.
+
+Each invariant is a function of what was recorded that gives a text for everything that breaks it. Its docstring is the
+promise.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from itertools import combinations, pairwise
+from typing import Any
+
+from ksched.cluster.apiserver.registry import RESOURCES
+from ksched.cluster.controllers.apps.daemon_pods import Placement, target
+from ksched.cluster.controllers.common.pods import ready_since
+from ksched.cluster.controllers.jobs.tracking import finished_condition, is_tracked
+from ksched.framework import SchedulerCache
+from ksched.objects.apis.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
+from ksched.objects.apis.batch import Job
+from ksched.objects.core.node import Node
+from ksched.objects.core.pod import Pod
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.resources import allocatable_amounts, pod_requests
+from ksched.objects.wellknown import FAILED, FINISHED, RUNNING, SUCCEEDED
+from ksched.tables import NodeTable
+from ksched.verify.cluster_record import Record
+from ksched.verify.swarm import Violation
+
+Broken = Iterator[str]
+Invariant = Callable[[Record], Broken]
+
+
+def check(record: Record) -> None:
+    """Raises Violation for the first invariant that does not hold."""
+    for invariant in INVARIANTS:
+        broken = list(invariant(record))
+        if broken:
+            raise Violation(name_of(invariant), "; ".join(broken[:3]))
+
+
+def name_of(invariant: Invariant) -> str:
+    """What reports call it."""
+    return invariant.__name__.replace("_", " ")
+
+
+# -- what holds at every moment -------------------------------------------------------------------------------
+
+
+def bound_once(record: Record) -> Broken:
+    """A pod that has a node keeps it."""
+    for life in record.lives(Pod):
+        for before, after in pairwise(version.value for version in life if version.value is not None):
+            if before.spec.node_name and after.spec.node_name != before.spec.node_name:
+                yield f"{after.key} was bound to {before.spec.node_name} and then to {after.spec.node_name}"
+
+
+def ended_for_good(record: Record) -> Broken:
+    """A pod that has succeeded or failed does not begin again, nor end in another way."""
+    for life in record.lives(Pod):
+        for before, after in pairwise(version.value for version in life if version.value is not None):
+            if before.status.phase in FINISHED and after.status.phase != before.status.phase:
+                yield f"{after.key} was {before.status.phase} and then {after.status.phase}"
+
+
+def within_capacity(record: Record) -> Broken:
+    """What runs on a node asks for no more than the node has."""
+    nodes = {life[0].value.name: allocatable_amounts(life[0].value.status) for life in record.lives(Node)}
+    for ran in record.ran:
+        together = [other for other in record.ran if other.node == ran.node and other.first <= ran.first <= other.last]
+        used = sum((Counter(pod_requests(other.pod.spec)) for other in together), Counter[str]())
+        for resource, amount in used.items():
+            if amount > nodes[ran.node].get(resource, 0):
+                pods = ", ".join(other.pod.key for other in together)
+                yield f"{pods} ran together on {ran.node} and ask for {amount} {resource}"
+
+
+def one_pod_an_identity(record: Record) -> Broken:
+    """Of a StatefulSet's pods never two of one name run at a time."""
+    for one, other in combinations(record.ran, 2):
+        owner = one.pod.metadata.controller
+        is_stateful = owner is not None and owner.kind == StatefulSet.KIND
+        if is_stateful and one.pod.key == other.pod.key and one.overlaps(other):
+            yield f"{one.pod.key} ran on {one.node} and on {other.node} at once"
+
+
+def acknowledged_writes_are_there(record: Record) -> Broken:
+    """What a client was told is written was in etcd, as it was told."""
+    for told in record.told:
+        meta = told.result.metadata
+        versions = record.versions.get(RESOURCES[type(told.result)].key(meta.namespace, meta.name), [])
+        if told.verb == "delete":  # answered with what the object last was: what counts is that it goes
+            gone = [v.time for v in versions if v.value is None or v.value.metadata.deletion_timestamp]
+            found = any(time <= told.time for time in gone)
+        else:
+            found = any(v.revision == int(meta.resource_version or 0) and v.value == told.result for v in versions)
+        if not found:
+            yield f"a client was told of {told.verb} {type(told.result).KIND} {told.result.key}, which etcd never had"
+
+
+def nobody_goes_back_in_time(record: Record) -> Broken:
+    """Each component is shown the versions of an object in their order, and none twice."""
+    yield from record.inside.steps_back
+
+
+# -- what holds once nothing is wrong any more ----------------------------------------------------------------
+
+
+def everybody_knows_what_there_is(record: Record) -> Broken:
+    """The local copy of every component is what etcd holds."""
+    for informer in record.inside.informers.values():
+        if informer.stopped:
+            continue
+        there = {(obj.namespace, obj.name): obj for obj in record.now(informer.cls)}
+        wanted = {key: _version(obj) for key, obj in there.items() if informer._selection.matches(obj)}
+        known = {key: _version(obj) for key, obj in informer.store.items()}
+        if known != wanted:
+            differing = sorted(key for key, _ in known.items() ^ wanted.items())
+            yield f"{informer._client.user} is wrong about {informer.cls.KIND} {differing[0]}"
+
+
+def _version(obj: KubeObject) -> tuple[str | None, str | None]:
+    return obj.metadata.uid, obj.metadata.resource_version
+
+
+def schedulers_count_right(record: Record) -> Broken:
+    """What a scheduler believes of nodes and the pods on them is what it would find if it began anew."""
+    for scheduler in record.cluster.schedulers:
+        fresh = SchedulerCache()
+        for node in record.now(Node):
+            fresh.add_node(node)
+        for pod in _held(record):
+            if pod.spec.node_name:
+                fresh.add_pod(pod)
+        believed, true = _counted(scheduler.cache.table), _counted(fresh.table)
+        for name in believed.keys() | true.keys():
+            if believed.get(name) != true.get(name):
+                yield f"{scheduler.client.user} believes {believed.get(name)} of {name}, not {true.get(name)}"
+
+
+def _counted(table: NodeTable) -> dict[str, tuple[dict[str, int], list[str]]]:
+    """By node, what is counted of each resource, and the pods."""
+    found = {}
+    for name, row in table.index.items():
+        amounts = {resource: int(table.requested[table.resource_row(resource), row]) for resource in ("cpu", "memory")}
+        found[name] = amounts, sorted(placed.pod.uid for placed in table.pods_on(name))
+    return found
+
+
+def _held(record: Record) -> list[Pod]:
+    """The pods that have not ended."""
+    return [pod for pod in record.now(Pod) if pod.status.phase not in FINISHED]
+
+
+def no_pod_is_forgotten(record: Record) -> Broken:
+    """A pod without a node waits in the queue of a scheduler, because no node has room for it."""
+    for pod in _held(record):
+        if pod.spec.node_name:
+            continue
+        if all(scheduler.queue.find(pod.metadata.uid) is None for scheduler in record.cluster.schedulers):
+            yield f"{pod.key} is in no queue"
+        for node in record.now(Node):
+            if _has_room(record, node, pod):
+                yield f"{pod.key} waits although there is room on {node.name}"
+
+
+def _has_room(record: Record, node: Node, pod: Pod) -> bool:
+    if target(pod) not in (None, node.name) or node.spec.unschedulable:
+        return False
+    if find_untolerated(node.spec.taints, pod.spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is not None:
+        return False
+    there = [p for p in _held(record) if p.spec.node_name == node.name]
+    used = sum((Counter(pod_requests(p.spec)) for p in (*there, pod)), Counter[str]())
+    room = allocatable_amounts(node.status)
+    return all(amount <= room.get(resource, 0) for resource, amount in used.items())
+
+
+def what_runs_is_known(record: Record) -> Broken:
+    """Containers run for the pods that etcd says are running, and for no others."""
+    reported = {pod.metadata.uid or "": pod for pod in record.now(Pod) if pod.status.phase == RUNNING}
+    real = {pod.metadata.uid or "": pod for pod in record.inside.running()}
+    for uid in sorted(real.keys() - reported.keys()):
+        yield f"{real[uid].key} runs on {real[uid].spec.node_name}, and nobody knows"
+    for uid in sorted(reported.keys() - real.keys()):
+        yield f"{reported[uid].key} is said to run on {reported[uid].spec.node_name}, and does not"
+
+
+def nodes_get_back_what_pods_held(record: Record) -> Broken:
+    """A kubelet has given away exactly what its pods ask for."""
+    for name, kubelet in record.cluster.kubelets.by_node.items():
+        there = [pod for pod in _held(record) if pod.spec.node_name == name]
+        used = sum((Counter(pod_requests(pod.spec)) for pod in there), Counter[str]())
+        held = {resource: amount for resource, amount in kubelet.capacity.used.items() if amount}
+        if held != dict(+used):
+            yield f"the kubelet of {name} counts {held}, and its pods ask for {dict(+used)}"
+
+
+def nothing_is_left_behind(record: Record) -> Broken:
+    """What is being deleted goes, and so do the objects of an owner that is gone."""
+    kinds = (Node, Pod, ReplicaSet, Deployment, StatefulSet, DaemonSet, Job)
+    there: list[Any] = [obj for kind in kinds for obj in record.now(kind)]
+    uids = {obj.metadata.uid for obj in there}
+    for obj in there:
+        if obj.metadata.deletion_timestamp is not None:
+            yield f"{obj.KIND} {obj.key} is being deleted for ever"
+        if obj.metadata.owner_references and not any(owner.uid in uids for owner in obj.metadata.owner_references):
+            yield f"{obj.KIND} {obj.key} has outlived its owner"
+
+
+def workloads_are_what_they_should_be(record: Record) -> Broken:
+    """Every Deployment, StatefulSet and DaemonSet has the pods it asks for, of its newest template, all of them
+    available, and says so; unless one of its pods waits for room."""
+    kinds: tuple[type[Any], ...] = (Deployment, StatefulSet, DaemonSet)
+    for kind in kinds:
+        for obj in record.now(kind):
+            selected = obj.spec.selector.match_labels.items()
+            pods = [pod for pod in _held(record) if selected <= pod.metadata.labels.items()]
+            if any(not pod.spec.node_name for pod in pods):
+                continue
+            wanted = _wanted(record, obj)
+            images = [pod.spec.containers[0].image for pod in pods]
+            image = obj.spec.template.spec.containers[0].image
+            if images != [image] * wanted or any(ready_since(pod) is None for pod in pods):
+                yield f"{obj.KIND} {obj.key} wants {wanted} pods of {image} and has {images}"
+            if _said(obj.status) != (wanted, wanted, wanted):
+                yield f"{obj.KIND} {obj.key} wants {wanted} pods and says {_said(obj.status)}"
+
+
+def _wanted(record: Record, obj: Any) -> int:
+    if isinstance(obj, DaemonSet):
+        return sum(Placement(obj).on(node)[0] for node in record.now(Node))
+    return 1 if obj.spec.replicas is None else obj.spec.replicas
+
+
+def _said(status: Any) -> tuple[int, int, int]:
+    """How many pods there are, are of the newest template, and are available."""
+    if hasattr(status, "current_number_scheduled"):
+        found = status.current_number_scheduled, status.updated_number_scheduled, status.number_available
+    else:
+        found = status.replicas, status.updated_replicas, status.available_replicas
+    return found[0] or 0, found[1] or 0, found[2] or 0
+
+
+def jobs_end(record: Record) -> Broken:
+    """Every Job is complete, unless one of its pods waits for room."""
+    for job in record.now(Job):
+        waiting = [
+            p
+            for p in record.now(Pod)
+            if p.metadata.controller is not None
+            and p.metadata.controller.uid == job.metadata.uid
+            and not p.spec.node_name
+        ]
+        if finished_condition(job) is None and not waiting:
+            yield f"Job {job.key} has not ended: {job.status.to_dict()}"
+
+
+def pods_of_jobs_are_counted_once(record: Record) -> Broken:
+    """A finished Job has counted each pod once that ended before it did, as what it ended."""
+    for life in record.lives(Job):
+        job = life[-1].value
+        if job is None or finished_condition(job) is None:
+            continue
+        end = next(version.revision for version in life if version.value.status.conditions)
+        released = list(_released(record, job))
+        for phase, counted in ((SUCCEEDED, job.status.succeeded or 0), (FAILED, job.status.failed or 0)):
+            least = sum(was == phase and at < end for at, was in released)
+            # One that is being deleted counts as failed at once, unless the Job deletes it as one too many.
+            most = sum(was in (phase, None) for _, was in released)
+            if not least <= counted <= most:
+                yield f"Job {job.key} has counted {counted} pods as {phase}, not {least} to {most}"
+
+
+def _released(record: Record, job: Job) -> Iterator[tuple[int, str | None]]:
+    """Of each pod of a Job, the revision at which the Job let go of it, and how it had ended by then.
+
+    None: it still ran, or was being deleted.
+    """
+    for life in record.lives(Pod):
+        owner = life[0].value.metadata.controller
+        if owner is not None and owner.uid == job.metadata.uid:
+            for before, after in pairwise(life):
+                if is_tracked(before.value) and (after.value is None or not is_tracked(after.value)):
+                    phase, is_going = before.value.status.phase, before.value.metadata.deletion_timestamp is not None
+                    yield after.revision, phase if phase in FINISHED and not is_going else None
+
+
+INVARIANTS: tuple[Invariant, ...] = (
+    bound_once,
+    ended_for_good,
+    within_capacity,
+    one_pod_an_identity,
+    acknowledged_writes_are_there,
+    nobody_goes_back_in_time,
+    everybody_knows_what_there_is,
+    schedulers_count_right,
+    no_pod_is_forgotten,
+    what_runs_is_known,
+    nodes_get_back_what_pods_held,
+    nothing_is_left_behind,
+    workloads_are_what_they_should_be,
+    jobs_end,
+    pods_of_jobs_are_counted_once,
+)

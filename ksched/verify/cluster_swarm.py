@@ -1,0 +1,174 @@
+"""A random cluster with random users under random faults, and a check of all that Kubernetes promises.
+
+    python -m ksched.verify.cluster_swarm --seeds 0:10000 --jobs 2
+    python -m ksched.verify.cluster_swarm --seeds 17           one seed, the same again
+
+A seed determines the cluster (nodes, zones, members of etcd, latencies), what its users do, and what goes wrong. When
+all faults have ended the cluster gets time to settle, and is judged (:mod:`ksched.verify.cluster_invariants`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections import Counter
+from collections.abc import Callable
+from typing import Annotated, Any, get_args
+
+import numpy as np
+import typer
+
+from ksched.cluster.cluster import Cluster, kube_scheduler
+from ksched.features.faults.injector import Faults
+from ksched.features.faults.options import FaultsOptions, What
+from ksched.framework import load_configuration
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.sim.kernel import MINUTE, SECOND
+from ksched.sim.streams import Streams
+from ksched.verify.cluster_invariants import check
+from ksched.verify.cluster_record import Inside, Record
+from ksched.verify.cluster_users import ZONES, Users
+from ksched.verify.swarm import Outcome, tell, violation_of
+
+# Random faults of every kind that an experiment can have.
+_MEAN_PAUSE = 2 * SECOND
+_MEAN_LENGTH = 5 * SECOND
+
+
+def _any_of(*values: Any) -> Callable[[np.random.Generator], Any]:
+    return lambda chance: values[int(chance.integers(len(values)))]
+
+
+_VALUES: dict[str, Callable[[np.random.Generator], Any]] = {
+    "share": _any_of(0.3, 0.6, 1),
+    "zone": _any_of(*ZONES),
+    "component": _any_of("scheduler", "controllers"),
+    "member": _any_of(1, 2, 3),
+    "delay": _any_of({"kind": "uniform", "high": "300ms"}, "2s"),
+    "sync": _any_of("50ms", "500ms"),
+    "bandwidth": _any_of(0, 0.1),
+}
+"""By key of a fault, how to draw its value. Of the keys that a kind can do without one is given."""
+
+
+def draw_faults(chance: np.random.Generator, members: int, end: int) -> FaultsOptions:
+    """Faults up to ``end`` (ns), when the last of them is over, in a cluster with so many ``members`` of etcd."""
+    schedule: list[dict[str, Any]] = []
+    time = int(chance.exponential(_MEAN_PAUSE))
+    while time < end - SECOND:
+        kind = _any_of(*What.model_fields)(chance)
+        keys = _draw_keys(kind, chance)
+        if keys.get("member", 0) <= members:
+            length = min(SECOND // 10 + int(chance.exponential(_MEAN_LENGTH)), end - time)
+            schedule.append({"at": time, "for": length, kind: keys})
+        time += int(chance.exponential(_MEAN_PAUSE))
+    return FaultsOptions.model_validate({"schedule": schedule})
+
+
+def _draw_keys(kind: str, chance: np.random.Generator) -> dict[str, Any]:
+    model = get_args(What.model_fields[kind].annotation)[0]
+    wanted = [key for key, field in model.model_fields.items() if field.is_required()]
+    others = [key for key in model.model_fields if key not in wanted and key in _VALUES]
+    if others:
+        wanted.append(_any_of(*others)(chance))
+    return {key: _VALUES[key](chance) for key in wanted}
+
+
+_TROUBLE = 20 * SECOND
+_SETTLING = 10 * MINUTE
+
+
+def run(seed: int) -> Outcome:
+    """One history under faults, checked."""
+    outcome = Outcome(seed)
+
+    def history() -> None:
+        record = play(seed, outcome.counts)
+        outcome.digest = _digest(record)
+        check(record)
+
+    outcome.violation = violation_of(history)
+    return outcome
+
+
+def draw_options(chance: np.random.Generator) -> ClusterOptions:
+    """A cluster with short clocks, so that much happens in little time."""
+
+    def delay(most_ms: int) -> Any:
+        return {"kind": "uniform", "high": f"{int(chance.integers(1, most_ms))}ms"} if slow else "0s"
+
+    slow = bool(chance.random() < 0.5)
+    return ClusterOptions.model_validate(
+        {
+            "etcd": {
+                "members": int(chance.choice([1, 3])),
+                "heartbeat": "100ms",
+                "election": "500ms",
+                "snapshot_count": int(chance.integers(20, 1000)),
+                "catch_up": int(chance.integers(10)),
+            },
+            "apiserver": {
+                "request": delay(20),
+                "response": delay(20),
+                "watch": delay(200),
+                "compaction_interval": str(chance.choice(["5s", "5m"])),
+                "default_toleration_seconds": 3,
+            },
+            "controllers": {
+                "max_delay": "10s",
+                "job_backoff": "1s",
+                "job_max_backoff": "5s",
+                "expectations_timeout": "20s",
+                "node_monitor_period": "1s",
+                "node_monitor_grace_period": "3s",
+                "node_startup_grace_period": "10s",
+                "node_eviction_rate": 2,
+                "secondary_node_eviction_rate": 1,
+            },
+            "kubelet": {"initial_backoff": "1s", "max_backoff": "5s"},
+            "runtime": {"run_pod_sandbox": delay(500), "stop_container": delay(3000)},
+            "scheduler": {"decision": delay(20), "instances": int(chance.choice([1, 2]))},
+        }
+    )
+
+
+def play(seed: int, counts: Counter[str] | None = None) -> Record:
+    """Trouble, recovery, and what there is to see afterwards; ``counts`` of how much that is."""
+    inside = Inside()
+    with inside.noted():
+        return _play(seed, inside, Counter() if counts is None else counts)
+
+
+def _play(seed: int, inside: Inside, counts: Counter[str]) -> Record:
+    streams = Streams(seed)
+    options = draw_options(streams.generator("swarm/options"))
+    cluster = Cluster(options, kube_scheduler(load_configuration({}), options.scheduler), seed=seed)
+    record = Record(cluster, inside)
+    users = Users(cluster, record, streams.generator("swarm/users"), SECOND)
+    faults = Faults(cluster, draw_faults(streams.generator("swarm/faults"), options.etcd.members, _TROUBLE))
+    cluster.run(_TROUBLE)
+    users.end()
+    cluster.run(_TROUBLE + _SETTLING)
+    counts["faults"] = len(faults.records)
+    counts["requests"] = users.requests
+    counts["revisions"] = record.store.revision
+    counts["pods"] = len(record.ran)
+    return record
+
+
+def _digest(record: Record) -> str:
+    seen = hashlib.blake2b(digest_size=16)
+    for key, versions in record.versions.items():
+        seen.update(repr((key, [version[:2] for version in versions])).encode())
+    return seen.hexdigest()
+
+
+def main(
+    seeds: Annotated[str, typer.Option(help="A range A:B of seeds, or one seed.")] = "0:300",
+    jobs: Annotated[int, typer.Option(min=1, help="Processes to use.")] = 1,
+) -> None:
+    """Run histories under faults and say what was checked."""
+    tell(run, seeds, jobs, "ksched.verify.cluster_swarm")
+
+
+if __name__ == "__main__":
+    typer.run(main)
