@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from ksched import _compat
 
 if TYPE_CHECKING:
+    from ksched.contract.check import check_plugin as check_plugin
     from ksched.experiments import run_experiment as run_experiment
     from ksched.framework import Framework as Framework
     from ksched.framework import Status as Status
@@ -32,7 +33,6 @@ if TYPE_CHECKING:
     from ksched.report import open_results as open_results
     from ksched.report.data.runs import results as results
     from ksched.tables import NodeTable as NodeTable
-    from ksched.testing import check_plugin as check_plugin
     from ksched.traces import load_trace as load_trace
     from ksched.tuning import tune as tune
 
@@ -48,7 +48,7 @@ _PUBLIC = {
     "NodeTable": "ksched.tables:NodeTable",
     "RunSession": "ksched.inspection.session:RunSession",
     "Status": "ksched.framework:Status",
-    "check_plugin": "ksched.testing:check_plugin",
+    "check_plugin": "ksched.contract.check:check_plugin",
     "compare": "ksched.report:compare",
     "diff": "ksched.inspection.diff:diff",
     "divergences": "ksched.inspection.divergence:divergences",

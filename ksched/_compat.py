@@ -115,6 +115,15 @@ MOVED_MODULES = {
     "cluster.controllers.volume_protection": "cluster.controllers.storage.claims",
     "cluster.controllers.workqueue": "cluster.controllers.common.workqueue",
     "cluster.controllers.written": "cluster.controllers.common.owned",
+    "cluster.autoscaling": "features.autoscaling",
+    "cluster.autoscaling.cluster_autoscaler": "features.autoscaling.cluster_autoscaler",
+    "cluster.autoscaling.descheduler": "features.autoscaling.descheduler",
+    "cluster.autoscaling.karpenter": "features.autoscaling.karpenter",
+    "cluster.faults": "features.faults.injector",
+    "cluster.faults.kinds": "features.faults.kinds",
+    "runs.run_time": "features.run_time",
+    "runs.traffic": "features.traffic",
+    "runs.usage": "features.usage",
     "cluster.evictions": "cluster.scheduler.evictions",
     "cluster.faults.checkpoints": "cluster.kubelet.execution.progress",
     "cluster.faults.clients": "features.faults.targets",
@@ -515,7 +524,7 @@ class _MovedModuleImporter:
             return None
         is_parent = old in _PARENTS
         if old in MOVED_MODULES:
-            return ModuleSpec(name, self, is_package=is_parent)  # type: ignore[arg-type]
+            return ModuleSpec(name, self, origin=name, is_package=is_parent)  # type: ignore[arg-type]
         spec = PathFinder.find_spec(name, path) if is_parent or old in MOVED_NAMES else None
         if spec is not None and isinstance(spec.loader, SourceFileLoader):
             spec.loader = _ExistingModuleLoader(name, spec.loader.path)

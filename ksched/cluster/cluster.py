@@ -106,8 +106,6 @@ class Cluster:
             self.proxies = KubeProxies(self.kernel, self.streams, client, self.config.proxy)
             self._connections = Connections(self.kernel, self.streams, self.proxies, self._answers)
         self.scheduler: Any = scheduler_factory(self) if scheduler_factory is not None else None
-        self.autoscaling: Any = None
-        """Node groups and their autoscaler, once attached."""
 
     @property
     def schedulers(self) -> tuple[Any, ...]:

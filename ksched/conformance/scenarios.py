@@ -21,7 +21,6 @@ from typing import Any
 
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.clock import EPOCH
-from ksched.cluster.cluster import Cluster, ClusterConfig
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.lifecycle.namespace import ROOT_CERTIFICATE
 from ksched.cluster.etcd.ops import WatchBatch
@@ -30,6 +29,9 @@ from ksched.conformance.histories import Compared, Histories, Write, compare, hi
 from ksched.conformance.recordings import read_runs
 from ksched.conformance.stand_ins import StandInKubelets, StandInScheduler
 from ksched.objects.machinery.meta import KubeObject
+from ksched.runs.builder import AssembledCluster
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.feature import Setup
 from ksched.serve.backend import Backend
 from ksched.serve.handlers.router import Door
 from ksched.serve.messages import Request
@@ -76,13 +78,13 @@ class Replay:
     def __init__(self, run: Run) -> None:
         self._run = run
         apiserver = ApiServerConfig(request=_LATENCY, response=_LATENCY, watch=_LATENCY, admission="strict")
-        config = ClusterConfig(
+        options = ClusterOptions(
             apiserver=apiserver,
             controllers=ControllersConfig.model_validate(FLAGS),
             kubelet=KubeletConfig(enabled=False),
             epoch=_epoch(run),
         )
-        self.cluster = Cluster(config)
+        self.cluster = AssembledCluster(Setup(options))
         self.door = Door(Backend(self.cluster))
         self.writes: list[Write] = []
         self._last: dict[bytes, KubeObject] = {}

@@ -14,10 +14,11 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.config import ApiServerConfig
-from ksched.cluster.cluster import Cluster, ClusterConfig
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.kubelet import KubeletConfig
 from ksched.conformance.placeholders import Placeholders
+from ksched.runs.builder import build_cluster
+from ksched.runs.cluster_options import ClusterOptions
 from ksched.serve.backend import Backend
 from ksched.serve.handlers.router import Door
 from ksched.serve.messages import JSON, Request, Response
@@ -107,13 +108,13 @@ def replay(sessions: Iterable[Mapping[str, Any]]) -> Iterator[Answered]:
 
 
 async def _open() -> Door:
-    config = ClusterConfig(
+    options = ClusterOptions(
         controllers=ControllersConfig(enabled=False),
         kubelet=KubeletConfig(enabled=False),
         apiserver=ApiServerConfig(admission="strict"),
         epoch=RECORDED,
     )
-    return Door(Backend(Cluster(config)))
+    return Door(Backend(build_cluster(options)))
 
 
 async def _replayed(door: Door, session: Mapping[str, Any]) -> list[Answered]:

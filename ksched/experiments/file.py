@@ -28,9 +28,9 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, Literal, get_args
+from typing import Any, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.errors import InputError, nearest
@@ -39,18 +39,17 @@ from ksched.experiments.tune_keys import TuneKeys
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
 from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
-from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 
-Target = Literal[
-    "policy", "trace", "cluster", "replay", "kubernetes", "faults", "traffic", "autoscaling", "run_time", "usage"
-]
-TARGETS: tuple[Target, ...] = get_args(Target)
-LATER_TARGETS = ("faults", "traffic", "autoscaling", "run_time", "usage")
-"""Released versions left these names to axes of one's own: of plain values, or with a target, such axes still are."""
+Target = str
+LATER_TARGETS = tuple(FEATURE_KEYS)
+"""An axis with one of these names is still the user's own if it has plain values or a target, as in 0.1.0."""
+TARGETS = ("policy", "trace", "cluster", "replay", "kubernetes", *LATER_TARGETS)
 SEED = "seed"
 DEFAULT_SEED = 42
+_Model = TypeVar("_Model", bound=BaseModel)
 _AXIS_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]*")
 _EXPERIMENT_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 
@@ -104,6 +103,16 @@ class Experiment:
         return self.path.resolve().parent
 
 
+def with_feature_keys(model: type[_Model]) -> type[_Model]:
+    """Add each feature's key to the top-level keys of a file."""
+    fields: dict[str, Any] = {
+        key: (Any, Field(None, description=f"{feature.description}, unless `{key}` is an axis"))
+        for key, feature in FEATURE_KEYS.items()
+    }
+    return create_model(model.__name__, __base__=model, __doc__=model.__doc__, __module__=model.__module__, **fields)
+
+
+@with_feature_keys
 class ExperimentKeys(BaseModel):
     """The keys an experiment file may have; paths in it are relative to the file."""
 
@@ -129,12 +138,7 @@ class ExperimentKeys(BaseModel):
     kubernetes: Any = Field(
         None, description="the version whose scheduler and api-server are modelled (`1.36`), where it is no axis"
     )
-    faults: Any = Field(None, description="what fails and when, where faults is no axis")
-    traffic: Any = Field(None, description="which workload calls which, where traffic is no axis")
     energy: EnergyOptions | None = Field(None, description="what nodes draw, for the report: `true`, or options")
-    autoscaling: Any = Field(None, description="node groups and who scales them, where autoscaling is no axis")
-    usage: Any = Field(None, description="what pods use beside what they request, where usage is no axis")
-    run_time: Any = Field(None, description="what makes pods run faster or slower, where run_time is no axis")
     tune: TuneKeys | None = Field(None, description="arguments of a policy that `ksched tune` searches")
 
 

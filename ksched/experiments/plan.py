@@ -14,35 +14,36 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import pyarrow.compute as pc
 from pydantic import BaseModel, ConfigDict, Field
 
-from ksched.cluster.kubelet.runtime.high_level import runtime_source
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
 from ksched.experiments.file import Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
 from ksched.experiments.policy import PolicyFragment, canonical_policy, keeping_gangs_whole, scheduler_source
-from ksched.experiments.policy_checks import check_autoscaler, check_group_placement, declaring_plugins, node_label_keys
-from ksched.features.autoscaling.feature import check_node_groups, find_strategies, place_of, source_hashes, with_names
-from ksched.features.autoscaling.options import AutoscalingOptions
-from ksched.features.faults.feature import check_checkpoints, check_faults
-from ksched.features.run_time.feature import run_time_source
+from ksched.framework import SchedulerConfiguration
 from ksched.framework.kubernetes.version import kubernetes_version
-from ksched.framework.requirements import check_node_labels, check_scheduler_count
+from ksched.framework.requirements import (
+    check_group_placement,
+    check_node_labels,
+    check_scheduler_count,
+    declaring_plugins,
+)
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.result_directory.axes import axis_filter
 from ksched.result_directory.layout import SCHEMA_VERSION
+from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.feature import Setup
 from ksched.runs.replay_options import Mode, ReplayOptions, claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
 from ksched.traces import Trace, load_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
-from ksched.traces.pod_metadata import gang_count, label_text
+from ksched.traces.pod_metadata import gang_count
 
 MANY_CELLS = 10_000
 """Above this a sweep is probably a slip; it has to be confirmed."""
@@ -138,6 +139,7 @@ def _shared(cells: list[dict[str, str]]) -> dict[str, str]:
 @dataclass(frozen=True)
 class _Policy:
     source: SchedulerSource
+    configuration: SchedulerConfiguration
     canonical: dict[str, Any]
     hashes: dict[str, str]
     declaring: list[Any]
@@ -163,10 +165,9 @@ class _Trace:
 
 @dataclass(frozen=True)
 class _Cluster:
-    """Options of the cluster, and the descheduler's plugins among them: where they are, and hashes of their source."""
+    """The stored form of cluster options, where the plugins are that they name, and hashes of the files they name."""
 
     options: dict[str, Any]
-    autoscaling: AutoscalingOptions
     strategies: dict[str, str]
     hashes: dict[str, str]
 
@@ -179,43 +180,30 @@ class _Resolver:
         self._data = data
         self._policies: dict[str, _Policy] = {}
         self._replays: dict[str, tuple[_Trace, dict[str, Any]]] = {}
+        self._options: dict[str, tuple[ClusterOptions, ClusterOptions]] = {}
         self._clusters: dict[str, _Cluster] = {}
         self._traces: dict[tuple[str, str], _Trace] = {}
         self._known_nodes: dict[tuple[str, str], list[Node]] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
-        of_cluster = self._cluster(cell.cluster)
-        cluster = of_cluster.options
-        policy = self._policy(cell.policy, cluster["kubernetes"])
+        kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
+        policy = self._policy(cell.policy, kubernetes)
         trace, replay = self._replay(cell.trace)
         if trace.gangs and replay["mode"] != "inflate":
-            policy = self._policy(cell.policy, cluster["kubernetes"], gangs=True)
-            check_autoscaler(policy.declaring, of_cluster.autoscaling, cell.policy.where())
-        scaling = of_cluster.autoscaling
-        if scaling.groups or scaling.descheduler is not None:
-            check_node_groups(scaling, replay, partial(self._nodes, trace), cell.cluster)
-        if any(cluster["faults"].values()):
-            check_faults(cluster, replay["mode"], partial(self._nodes, trace), cell.cluster)
-            check_checkpoints(cluster["faults"], replay["expand"], partial(self._queues, trace), cell.cluster)
-        instances = cluster["scheduler"]["instances"]
-        if instances > 1:
-            check_scheduler_count(policy.declaring, instances, where=cell.cluster.where(("scheduler", "instances")))
-        labels = partial(node_label_keys, partial(self._nodes, trace), scaling)
-        check_node_labels(policy.declaring, labels, where=cell.policy.where())
+            policy = self._policy(cell.policy, kubernetes, gangs=True)
         if claims_gpus(replay):
-            _check_claims(policy, trace, cluster["kubernetes"], cell.trace.where())
-        if cluster["traffic"]["calls"] and replay["mode"] != "timestamp":
-            raise InputError(
-                f"traffic needs a replay by the trace's times: in mode {replay['mode']} time means nothing",
-                where=cell.cluster.where(("traffic",)),
-            )
+            _check_claims(policy, trace, kubernetes, cell.trace.where())
+        key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data])
+        if key not in self._clusters:
+            self._clusters[key] = self._cluster(cell, policy, trace, replay)
+        cluster = self._clusters[key]
         config = {
             "policy": policy.canonical,
             "replay": replay,
-            "cluster": cluster,
+            "cluster": cluster.options,
             "probes": list(self._experiment.probes),
         }
-        hashes = policy.hashes | of_cluster.hashes
+        hashes = policy.hashes | cluster.hashes
         identity = run_identity(config=config, trace_hash=trace.content_hash, plugin_hashes=hashes, seed=cell.seed)
         return RunSpec(
             run_id=run_id(identity),
@@ -227,7 +215,7 @@ class _Resolver:
             trace_edits=trace.edits,
             data=self._data,
             scheduler=policy.source,
-            strategies=of_cluster.strategies,
+            strategies=cluster.strategies,
             plugin_hashes=hashes,
             experiment_folder=self._experiment.folder,
             ksched=installed_ksched(),
@@ -245,6 +233,7 @@ class _Resolver:
                 check_group_placement(profile, fragment.where())
             self._policies[key] = _Policy(
                 source,
+                configuration,
                 canonical_policy(configuration),
                 configuration.source_hashes(),
                 declaring_plugins(configuration.profiles),
@@ -301,33 +290,48 @@ class _Resolver:
             self._known_nodes[key] = [*cluster_nodes(loaded), *later_nodes(loaded)]
         return self._known_nodes[key]
 
-    def _queues(self, trace: _Trace) -> list[str]:
-        """What the pods of the trace have as label for their queue."""
-        names = pc.unique(self._loaded(trace).workloads["queue"].cast("string")).drop_null().to_pylist()
-        return list(map(label_text, names))
-
     def _loaded(self, trace: _Trace) -> Trace:
         loaded = load_trace(trace.source, data=self._data)
         if not trace.edits:
             return loaded
         return edit_trace(loaded, TraceEdits.model_validate_json(trace.edits), data=self._data)
 
-    def _cluster(self, fragment: Fragment) -> _Cluster:
+    def _cluster_options(self, fragment: Fragment) -> tuple[ClusterOptions, ClusterOptions]:
+        """Return the options as written, and with their files resolved."""
         key = canonical_json(fragment.data)
-        if key not in self._clusters:
+        if key not in self._options:
             written = validated(ClusterOptions, fragment)
-            options = written.located(self._experiment.folder)
-            strategies = find_strategies(options.autoscaling, fragment, self._experiment.folder)
-            portable = options.model_copy(update={"runtime": written.runtime, "run_time": written.run_time})
-            self._clusters[key] = _Cluster(
-                with_names(portable.model_dump(mode="json"), strategies),
-                options.autoscaling,
-                {one.name: place_of(one, self._experiment.folder) for one in strategies.values()},
-                source_hashes(strategies.values())
-                | runtime_source(options.runtime.name, fragment.where(("runtime", "name")))
-                | run_time_source(options.run_time, fragment.where(("run_time",))),
-            )
-        return self._clusters[key]
+            self._options[key] = (written, written.located(self._experiment.folder))
+        return self._options[key]
+
+    def _cluster(self, cell: Cell, policy: _Policy, trace: _Trace, replay: dict[str, Any]) -> _Cluster:
+        """Check that cluster, policy and trace work together."""
+        written, options = self._cluster_options(cell.cluster)
+        setup = Setup(
+            options,
+            policy.configuration,
+            folder=self._experiment.folder,
+            where=cell.cluster.where,
+            nodes=partial(self._nodes, trace),
+            replay=replay,
+            trace=partial(self._loaded, trace),
+        )
+        features, as_written = setup.features(), written.model_dump(mode="json")
+        stored = options.model_dump(mode="json") | {"runtime": as_written["runtime"]}
+        references: dict[str, str] = {}
+        for feature in features:
+            feature.check(replay)
+            references |= feature.references()
+            if feature.key:
+                stored[feature.key] = feature.stored_options(stored[feature.key], as_written[feature.key])
+        instances = options.scheduler.instances
+        check_scheduler_count(policy.declaring, instances, where=setup.where(("scheduler", "instances")))
+        check_node_labels(
+            policy.declaring,
+            lambda: {key for node in setup.possible_nodes() for key in node.metadata.labels},
+            where=cell.policy.where(),
+        )
+        return _Cluster(stored, references, source_hashes(setup, features))
 
 
 def _check_claims(policy: _Policy, trace: _Trace, kubernetes: str, where: str) -> None:

@@ -1,1 +1,21 @@
-"""Optional features of a cluster."""
+"""Optional features of a cluster. To add one, create a package here and name it in :data:`NAMES`.
+
+A feature's package has:
+
+- ``__init__.py`` with ``TABLES``, the names of the result tables it records;
+- ``feature.py`` with ``FEATURE``, a subclass of :class:`ksched.runs.feature.Feature`;
+- ``report.py``, which describes those tables and adds metrics and a report section. Runs never import it.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from types import ModuleType
+
+NAMES = ("faults", "autoscaling", "traffic", "run_time", "usage", "gangs", "control_plane")
+"""The features, in the order in which they attach to a cluster."""
+
+
+def modules(part: str = "") -> list[ModuleType]:
+    """Import the module ``part`` of every feature; by default the package itself."""
+    return [import_module(f"{__name__}.{name}.{part}".rstrip(".")) for name in NAMES]

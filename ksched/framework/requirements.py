@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any
 
 from ksched.errors import InputError, nearest
+from ksched.framework.configure.profile import Profile
+from ksched.framework.protocols import has_method
 from ksched.objects.node_labels import NODE_LABELS, resolve_label
 
 
@@ -35,3 +37,27 @@ def check_node_labels(plugins: Iterable[Any], labels: Callable[[], Collection[st
                 where=where,
                 hint=f"did you mean {guess!r}?" if guess else choices,
             )
+
+
+def declaring_plugins(profiles: Sequence[Profile]) -> list[Any]:
+    """Instantiate the plugins that declare requirements, which may depend on their arguments."""
+    return [
+        plugin.make(profile.args.get(plugin.name), features=profile.features)
+        for profile in profiles
+        for plugin in profile.plugins()
+        if hasattr(plugin.cls, "cluster_wide_state") or hasattr(plugin.cls, "required_node_labels")
+    ]
+
+
+def check_group_placement(profile: Profile, where: str) -> None:
+    """Raise InputError if the profile has a placement generator that would never be called for a trace's gangs."""
+    has_group_cycles = profile.features.pod_groups and any(
+        has_method(plugin.cls, "placement_feasible") for plugin in profile.plugins()
+    )
+    generators = profile.points["placementGenerate"]
+    if generators and not has_group_cycles:
+        raise InputError(
+            f"plugin {generators[0].plugin.name} places whole pod groups, but this policy schedules pods one by one",
+            where=where,
+            hint='add a plugin for pod groups, such as GangScheduling, and use kubernetes: "1.36" or later',
+        )

@@ -15,7 +15,7 @@ from ksched.experiments.identity import canonical_json
 from ksched.experiments.plan import make_plan
 from ksched.inspection.session import spec_of_trace
 from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import trace_of
+from ksched.runs.source import trace_of
 
 _DRAWN_SEEDS = (2**32, 2**33)
 """Where the seeds of episodes come from that are given none: an experiment file will hardly be judged on these."""

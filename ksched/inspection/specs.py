@@ -48,10 +48,7 @@ def spec_of_fragments(
     fragments: Mapping[str, Any], seed: int, file: Path, data: Path | str | None, probes: Iterable[str] = ()
 ) -> RunSpec:
     """Plan one run from its ``policy``, ``trace`` and ``cluster`` fragments, whose paths are relative to ``file``."""
-    axes = {
-        kind: Axis(kind, kind, (AxisValue(kind, fragment, ()),))  # type: ignore[arg-type]
-        for kind, fragment in fragments.items()
-    }
+    axes = {kind: Axis(kind, kind, (AxisValue(kind, fragment, ()),)) for kind, fragment in fragments.items()}
     axes[SEED] = Axis(SEED, None, (AxisValue(str(seed), seed, ()),))
     experiment = Experiment(
         name="trace",
@@ -145,8 +142,6 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     except ValueError as error:
         raise InputError("this version of ksched does not support the recorded cluster options", where=where) from error
     replay = ReplayOptions().resolved(recorded["replay"]["mode"], where=where) | recorded["replay"]
-    descheduler = cluster.autoscaling.descheduler
-    strategies = () if descheduler is None else descheduler.strategies
     scheduler = planned.scheduler
     assert scheduler is not None
     if planned.config["policy"] != recorded["policy"]:
@@ -156,7 +151,6 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
         config=recorded | {"cluster": cluster.model_dump(mode="json"), "replay": replay},
         trace=facts["trace"],
         scheduler=scheduler,
-        strategies={name: planned.strategies.get(name, name) for name in strategies},
         plugin_hashes={},
     )
 

@@ -6,7 +6,7 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
-from ksched.experiments.file import ExperimentKeys
+from ksched.experiments.file import ExperimentKeys, with_feature_keys
 from ksched.objects.machinery.quantity import Quantity
 from ksched.sim import Duration
 from ksched.units import MINUTE
@@ -46,6 +46,7 @@ def _as_in_experiments(key: str) -> Any:
     return Field(None, description=ExperimentKeys.model_fields[key].description)
 
 
+@with_feature_keys
 class PlayKeys(BaseModel):
     """The keys of the document that begins a file for ``ksched play``."""
 
@@ -60,9 +61,6 @@ class PlayKeys(BaseModel):
     cluster: Any = _as_in_experiments("cluster")
     seed: Any = _as_in_experiments("seed")
     kubernetes: Any = _as_in_experiments("kubernetes")
-    faults: Any = _as_in_experiments("faults")
-    traffic: Any = _as_in_experiments("traffic")
-    autoscaling: Any = _as_in_experiments("autoscaling")
 
 
 class StepKeys(BaseModel):

@@ -9,15 +9,16 @@ from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, scheduler_source
-from ksched.features.autoscaling.feature import find_strategies, start_autoscaling
-from ksched.objects import ManifestWarning, Node
+from ksched.features.faults.feature import FaultsFeature
+from ksched.features.traffic.options import TrafficOptions
+from ksched.objects import ManifestWarning
 from ksched.play.file import Play, Step
 from ksched.play.observer import Observer
 from ksched.play.record import Record
 from ksched.play.remarks import never_ending, without_effect
 from ksched.play.requests import Requests
+from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.testing.cluster import Cluster
 
 
 def play(file: Play, cell: Cell) -> Record:
@@ -35,32 +36,28 @@ def _play(file: Play, cell: Cell) -> Record:
     policy = validated(PolicyFragment, cell.policy)
     source = scheduler_source(policy, folder, where=cell.policy.where(), kubernetes=options.kubernetes)
     # As strict as a real api-server: Services, autoscalers and the like are only served there.
-    whole = {"apiserver": {**options.apiserver.model_dump(mode="json"), "admission": "strict"}}
-    configuration = source.load()
-    given = options.model_dump(mode="json") | whole
+    strict = options.apiserver.model_copy(update={"admission": "strict"})
+    # Requests are sent one by one below, not modelled as rates.
+    given = options.model_copy(update={"apiserver": strict, "traffic": TrafficOptions()})
     begin, *others = file.steps
-    cluster = Cluster(begin.apply, profile=configuration, options=given, seed=cell.seed)
+    cluster = build_cluster(given, source.load(), begin.apply, seed=cell.seed, folder=folder, where=cell.cluster.where)
     record = Record(file.title(cell), file.span_ns, {}, {})
     Observer(cluster, record)
     Requests(cluster, options.traffic, record)
-    strategies = find_strategies(options.autoscaling, cell.cluster, folder)
-    nodes = [node for node in begin.apply if isinstance(node, Node)]
-    scaling = start_autoscaling(cluster, options.autoscaling, configuration, strategies, lambda: nodes)
-    if scaling is not None:
-        cluster.apply(scaling.cloud.at_start())
     for step in others:
         cluster.run(step.at_ns)
         _take(cluster, step)
         if step.at_ns:
             record.marks.append((step.at_ns, step.title()))
     cluster.run(file.span_ns)
-    record.faults = cluster.faults.records
+    if (faults := cluster.feature(FaultsFeature)) is not None:
+        record.faults = faults.injector.records
     for remark in (*without_effect(options, record), *never_ending(cluster)):
         warnings.warn(f"{file.path}: {remark}", ManifestWarning, stacklevel=3)
     return record
 
 
-def _take(cluster: Cluster, step: Step) -> None:
+def _take(cluster: AssembledCluster, step: Step) -> None:
     """What the step says; it is tried again while the api-server does not answer."""
     client = PersistentClient(cluster.client)
     for cls, key in step.delete:

@@ -9,8 +9,8 @@ from ksched.objects.wellknown import RUNNING
 from ksched.play.record import Record
 from ksched.play.requests import call_name
 from ksched.play.words import clock
+from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.testing.cluster import Cluster
 
 
 def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
@@ -25,7 +25,7 @@ def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
             yield f"traffic: no request to {call.called}, as no pod runs that is called {call.caller}"
 
 
-def never_ending(cluster: Cluster) -> Iterator[str]:
+def never_ending(cluster: AssembledCluster) -> Iterator[str]:
     """Work that has no end, as a manifest does not say how long a program runs."""
     told: set[str] = set()
     for key, pod in cluster.pods().items():

@@ -6,8 +6,8 @@ from ksched.cluster.proxy.connections import Connection
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.objects.wellknown import APP_LABEL, RUNNING
 from ksched.play.record import Record, Request
+from ksched.runs.builder import AssembledCluster
 from ksched.sim.kernel import SECOND
-from ksched.testing.cluster import Cluster
 
 
 def call_name(call: Call) -> str:
@@ -18,7 +18,7 @@ def call_name(call: Call) -> str:
 class Requests:
     """Sends requests while time passes. The pods of a caller take turns, and so do the nodes for clients outside."""
 
-    def __init__(self, cluster: Cluster, options: TrafficOptions, record: Record) -> None:
+    def __init__(self, cluster: AssembledCluster, options: TrafficOptions, record: Record) -> None:
         self._cluster = cluster
         self._options = options
         self._record = record

@@ -18,6 +18,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Literal
 
+from ksched import features
+
 SCHEMA_VERSION = 1
 """Version of the result tables and of run.json. A change of a column's name, type or meaning raises it."""
 
@@ -30,16 +32,8 @@ TABLES = (
     "jobs",
     "replicas",
     "fragmentation",
-    "startup",
-    "control_plane",
-    "faults",
-    "losses",
-    "node_costs",
-    "traffic",
     "submitters",
-    "run_times",
-    "usage",
-    "groups",
+    *(table for feature in features.modules() for table in feature.TABLES),
 )
 """From ``fragmentation`` on they are there only where the experiment uses what they tell of."""
 POLICIES_FILE = "policies.json"

@@ -3,21 +3,34 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pydantic import BaseModel, Field, SerializerFunctionWrapHandler, model_serializer
+from pydantic import BaseModel, Field, SerializerFunctionWrapHandler, create_model, model_serializer
 
 from ksched.cluster.cluster import ClusterConfig
 from ksched.cluster.scheduler.scheduler import SchedulerModel
-from ksched.features.autoscaling.options import AutoscalingOptions
-from ksched.features.faults.options import FaultsOptions
-from ksched.features.run_time.options import RunTimeOptions
-from ksched.features.traffic.options import TrafficOptions
-from ksched.features.usage.options import UsageOptions
+from ksched.runs.feature import feature_classes
 from ksched.sim.delays import Constant, Exponential, LogNormal, Uniform
 
+FEATURE_KEYS = {feature.key: feature for feature in feature_classes() if feature.key}
+"""The features that have options, by key."""
 
-class ClusterOptions(ClusterConfig):
+if TYPE_CHECKING:
+
+    class _FeatureOptions(BaseModel):
+        def __getattr__(self, key: str) -> Any: ...
+
+else:
+    _FeatureOptions = create_model(
+        "FeatureOptions",
+        **{
+            key: (cls.options_type, Field(cls.default, description=f"{cls.description}; also a top-level key"))
+            for key, cls in FEATURE_KEYS.items()
+        },
+    )
+
+
+class ClusterOptions(_FeatureOptions, ClusterConfig):
     """Everything that can be set about the cluster, and about the scheduler beside its own configuration.
 
     All latencies are zero by default. ``epoch``: the date (RFC 3339, UTC) of virtual time 0. ``kubernetes``: the
@@ -25,35 +38,21 @@ class ClusterOptions(ClusterConfig):
     """
 
     scheduler: SchedulerModel = SchedulerModel()
-    faults: FaultsOptions = Field(FaultsOptions(), description="what fails and when; also a key of its own in the file")
-    autoscaling: AutoscalingOptions = Field(
-        AutoscalingOptions(), description="node groups and who scales them; also a key of its own in the file"
-    )
-    traffic: TrafficOptions = Field(TrafficOptions(), description="who calls whom; also a key of its own in the file")
-
-    run_time: RunTimeOptions | None = Field(
-        None, description="what makes pods run faster or slower; also a key of its own in the file"
-    )
-    usage: UsageOptions | None = Field(
-        None, description="what pods use beside what they request; also a key of its own in the file"
-    )
 
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Options that came later are no part of a run that does not set them."""
+        """Omit features that are None, so that adding a feature leaves stored configurations unchanged."""
         dumped: dict[str, Any] = dump(self)
-        return {key: value for key, value in dumped.items() if value is not None or key not in _LATER}
+        return {key: value for key, value in dumped.items() if value is not None or key not in FEATURE_KEYS}
 
     @property
     def has_services(self) -> bool:
         """Whether Services lead to pods."""
-        return super().has_services or bool(self.traffic.calls)
+        return super().has_services or any(getattr(part, "needs_services", False) for _, part in self)
 
     def located(self, folder: Path) -> ClusterOptions:
-        """The same with the files it names looked up in ``folder``: a runtime's source, a list of calls."""
-        run_time = None if self.run_time is None else self.run_time.located(folder)
-        traffic, runtime = self.traffic.located(folder), self.runtime.located(folder)
-        return self.model_copy(update={"traffic": traffic, "runtime": runtime, "run_time": run_time})
+        """Return these options with the files they name resolved relative to ``folder``."""
+        return self.model_copy(update={key: part.located(folder) for key, part in self if hasattr(part, "located")})
 
     @property
     def has_latencies(self) -> bool:
@@ -65,10 +64,7 @@ class ClusterOptions(ClusterConfig):
     @property
     def has_faults(self) -> bool:
         """Whether anything is to fail."""
-        return self.faults != FaultsOptions()
-
-
-_LATER = ("run_time", "usage")
+        return bool(self.faults != FEATURE_KEYS["faults"].default)
 
 
 def _has_delays(options: BaseModel) -> bool:

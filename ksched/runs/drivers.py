@@ -6,33 +6,29 @@ the one before was decided; a pod that does not fit is deleted and not tried aga
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Any
 
 import pyarrow as pa
 
 from ksched.accounting import derive_accounts
-from ksched.cluster.apiserver.client import PersistentClient, Then
-from ksched.cluster.cluster import Cluster
+from ksched.cluster.apiserver.client import Client, PersistentClient, Then
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
 from ksched.errors import InputError
-from ksched.features.faults.feature import fault_table
-from ksched.features.faults.injector import Faults
-from ksched.features.faults.options import FaultsOptions
 from ksched.framework import Decision
 from ksched.objects import KubeObject, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX
+from ksched.runs.builder import AssembledCluster
 from ksched.runs.jobs.dependencies import Dependencies
-from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.jobs.recovery import Recovery
 from ksched.runs.jobs.run_end import RunEnd
 from ksched.runs.node_changes import NodeChanges
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.run_spec import Progress
-from ksched.sim.kernel import MINUTE, SECOND
-from ksched.traces.nodes import NodeChange
-from ksched.traces.replay import Arrival, Replay
+from ksched.runs.source import Source
+from ksched.sim.kernel import SECOND
+from ksched.traces.replay import Arrival
 
 GAP = SECOND
 """From a decision to the next arrival in mode inflate, per pod of a batch: long enough for what follows from the
@@ -42,54 +38,34 @@ SAMPLES = 400
 
 
 class Driver:
-    """Feeds arrivals to a cluster and decides when the run is over.
-
-    ``node_changes`` are what becomes of the nodes, and ``faults`` what fails, where times mean something.
-    """
+    """Submits arrivals to a populated cluster, and decides when the run is over."""
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: AssembledCluster,
+        client: Client,
         recorder: Recorder,
-        replay: Replay,
+        source: Source,
         options: dict[str, Any],
         progress: Progress,
-        node_changes: Sequence[NodeChange] = (),
-        faults: FaultsOptions | None = None,
     ) -> None:
+        assert source.replay is not None
         self.cluster = cluster
         self.kernel = cluster.kernel
         self.recorder = recorder
-        self.replay = replay
+        self.replay = source.replay
         self.options = options
         self.progress = progress
-        self.node_changes = node_changes
-        self.faults = faults or FaultsOptions()
-        self.client = PersistentClient(cluster.api.client("trace"))
+        self.node_changes = source.node_changes
+        self.client = PersistentClient(client)
         self.end_ns = 0
         self.arrived_replicas: int | None = None
         """Replicas whose time of submission has come, where the mode keeps a job ledger."""
-        self._arrivals: Iterator[Arrival] = iter(replay)
+        self._arrivals: Iterator[Arrival] = iter(source.replay)
         self._submitted = 0
         self._over = False
         for scheduler in cluster.schedulers:
             scheduler.on_decision.append(recorder.decided)
-
-    def set_up(self, objects: Iterable[KubeObject]) -> None:
-        """Create the objects that precede the first pod, and wait until they are stored."""
-        objects = list(objects)
-        stored: list[object] = []
-
-        def created(result: object, error: Exception | None) -> None:
-            _must_succeed(result, error)
-            stored.append(result)
-
-        for obj in objects:
-            self.client.create(obj, created)
-        while len(stored) < len(objects) and self.kernel.step():
-            pass
-        # What controllers and the scheduler do about it at this instant comes before the first arrival.
-        self.kernel.run(until=self.kernel.now)
 
     def begin(self) -> None:
         """Make the first arrivals due; from here on the run is a matter of :meth:`step`."""
@@ -117,10 +93,6 @@ class Driver:
     def warnings(self) -> tuple[str, ...]:
         """What may make the run mean something else than its author thinks."""
         return ()
-
-    def tables(self) -> dict[str, pa.Table]:
-        """Result tables beside the recorder's."""
-        return {}
 
     def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
         """Build the tables ``pods``, ``replicas`` and ``jobs`` from the recorded pods."""
@@ -152,17 +124,19 @@ class Timestamp(Driver):
     def begin(self) -> None:
         """See :class:`Driver`."""
         cluster, horizon = self.cluster, self.options.get("horizon")
-        has_faults = self.faults != FaultsOptions()
         self.arrived_replicas = 0
-        self._ledger = ledger = JobLedger(cluster, self.recorder.pods, self.faults.checkpoints)
-        # Without any of these, a kubelet rejects a pod only if the policy lacks a filter.
-        has_races = has_faults or self.node_changes or cluster.autoscaling is not None or len(cluster.schedulers) > 1
+        assert self.recorder.ledger is not None
+        self._ledger = ledger = self.recorder.ledger
+        # Without a race, a kubelet rejects a pod only if the policy lacks a filter.
+        nodes_change = bool(self.node_changes) or any(feature.changes_nodes for feature in cluster.features)
         self._recovery = Recovery(
-            cluster, ledger, resubmit_preempted=bool(self.faults.checkpoints), resubmit_rejected=bool(has_races)
+            cluster,
+            ledger,
+            resubmit_preempted=bool(ledger.progress.rules),
+            resubmit_rejected=nodes_change or len(cluster.schedulers) > 1,
         )
         if self.node_changes:
             NodeChanges(cluster, ledger, self.node_changes)
-        self._faults = Faults(cluster, self.faults) if has_faults else None
         self._dependencies = Dependencies(
             self.replay.awaited,
             # Not at once: other components have yet to see the pod that ended.
@@ -171,7 +145,7 @@ class Timestamp(Driver):
         if self.replay.awaited:
             ledger.on_closed.append(lambda replica: self._dependencies.replica_ended(replica.arrival.workload_id))
         last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
-        self._end = RunEnd(cluster, ledger, self._faults, self._stop, horizon=horizon, last_node_change=last_change)
+        self._end = RunEnd(cluster, cluster.features, ledger, self._stop, horizon=horizon, last_node_change=last_change)
         last = self.replay.last_ns()
         self._step_ns = max(1, (last if horizon is None else min(last, horizon)) // SAMPLES)
         self._samples = 0
@@ -250,20 +224,7 @@ class Timestamp(Driver):
 
     def warnings(self) -> tuple[str, ...]:
         """See :class:`Driver`."""
-        missed = () if self._faults is None else self._faults.missed.values()
-        now = self.kernel.now
-        stopped_early = () if self._end.warning is None else (self._end.warning,)
-        return stopped_early + tuple(
-            f"faults: no {entry.kind} at {entry.at / MINUTE:g} min: "
-            + (f"the run was over at {now / MINUTE:.1f} min" if entry.at > now else "nothing was there to fail")
-            for entry in missed
-        )
-
-    def tables(self) -> dict[str, pa.Table]:
-        """See :class:`Driver`."""
-        if self._faults is None:
-            return {}
-        return {"faults": fault_table(self._faults.records), "losses": self._ledger.losses.to_arrow()}
+        return () if self._end.warning is None else (self._end.warning,)
 
 
 class Inflate(Driver):

@@ -2,31 +2,29 @@
 
 from __future__ import annotations
 
-import json
-import tempfile
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.registry import Resource
-from ksched.cluster.cluster import Cluster, ClusterConfig, kube_scheduler
+from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.events import Recorder
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.etcd.ops import PutIf
 from ksched.cluster.kubelet import Containerd, KubeletConfig
 from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
 from ksched.errors import InputError
+from ksched.experiments.file import DEFAULT_SEED
 from ksched.framework import SchedulerConfiguration
+from ksched.inspection.specs import spec_of_fragments
 from ksched.objects import KubeObject, Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
 from ksched.objects.unsimulated import UNSIMULATED
+from ksched.runs.builder import build_cluster
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.simulation import Simulation
 from ksched.tables.factories import make_node
-
-if TYPE_CHECKING:
-    from ksched.runs.simulation import Simulation
-
 
 # Machines that a client switches off and on: ``kubectl annotate node n1 ksched.dev/machine=off``.
 MACHINE = "ksched.dev/machine"
@@ -83,14 +81,17 @@ _STRICT = ApiServerConfig(admission="strict")
 
 def new_cluster(scheduler: SchedulerConfiguration, *, nodes: int = 0) -> Cluster:
     """A cluster whose time begins now, with so many nodes."""
-    cluster = Cluster(ClusterConfig(epoch=_now(), apiserver=_STRICT), kube_scheduler(scheduler))
+    initial = [_as_reported(make_node(f"n{number}"), number) for number in range(nodes)]
+    cluster = build_cluster(ClusterOptions(epoch=_now(), apiserver=_STRICT), scheduler, initial)
+    _connect_clients(cluster)
+    return cluster
+
+
+def _connect_clients(cluster: Cluster) -> None:
+    """Add what only interactive clients use: events, and the annotation that switches machines off."""
     follow_annotations(cluster)
     write_events(cluster)
     write_kubelet_events(cluster)
-    for number in range(nodes):
-        cluster.client.create(_as_reported(make_node(f"n{number}"), number))
-    cluster.run(cluster.kernel.now)
-    return cluster
 
 
 def _as_reported(node: Node, number: int) -> Node:
@@ -107,28 +108,26 @@ def _as_reported(node: Node, number: int) -> Node:
 
 def api_server_alone() -> Cluster:
     """An api-server and nothing behind it: no controller, scheduler or kubelet acts on what is stored."""
-    config = ClusterConfig(
+    options = ClusterOptions(
         epoch=_now(),
         apiserver=_STRICT,
         controllers=ControllersConfig(enabled=False),
         kubelet=KubeletConfig(enabled=False),
     )
-    return Cluster(config)
+    return build_cluster(options)
 
 
 def from_trace(trace: str, profile: Path | None, data: Path | None) -> Simulation:
     """A cluster with the nodes of a trace, to which its workloads come at the trace's own times, beginning now."""
-    from ksched.experiments import load_experiment, make_plan  # other clusters do without traces and their tables
-    from ksched.runs.simulation import Simulation
-
-    experiment: dict[str, Any] = {"name": "served", "trace": trace, "cluster": {"epoch": _now()}}
-    if profile is not None:
-        experiment["policy"] = {"profile": str(profile.resolve())}
-    with tempfile.TemporaryDirectory() as folder:
-        file = Path(folder, "experiment.yaml")
-        file.write_text(json.dumps(experiment), "utf-8")
-        (spec,) = make_plan(load_experiment(file), data=data).selected
-    return Simulation(spec, lambda done, total: None)
+    fragments = {
+        "trace": {"path" if Path(trace).is_dir() else "name": trace},
+        "policy": {} if profile is None else {"profile": str(profile)},
+        "cluster": {"epoch": _now(), "apiserver": {"admission": _STRICT.admission}},
+    }
+    spec = spec_of_fragments(fragments, DEFAULT_SEED, Path.cwd() / "--trace", data)
+    simulation = Simulation(spec, lambda done, total: None)
+    _connect_clients(simulation.cluster)
+    return simulation
 
 
 def _now() -> str:

@@ -9,20 +9,17 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ksched import cluster
-from ksched.cluster.apiserver.client import PersistentClient
-from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.apiserver.selection import Selection
-from ksched.cluster.cluster import kube_scheduler
 from ksched.errors import InputError, nearest
+from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
-from ksched.features.run_time.feature import start_run_time
-from ksched.features.usage.feature import start_usage
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.variants import with_plugin
-from ksched.objects import KubeObject, Pod, default, read_manifests
+from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
+from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.feature import Setup
+from ksched.runs.source import Source
 from ksched.sim.delays import parse_duration
 from ksched.sim.kernel import SECOND
 from ksched.tables.factories import make_node
@@ -37,7 +34,7 @@ class NeverHappenedError(AssertionError):
     """What a test waited for did not come about; the message says how things stand."""
 
 
-class Cluster(cluster.Cluster):
+class Cluster(AssembledCluster):
     """A modelled cluster with kube-scheduler, controllers and kubelets, in virtual time::
 
         from ksched.testing import Cluster, make_pod
@@ -68,45 +65,24 @@ class Cluster(cluster.Cluster):
         options: Mapping[str, Any] | None = None,
         seed: int = 0,
     ) -> None:
-        chosen = ClusterOptions.model_validate(options or {})
+        chosen = ClusterOptions.model_validate(options or {}).located(Path())
         chosen = chosen.model_copy(update={"proxy": chosen.proxy.model_copy(update={"enabled": True})})
         configuration = _configuration(profile, plugins, chosen.kubernetes)
-        super().__init__(chosen, kube_scheduler(configuration, chosen.scheduler), seed=seed)
-        start_run_time(self, chosen.run_time)
-        start_usage(self, chosen.usage)
+        source = Source(_read([make_node(f"n{i}") for i in range(nodes)] if isinstance(nodes, int) else nodes))
+        super().__init__(Setup(chosen, configuration, seed, nodes=source.nodes))
         self.decisions: list[Decision] = []
-        self.scheduler.on_decision.append(self.decisions.append)
-        self.apply([make_node(f"n{i}") for i in range(nodes)] if isinstance(nodes, int) else nodes)
-        self.run(self.kernel.now)
-        self.faults = Faults(self, chosen.faults)
+        for scheduler in self.schedulers:
+            scheduler.on_decision.append(self.decisions.append)
+        self.populate(source)
+        faults = self.feature(FaultsFeature)
+        self.faults = Faults(self, chosen.faults) if faults is None else faults.injector
 
     def apply(self, manifests: Manifests) -> None:
         """Create objects, or replace those that exist, all but their status.
 
         ``manifests`` is YAML text, a file, a folder, an object or several. InputError if the api-server refuses one.
         """
-        if isinstance(manifests, str | os.PathLike):
-            objects: Iterable[KubeObject] = read_manifests(manifests)
-        else:
-            objects = [manifests] if isinstance(manifests, KubeObject) else manifests
-        waiting = list(objects)
-        for obj in tuple(waiting):
-            self.submit(obj, waiting.remove)
-        while waiting and self.kernel.step():
-            pass
-
-    def submit(self, obj: KubeObject, done: Callable[[KubeObject], object] = lambda obj: None) -> None:
-        """Apply one object without waiting: ``done`` is called with it once the api-server has answered."""
-
-        def answered(result: object, error: ApiError | None) -> None:
-            if error is not None and error.is_already_exists:
-                self.client.update(default(obj), answered)
-                return
-            done(obj)
-            if error is not None:
-                raise InputError(f"the api-server refused {obj.KIND} {obj.key}: {error}")
-
-        PersistentClient(self.client).create(obj, answered)
+        self.store(_read(manifests))
 
     def until(self, condition: str | Callable[[Cluster], Any], within: str = "1h") -> Any:
         """Let virtual time pass until the condition holds at the end of an instant.
@@ -123,18 +99,10 @@ class Cluster(cluster.Cluster):
             if found:
                 return found
             following = self.kernel.next_time()
-            if not self.kernel.pending or following is None or following > deadline:
+            is_idle = not self.kernel.pending and not self.features  # features also act in the background
+            if is_idle or following is None or following > deadline:
                 raise NeverHappenedError(self._how_things_stand(condition, within))
             self.run(following)
-
-    def pods(self) -> dict[str, Pod]:
-        """All pods as the api-server has them, by "namespace/name"."""
-        return self._objects(Pod)
-
-    def _objects(self, cls: type[KubeObject]) -> dict[str, Any]:
-        found: list[Any] = []
-        self.api.list_cached(cls, Selection(cls), lambda result, error: found.extend(result.items))
-        return {obj.key: obj for obj in found}
 
     def _parsed(self, condition: str) -> Callable[[Cluster], Any]:
         match = _CONDITION.fullmatch(condition)
@@ -147,7 +115,7 @@ class Cluster(cluster.Cluster):
         key = name if "/" in name or not cls.NAMESPACED else f"default/{name}"
 
         def holds(cluster: Cluster) -> Any:
-            obj = cluster._objects(cls).get(key)
+            obj = cluster.objects(cls).get(key)
             if state == DELETED:
                 return obj is None
             return obj if obj is not None and state in _states(obj) else None
@@ -161,6 +129,12 @@ class Cluster(cluster.Cluster):
             why = next((f": {c.message}" for c in pod.status.conditions if c.message), "")
             lines.append(f"  {key} is {pod.status.phase} on {pod.spec.node_name or 'no node'}{why}")
         return "\n".join(lines if len(lines) > 1 else [*lines, "  there are no pods"])
+
+
+def _read(manifests: Manifests) -> tuple[KubeObject, ...]:
+    if isinstance(manifests, str | os.PathLike):
+        return tuple(read_manifests(manifests))
+    return (manifests,) if isinstance(manifests, KubeObject) else tuple(manifests)
 
 
 def _configuration(

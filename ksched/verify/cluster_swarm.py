@@ -17,11 +17,13 @@ from typing import Annotated, Any, get_args
 import numpy as np
 import typer
 
-from ksched.cluster.cluster import Cluster, kube_scheduler
-from ksched.features.faults.injector import Faults
+from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.options import FaultsOptions, What
 from ksched.framework import load_configuration
+from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.feature import Setup
+from ksched.runs.source import Source
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.sim.streams import Streams
 from ksched.verify.cluster_invariants import check
@@ -141,14 +143,16 @@ def play(seed: int, counts: Counter[str] | None = None) -> Record:
 def _play(seed: int, inside: Inside, counts: Counter[str]) -> Record:
     streams = Streams(seed)
     options = draw_options(streams.generator("swarm/options"))
-    cluster = Cluster(options, kube_scheduler(load_configuration({}), options.scheduler), seed=seed)
+    drawn = draw_faults(streams.generator("swarm/faults"), options.etcd.members, _TROUBLE)
+    cluster = AssembledCluster(Setup(options.model_copy(update={"faults": drawn}), load_configuration({}), seed))
     record = Record(cluster, inside)
     users = Users(cluster, record, streams.generator("swarm/users"), SECOND)
-    faults = Faults(cluster, draw_faults(streams.generator("swarm/faults"), options.etcd.members, _TROUBLE))
+    cluster.populate(Source(()))
     cluster.run(_TROUBLE)
     users.end()
     cluster.run(_TROUBLE + _SETTLING)
-    counts["faults"] = len(faults.records)
+    if (faults := cluster.feature(FaultsFeature)) is not None:
+        counts["faults"] = len(faults.injector.records)
     counts["requests"] = users.requests
     counts["revisions"] = record.store.revision
     counts["pods"] = len(record.ran)

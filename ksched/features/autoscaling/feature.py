@@ -1,50 +1,145 @@
-"""The node groups of an experiment, and what their nodes cost: table ``node_costs``."""
+"""Connect node groups, an autoscaler and the descheduler to a cluster, and record the table ``node_costs``."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.errors import InputError, nearest
-from ksched.experiments.expand import Fragment
 from ksched.features.autoscaling.autoscaling import Autoscaling
-from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
-from ksched.framework import SchedulerConfiguration
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
+from ksched.framework.protocols import has_method
+from ksched.framework.requirements import declaring_plugins
 from ksched.objects.core.node import Node
 from ksched.objects.manifests import parse
 from ksched.objects.resources import allocatable_amounts
-from ksched.objects.wellknown import ZONE_LABEL
+from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
+from ksched.runs.feature import Feature
+from ksched.runs.jobs import interruptions
+from ksched.runs.recording.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus
-from ksched.tables import ExpectedPod
+from ksched.runs.source import Source, expected_pods
+from ksched.tables import ExpectedPod, SpecInfo
 from ksched.traces.nodes import DEFAULT_MAX_PODS
+from ksched.traces.pod_metadata import gang_count
 
 
-def start_autoscaling(
-    cluster: Cluster,
-    options: AutoscalingOptions,
-    configuration: SchedulerConfiguration,
-    strategies: Mapping[str, PluginClass],
-    nodes: Callable[[], Iterable[Node]] = tuple,
-) -> Autoscaling | None:
-    """What ``autoscaling:`` asks for, None where that is nothing.
+class AutoscalingFeature(Feature[AutoscalingOptions]):
+    """Adds the nodes of the groups to a cluster, and runs the components that remove nodes and evict pods."""
 
-    ``strategies`` are the descheduler's plugins as ``options`` call them, ``nodes`` gives those that groups are like.
-    """
-    if not options.groups and options.descheduler is None:
-        return None
-    known = {node.name: node for node in nodes()}
-    shapes = {name: shape_of(name, group, known) for name, group in options.groups.items()}
-    chosen = options.descheduler.strategies if options.descheduler is not None else {}
-    plugins = [strategies[name].make(args) for name, args in chosen.items()]
-    made = Autoscaling(cluster.api, cluster.clock, cluster.streams, options, configuration, shapes, plugins)
-    cluster.autoscaling = made
-    return made
+    key, options_type, default = "autoscaling", AutoscalingOptions, AutoscalingOptions()
+    description = "node groups, their autoscaler and the descheduler"
+    changes_nodes = True
+
+    @property
+    def is_enabled(self) -> bool:
+        return bool(self.options.groups) or self.options.descheduler is not None
+
+    @cached_property
+    def _shapes(self) -> dict[str, Node]:
+        groups = self.options.groups
+        known = {node.name: node for node in self.setup.nodes()} if any(group.like for group in groups.values()) else {}
+        return {name: shape_of(name, group, known, where=self._where("groups", name)) for name, group in groups.items()}
+
+    @cached_property
+    def _strategies(self) -> list[tuple[PluginClass, Any]]:
+        """The descheduler's plugins, each with an instance."""
+        setup, descheduler, found = self.setup, self.options.descheduler, []
+        for name, args in () if descheduler is None else descheduler.strategies.items():
+            where = self._where("descheduler", "strategies", name)
+            plugin = find(setup.references.get(name, name), base=setup.folder, where=where, family=STRATEGIES)
+            found.append((plugin, plugin.make(args, where=where)))
+        return found
+
+    def _where(self, *path: str) -> str:
+        return self.setup.where((self.key, *path))
+
+    def check(self, replay: Mapping[str, Any]) -> None:
+        self.require_timed_replay(replay)
+        if not self._shapes:
+            return
+        if claims_gpus(replay):
+            hint = "choose gpus: resource for the replay"
+            raise InputError("nodes of node groups publish no devices to claim", where=self._where(), hint=hint)
+        options, grows = self.options, self.options.scaler is not None
+        if not (options.has_trace_nodes or any(one.max if grows else one.at_start for one in options.groups.values())):
+            why = "no group may have one" if grows else "groups start with none, and no autoscaler adds to them"
+            hint = "raise 'max'" if grows else "give groups a 'start', or name a 'scaler'"
+            raise InputError(f"there would never be a node: {why}", where=self._where("groups"), hint=hint)
+        for plugin in declaring_plugins(self.setup.scheduler.profiles) if grows and self.setup.scheduler else ():
+            labels = list(getattr(plugin, "required_node_labels", ()))
+            if labels and has_method(plugin, "generate_placements") and gang_count(self.setup.trace()):
+                raise InputError(
+                    f"plugin {plugin.name} keeps each gang in one {labels[0]}, but autoscalers add nodes for single "
+                    "pods, so a gang might never start",
+                    where=self._where("scaler"),
+                    hint="remove the scaler and give the node groups a 'start', or remove the plugin",
+                )
+
+    def possible_nodes(self, nodes: Sequence[Node]) -> Sequence[Node]:
+        examples = list(nodes) if self.options.has_trace_nodes else []
+        for group, shape in self._shapes.items():
+            labels = shape.metadata.labels | {GROUP_LABEL: group, HOSTNAME_LABEL: f"{group}-0"}
+            metadata = shape.metadata.replaced(name=f"{group}-0", generate_name=f"{group}-", labels=labels)
+            examples.append(shape.replaced(metadata=metadata))
+        return examples
+
+    def stored_options(self, resolved: Any, written: Any) -> Any:
+        if self._strategies:
+            names, arguments = [plugin.name for plugin, _ in self._strategies], resolved["descheduler"]["strategies"]
+            resolved["descheduler"]["strategies"] = dict(zip(names, arguments.values(), strict=True))
+        return resolved
+
+    def references(self) -> dict[str, str]:
+        return {plugin.name: place_of(plugin, self.setup.folder) for plugin, _ in self._strategies}
+
+    def source_hashes(self) -> dict[str, str]:
+        return {f"descheduler {plugin.name}": plugin.source_hash() for plugin, _ in self._strategies}
+
+    def attach(self, cluster: Cluster) -> None:
+        if self.setup.scheduler is None:
+            raise InputError("autoscaling needs a scheduler, and this cluster has none", where=self._where())
+        strategies = [instance for _, instance in self._strategies]
+        self.components = Autoscaling(
+            cluster.api, cluster.clock, cluster.streams, self.options, self.setup.scheduler, self._shapes, strategies
+        )
+
+    def transform(self, source: Source) -> Source:
+        if source.replay is not None and not self.options.has_trace_nodes:
+            source = Source(tuple(obj for obj in source.objects if not isinstance(obj, Node)), source.replay)
+        return source._replace(objects=(*source.objects, *self.components.cloud.at_start()))
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        assert recorder.ledger is not None
+        recorder.ledger.explain_eviction = self._explain_eviction
+
+    def _explain_eviction(self, uid: str) -> interruptions.Interruption:
+        descheduler, scaler = self.components.descheduler, self.components.scaler
+        if descheduler is not None and (scaler is None or uid in descheduler.evicted):
+            return interruptions.DESCHEDULING
+        return interruptions.EVICTION if scaler is None else interruptions.SCALE_DOWN
+
+    def busy_until(self, now: int, idle_since: int, waiting: Sequence[SpecInfo]) -> int:
+        descheduler = self.components.descheduler
+        return max(now if self.components.may_help else 0, idle_since + descheduler.interval if descheduler else 0)
+
+    def warnings(self, end_ns: int) -> Sequence[str]:
+        if self.options.has_trace_nodes:
+            return ()
+        return too_large(self.components.cloud, expected_pods(self.setup.trace()))
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        return {"node_costs": node_costs(self.components.cloud, end_ns)} if self.options.groups else {}
+
+
+FEATURE = AutoscalingFeature
 
 
 def shape_of(name: str, group: NodeGroup, known: Mapping[str, Node], *, where: str | None = None) -> Node:
@@ -100,79 +195,7 @@ def node_costs(cloud: Cloud, end_ns: int) -> pa.Table:
     )
 
 
-# The descheduler's plugins of an experiment: found when it is planned, made when it runs.
-_KEYS = ("autoscaling", "descheduler", "strategies")
-
-
-class Located(Protocol):
-    """Part of a file that knows its lines."""
-
-    def where(self, path: Sequence[str | int] = ()) -> str: ...
-
-
-def find_strategies(options: AutoscalingOptions, fragment: Located, base: Path) -> dict[str, PluginClass]:
-    """By reference in the file, with its arguments checked; InputError names the line of what is wrong."""
-    if options.descheduler is None:
-        return {}
-    found = {}
-    for reference, args in options.descheduler.strategies.items():
-        where = fragment.where((*_KEYS, reference))
-        found[reference] = find(reference, base=base, where=where, family=STRATEGIES)
-        found[reference].make(args, where=where)
-    return found
-
-
-def with_names(cluster: dict[str, Any], found: Mapping[str, PluginClass]) -> dict[str, Any]:
-    """The cluster's options with strategies called by their own names, wherever their files are."""
-    if not found:
-        return cluster
-    descheduler = cluster["autoscaling"]["descheduler"]
-    named = {found[reference].name: args for reference, args in descheduler["strategies"].items()}
-    return cluster | {"autoscaling": cluster["autoscaling"] | {"descheduler": descheduler | {"strategies": named}}}
-
-
 def place_of(found: PluginClass, base: Path) -> str:
     """A reference that holds in every folder."""
     file, colon, name = found.reference.rpartition(":")
     return f"{(base / file).resolve()}:{name}" if colon and file.endswith(".py") else found.reference
-
-
-def source_hashes(found: Iterable[PluginClass]) -> dict[str, str]:
-    """What identifies the strategies, beside the hashes of the scheduler's plugins."""
-    return {f"descheduler {one.name}": one.source_hash() for one in found}
-
-
-def load_strategies(places: Mapping[str, str]) -> dict[str, PluginClass]:
-    """The classes behind what :func:`place_of` gave, by name."""
-    return {name: find(place, family=STRATEGIES) for name, place in places.items()}
-
-
-# Whether an experiment's node groups can be had: found out before the first run.
-def check_node_groups(
-    options: AutoscalingOptions, replay: Mapping[str, Any], nodes: Callable[[], list[Node]], fragment: Fragment
-) -> None:
-    """InputError for groups that no replay of this kind can have; ``nodes`` gives all that the trace ever has."""
-    where = fragment.where(("autoscaling",))
-    if replay["mode"] != "timestamp":
-        raise InputError(
-            f"nodes that come and go need time, which means nothing in mode {replay['mode']}",
-            where=where,
-            hint="replay the trace in mode timestamp",
-        )
-    if claims_gpus(replay) and options.groups:
-        raise InputError(
-            "nodes of node groups publish no devices to claim", where=where, hint="choose gpus: resource for the replay"
-        )
-    if any(group.like for group in options.groups.values()):
-        known = {node.name: node for node in nodes()}
-        for name, group in options.groups.items():
-            shape_of(name, group, known, where=fragment.where(("autoscaling", "groups", name)))
-    grows = options.scaler is not None
-    has_nodes = any(group.max if grows else group.at_start for group in options.groups.values())
-    if options.groups and not options.has_trace_nodes and not has_nodes:
-        why = "no group may have one" if grows else "groups start with none, and no autoscaler adds to them"
-        raise InputError(
-            f"there would never be a node: {why}",
-            where=fragment.where(("autoscaling", "groups")),
-            hint="raise 'max'" if grows else "give groups a 'start', or name a 'scaler'",
-        )

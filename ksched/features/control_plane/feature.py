@@ -1,7 +1,4 @@
-"""Table ``control_plane``: how busy api-server, etcd and scheduler were from sample to sample.
-
-Only runs with latencies or faults have it.
-"""
+"""Record the load of the control plane (table ``control_plane``) and the phases of pod start-up (``startup``)."""
 
 from __future__ import annotations
 
@@ -16,10 +13,36 @@ from ksched.cluster.kubelet import StartUp
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision
 from ksched.objects import Pod
+from ksched.runs.feature import Feature
 from ksched.runs.recording.columns import NEVER, numbers
 from ksched.runs.recording.pod_log import Ints, PodLog
+from ksched.runs.recording.recorder import Recorder
 
 _QUEUES = ("active_pods", "backoff_pods", "unschedulable_pods")
+
+
+class ControlPlaneFeature(Feature[None]):
+    """Measures the load in runs with latencies or faults, and start-up in runs with latencies."""
+
+    counts_load = True
+
+    @property
+    def is_enabled(self) -> bool:
+        options = self.setup.options
+        return self.setup.replay is not None and (options.has_latencies or options.has_faults)
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        load = LoadLog(cluster)
+        recorder.on_sample.append(load.sample)
+        self._logs: dict[str, LoadLog | StartupLog] = {"control_plane": load}
+        if self.setup.options.has_latencies:
+            self._logs["startup"] = StartupLog(cluster, recorder.pods)
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        return {name: log.to_arrow() for name, log in self._logs.items()}
+
+
+FEATURE = ControlPlaneFeature
 
 
 class LoadLog:
@@ -53,9 +76,6 @@ class LoadLog:
         return pa.Table.from_pylist(self._rows, schema=pa.schema(kinds))
 
 
-# Table ``startup``: where the time went from a pod's creation until it ran.
-#
-# Only runs in which scheduling, binding or starting a pod takes time have it.
 class StartupLog:
     """Notes when the scheduler took up a pod and decided about it, and how long its images took.
 

@@ -1,25 +1,87 @@
-"""Table ``faults``: what failed, and when."""
+"""Validate and inject the faults of a cluster, and record the tables ``faults`` and ``losses``."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Any
 
 import pyarrow as pa
 
+from ksched.cluster.cluster import Cluster
 from ksched.documents import KeyPath
 from ksched.errors import InputError, nearest
-from ksched.experiments.expand import Fragment
-from ksched.features.autoscaling.cloud import GROUP_LABEL
-from ksched.features.autoscaling.feature import shape_of
-from ksched.features.autoscaling.options import AutoscalingOptions
-from ksched.features.faults.injector import FaultRecord
+from ksched.features.faults.injector import FaultRecord, Faults
 from ksched.features.faults.options import FaultsOptions, Rate, What
 from ksched.features.faults.targets import OfMember, OfNodes
-from ksched.objects import Node
+from ksched.objects import Node, allocatable_amounts
 from ksched.objects.wellknown import ZONE_LABEL
-from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.feature import Feature, Setup
+from ksched.runs.jobs.run_end import SETTLE
+from ksched.runs.recording.recorder import Recorder
+from ksched.tables import SpecInfo
+from ksched.traces import Trace
+from ksched.traces.pod_metadata import label_text
+from ksched.units import HOUR, MINUTE
+
+
+class FaultsFeature(Feature[FaultsOptions]):
+    """Injects faults, and gives the job ledger its checkpoint rules."""
+
+    key, options_type, default = "faults", FaultsOptions, FaultsOptions()
+    description = "failures and checkpoints"
+    changes_nodes = True
+    _repaired_at = 0
+
+    def check(self, replay: Mapping[str, Any]) -> None:
+        self.require_timed_replay(replay)
+        _check_targets(self.setup, self.setup.possible_nodes())
+        _check_checkpoints(self.setup, replay["expand"])
+
+    def attach(self, cluster: Cluster) -> None:
+        if self.options.checkpoints and self.setup.replay is None:
+            raise InputError(
+                "checkpoints apply to the jobs of a trace, and this cluster replays none",
+                where=self.setup.where((self.key, "checkpoints")),
+                hint="remove the key, or use it in an experiment",
+            )
+
+    def start(self, cluster: Cluster) -> None:
+        self.injector = Faults(cluster, self.options)
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        assert recorder.ledger is not None
+        recorder.ledger.progress.rules = self.options.checkpoints
+        self._losses = recorder.ledger.losses
+
+    def busy_until(self, now: int, idle_since: int, waiting: Sequence[SpecInfo]) -> int:
+        # Faults that come at a rate never cease, so those that begin much later are not waited for.
+        may_fit = any(
+            all(amount <= size.get(name, 0) for name, amount in pod.requests.items())
+            for size in self._node_sizes
+            for pod in waiting
+        )
+        if now <= idle_since + (24 * HOUR if may_fit else SETTLE):
+            self._repaired_at = self.injector.over_at
+        return self._repaired_at
+
+    @cached_property
+    def _node_sizes(self) -> list[Mapping[str, int]]:
+        return [allocatable_amounts(node.status) for node in self.setup.possible_nodes()]
+
+    def warnings(self, end_ns: int) -> Sequence[str]:
+        return [
+            f"faults: no {entry.kind} at {entry.at / MINUTE:g} min: "
+            + (f"the run was over at {end_ns / MINUTE:.1f} min" if entry.at > end_ns else "nothing was there to fail")
+            for entry in self.injector.missed.values()
+        ]
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        return {"faults": fault_table(self.injector.records), "losses": self._losses.to_arrow()}
+
+
+FEATURE = FaultsFeature
 
 
 def fault_table(records: Sequence[FaultRecord]) -> pa.Table:
@@ -35,24 +97,15 @@ def fault_table(records: Sequence[FaultRecord]) -> pa.Table:
     )
 
 
-# Whether what is to fail is there: found out before the first run, since a slip would make one without faults.
-def check_faults(cluster: Mapping[str, Any], mode: str, nodes: Callable[[], list[Node]], fragment: Fragment) -> None:
-    """InputError for a fault that cannot come about; ``nodes`` gives all that the trace ever has."""
-    options = ClusterOptions.model_validate(cluster)
-    if options.faults == FaultsOptions():
-        return
-    if mode != "timestamp":
-        raise InputError(
-            f"faults come at times, which mean nothing in mode {mode}",
-            where=fragment.where(("faults",)),
-            hint="replay the trace in mode timestamp",
-        )
+def _check_targets(setup: Setup, nodes: Sequence[Node]) -> None:
+    """Raise InputError for a fault that has no target: a typo would silently give a run without it."""
+    options = setup.options
     members = options.etcd.members
     dead = {entry.etcd_crash.member for entry in options.faults.schedule if entry.etcd_crash and entry.lasts is None}
     if 2 * len(dead) > members:
         raise InputError(
             "etcd loses most of its members for good, so nothing would ever end",
-            where=fragment.where(("faults",)),
+            where=setup.where(("faults",)),
             hint="say with 'for' how long they are down",
         )
     for path, what in _entries(options.faults):
@@ -60,23 +113,23 @@ def check_faults(cluster: Mapping[str, Any], mode: str, nodes: Callable[[], list
         if what.slow_registry is not None and options.images is None:
             raise InputError(
                 "the registry cannot be slow: images have no size, and every node has them",
-                where=fragment.where(path),
+                where=setup.where(path),
                 hint="'cluster: {images: {}}' gives them sizes",
             )
         if isinstance(fault, OfMember) and fault.member > members:
             there = "is one member" if members == 1 else f"are {members} members"
             raise InputError(
                 f"there {there} of etcd, and no number {fault.member}",
-                where=fragment.where((*path, "member")),
+                where=setup.where((*path, "member")),
                 hint="'cluster: {etcd: {members: 3}}' makes it three",
             )
         if isinstance(fault, OfNodes):
-            present = _nodes_there(options.autoscaling, nodes(), fault.node)
+            present = [_named_as(node, fault.node) for node in nodes]
             if fault.node or fault.zone or fault.labels:
-                _check_nodes(fault, present, fragment, path)
+                _check_nodes(fault, present, setup, path)
             label = what.together if isinstance(what, Rate) else None
             if label is not None and not any(label in node.metadata.labels for node in present):
-                raise InputError(f"no node has the label {label}", where=fragment.where((*path[:-1], "together")))
+                raise InputError(f"no node has the label {label}", where=setup.where((*path[:-1], "together")))
 
 
 def _entries(faults: FaultsOptions) -> Iterator[tuple[KeyPath, What]]:
@@ -85,19 +138,19 @@ def _entries(faults: FaultsOptions) -> Iterator[tuple[KeyPath, What]]:
             yield ("faults", key, number, entry.kind), entry
 
 
-def _nodes_there(scaling: AutoscalingOptions, of_trace: list[Node], asked: str | None) -> list[Node]:
-    """The nodes of the trace, if they are there, and one of each node group: the one ``asked`` for, if it has that."""
-    there = list(of_trace) if scaling.has_trace_nodes else []
-    known = {node.name: node for node in of_trace}
-    for group, options in scaling.groups.items():
-        shape = shape_of(group, options, known)
-        name = asked if asked and re.fullmatch(re.escape(group) + r"-\d+", asked) else f"{group}-0"
-        labels = shape.metadata.labels | {GROUP_LABEL: group}
-        there.append(shape.replaced(metadata=shape.metadata.replaced(name=name, labels=labels)))
-    return there
+def _named_as(node: Node, name: str | None) -> Node:
+    """Give an example node (one with a ``generateName``) this name, if a node like it may get it."""
+    prefix = node.metadata.generate_name
+    if name and prefix and re.fullmatch(re.escape(prefix) + r"\d+", name):
+        return node.replaced(metadata=node.metadata.replaced(name=name))
+    return node
 
 
-def _check_nodes(fault: OfNodes, nodes: list[Node], fragment: Fragment, path: KeyPath) -> None:
+def _queues(trace: Trace) -> list[str]:
+    return list(map(label_text, trace.workloads["queue"].cast("string").unique().drop_null().to_pylist()))
+
+
+def _check_nodes(fault: OfNodes, nodes: list[Node], setup: Setup, path: KeyPath) -> None:
     if any(fault.means(node) for node in nodes):
         return
     wanted = [((*path, "node"), "node", fault.node, {node.name for node in nodes})] if fault.node else []
@@ -114,32 +167,29 @@ def _check_nodes(fault: OfNodes, nodes: list[Node], fragment: Fragment, path: Ke
             listed = ", ".join(sorted(known)[:10]) or "none: no node has such a label"
             raise InputError(
                 f"there is no {what} {value!r}",
-                where=fragment.where(where),
+                where=setup.where(where),
                 hint=f"did you mean {guess!r}?" if guess else f"there are {listed}" if known else listed,
             )
-    raise InputError("no node is all of this at once", where=fragment.where(path))
+    raise InputError("no node is all of this at once", where=setup.where(path))
 
 
-# Whether rules for checkpoints are about any pod: found out before the first run, as a slip would waste all work.
-def check_checkpoints(
-    faults: Mapping[str, Any], expand: str | None, queues: Callable[[], list[str]], fragment: Fragment
-) -> None:
-    """InputError for a kind or queue that no pod has; ``queues`` gives those of the trace."""
+def _check_checkpoints(setup: Setup, expand: str) -> None:
+    """Raise InputError for a kind or queue that no pod has: a typo would silently waste all work."""
     kinds = ("Pod",) if expand == "pods" else ("Job", "ReplicaSet", "Pod")
-    for number, rule in enumerate(faults["checkpoints"]):
+    for number, rule in enumerate(setup.options.faults.checkpoints):
         path = ("faults", "checkpoints", number)
-        if rule["kind"] is not None and rule["kind"] not in kinds:
-            bare = expand == "pods" and rule["kind"] in ("Job", "ReplicaSet")
+        if rule.kind is not None and rule.kind not in kinds:
+            bare = expand == "pods" and rule.kind in ("Job", "ReplicaSet")
             raise InputError(
-                f"no pod of this replay belongs to a {rule['kind']!r}",
-                where=fragment.where((*path, "kind")),
+                f"no pod of this replay belongs to a {rule.kind!r}",
+                where=setup.where((*path, "kind")),
                 hint="'expand: pods' makes bare pods: leave 'kind' out" if bare else f"kinds are {', '.join(kinds)}",
             )
-        if rule["queue"] is not None and rule["queue"] not in (known := queues()):
-            guess = nearest(rule["queue"], known)
+        if rule.queue is not None and rule.queue not in (known := _queues(setup.trace())):
+            guess = nearest(rule.queue, known)
             listed = f"there are {', '.join(sorted(known)[:10])}" if known else "the trace names none"
             raise InputError(
-                f"there is no queue {rule['queue']!r}",
-                where=fragment.where((*path, "queue")),
+                f"there is no queue {rule.queue!r}",
+                where=setup.where((*path, "queue")),
                 hint=f"did you mean {guess!r}?" if guess else listed,
             )

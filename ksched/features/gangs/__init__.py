@@ -1,1 +1,3 @@
 """PodGroups for the gangs of a trace, and the record of how gangs started."""
+
+TABLES = ("groups",)

@@ -1,9 +1,9 @@
-"""Pod groups for the gangs of a trace, where the policy schedules them as Kubernetes has them since v1.35."""
+"""Create pod groups for a trace's gangs (Kubernetes 1.35 and later), and record the table ``groups``."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 import numpy as np
@@ -11,14 +11,19 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.cluster.cluster import Cluster
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.objects import KubeObject, PodSchedulingGroup, PodSpec, WorkloadReference
 from ksched.objects.apis.pod_groups import gang_of, workload_of
 from ksched.objects.wellknown import GANG, GANG_MIN
+from ksched.runs.feature import Feature
 from ksched.runs.recording.columns import NEVER
 from ksched.runs.recording.pod_log import PodLog
+from ksched.runs.recording.recorder import Recorder
+from ksched.runs.source import Source
 from ksched.traces import Trace
+from ksched.traces.pod_metadata import gang_count
 from ksched.traces.pod_templates import pods_of, with_pods
 from ksched.traces.replay import Arrival, Replay
 from ksched.traces.specs import object_name
@@ -26,6 +31,41 @@ from ksched.traces.trace import column
 
 _GROUP = "pods"
 """Name of the only group in each Workload."""
+
+
+class GangsFeature(Feature[None]):
+    """Takes part in every replay in which the pods of a gang arrive together."""
+
+    @property
+    def is_enabled(self) -> bool:
+        return self.setup.replay is not None and self.setup.replay["mode"] != "inflate"
+
+    def attach(self, cluster: Cluster) -> None:
+        self._count = gang_count(self.setup.trace())
+        self._scheduler: Scheduler = cluster.scheduler
+
+    def transform(self, source: Source) -> Source:
+        if self._scheduler.objects.pod_groups is None:
+            return source
+        assert source.replay is not None and self.setup.scheduler is not None
+        standalone = self.setup.scheduler.kubernetes.features.pod_groups
+        return source._replace(replay=with_pod_groups(source.replay, standalone=standalone))
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        is_logged = self._count and self.setup.is_timed
+        self._log = GroupLog(self.setup.trace(), cluster.schedulers, recorder.pods) if is_logged else None
+
+    def warnings(self, end_ns: int) -> Sequence[str]:
+        if not self._count or any(framework.permits for framework in self._scheduler.frameworks.values()):
+            return ()
+        gangs = "1 workload is a gang" if self._count == 1 else f"{self._count:,} workloads are gangs"
+        return (f"{gangs} (gang_min), but pods start one by one: the policy has no Permit plugin such as Coscheduling",)
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        return {} if self._log is None else {"groups": self._log.to_arrow(end_ns // 1000)}
+
+
+FEATURE = GangsFeature
 
 
 def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
@@ -61,7 +101,6 @@ def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
     return replay.changed(changed)
 
 
-# Table ``groups``: when the pods of each gang found nodes and started, and what they held meanwhile.
 Ints = npt.NDArray[np.int64]
 
 _LATER = np.iinfo(np.int64).max

@@ -1,11 +1,13 @@
-"""The model that the options ask for, and its start in a cluster."""
+"""Connect a run-time model to a cluster, and record the table ``run_times``."""
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from functools import partial
 from math import prod
 from pathlib import Path
+from typing import Any
 
 import pyarrow as pa
 
@@ -15,8 +17,49 @@ from ksched.errors import InputError, KschedError
 from ksched.features.run_time.models import GPU_MODEL, CpuShares, Factors, MeasuredPairs, SlowedByNeighbours
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.framework.configure.registry import load_class, source_hash
-from ksched.objects import Node
+from ksched.runs.feature import Feature
+from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import SECOND
+
+
+class RunTimeFeature(Feature[RunTimeOptions]):
+    """Lets pods run at the speed that the model gives them."""
+
+    key, options_type = "run_time", RunTimeOptions | None
+    description = "the model that makes pods run faster or slower"
+
+    def check(self, replay: Mapping[str, Any]) -> None:
+        run_time_model(self.options, self.setup.where((self.key,)))
+
+    def stored_options(self, resolved: Any, written: Any) -> Any:
+        return written
+
+    def source_hashes(self) -> dict[str, str]:
+        options, where, hashes = self.options, self.setup.where((self.key,)), {}
+        for role, file in (("factors", options.factors), ("pairs", options.pairs and options.pairs.file)):
+            if isinstance(file, str):
+                hashes[f"run_time {role}"] = hashlib.sha256(Path(file).read_bytes()).hexdigest()
+        if options.model is not None:
+            hashes["run_time model"] = source_hash(load_class(options.model, where=where), options.model, where=where)
+        return hashes
+
+    def attach(self, cluster: Cluster) -> None:
+        find_node = partial(cluster.api.lookup.find, "nodes", None)
+        model = run_time_model(self.options, self.setup.where((self.key,)))
+        self._work = Work(cluster.kernel, model, find_node, lockstep=self.options.gangs != "each")
+        cluster.processes.work = self._work
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        self._log = RunTimeLog(self._work)
+
+    def warnings(self, end_ns: int) -> Sequence[str]:
+        return self._log.warnings()
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        return {"run_times": self._log.to_arrow()}
+
+
+FEATURE = RunTimeFeature
 
 
 class Product:
@@ -28,18 +71,6 @@ class Product:
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
         """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
         return prod(model.speed(pod, node, neighbours) for model in self._models)
-
-
-def start_run_time(cluster: Cluster, options: RunTimeOptions | None) -> None:
-    """Let pods run as fast as the options say; to be called before there are nodes."""
-    if options is None:
-        return
-
-    def find_node(name: str) -> Node | None:
-        node: Node | None = cluster.api.lookup.find("nodes", None, name)
-        return node
-
-    cluster.processes.work = Work(cluster.kernel, run_time_model(options), find_node, lockstep=options.gangs != "each")
 
 
 def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeModel:
@@ -79,21 +110,6 @@ def _own(options: RunTimeOptions, where: str) -> RunTimeModel:
     return made
 
 
-def run_time_source(options: RunTimeOptions | None, where: str = "run_time") -> dict[str, str]:
-    """Hashes of what the options name, by its role: a run with another table or class is another run."""
-    if options is None:
-        return {}
-    run_time_model(options, where)  # so that a mistake is told before the first run
-    found = {}
-    for role, file in (("factors", options.factors), ("pairs", options.pairs and options.pairs.file)):
-        if isinstance(file, str):
-            found[f"run_time {role}"] = hashlib.sha256(Path(file).read_bytes()).hexdigest()
-    if options.model is not None:
-        found["run_time model"] = source_hash(load_class(options.model, where=where), options.model, where=where)
-    return found
-
-
-# Table ``run_times``: how long pods ran, and how long the same would have taken them alone.
 _KINDS = {
     "t_begin_us": pa.int64(),
     "t_end_us": pa.int64(),

@@ -1,1 +1,3 @@
 """Requests between workloads, through Services."""
+
+TABLES = ("traffic",)

@@ -114,6 +114,11 @@ class TrafficOptions(BaseModel):
         return value
 
     @property
+    def needs_services(self) -> bool:
+        """Whether the cluster has to run kube-proxies."""
+        return bool(self.calls)
+
+    @property
     def listed(self) -> tuple[Call, ...]:
         """The calls, once a file that lists them has been read."""
         assert not isinstance(self.calls, str)

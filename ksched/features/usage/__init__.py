@@ -1,1 +1,3 @@
 """The resources that pods use, as opposed to those they request."""
+
+TABLES = ("usage",)

@@ -1,11 +1,11 @@
-"""What containers use, and who asks for it, started in a cluster."""
+"""Give containers their resource usage, and record the table ``usage``."""
 
 from __future__ import annotations
 
 import numpy as np
 import pyarrow as pa
 
-from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
+from ksched.cluster.apiserver.cacher import DELETED
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.behavior import Use
 from ksched.cluster.kubelet.execution.metrics import SUMS, MetricsServer, UsageMeter
@@ -14,29 +14,37 @@ from ksched.features.usage.series import Both, Constant, Course, Drawing, Record
 from ksched.objects import CPU, MEMORY, Container, Node, Pod
 from ksched.objects.resources import amount
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
+from ksched.runs.feature import Feature
+from ksched.runs.recording.recorder import Recorder
 from ksched.tables.pod_view import completion_index
 from ksched.traces import Trace
 
 
-def start_usage(cluster: Cluster, options: UsageOptions | None, trace: Trace | None = None) -> UsageMeter | None:
-    """Let containers use what the options or the trace say, and policies see it as metrics-server tells it.
+class UsageFeature(Feature[UsageOptions]):
+    """Takes usage from the trace or draws it, and shows it to policies through a metrics server."""
 
-    To be called before there are nodes.
-    """
-    if options is None:
-        return None
-    meter = UsageMeter(cluster.kernel, _Source(cluster, options, trace).of)
-    cluster.processes.usage = meter
-    metrics = MetricsServer(cluster.kernel, meter, options.scrape, options.window)
-    for scheduler in cluster.schedulers:
-        scheduler.cache.table.metrics = metrics
+    key, options_type = "usage", UsageOptions | None
+    description = "the resources that pods use, as opposed to those they request"
 
-    def node_changed(event: WatchEvent) -> None:
-        meter.node_changed(event.object, is_there=event.type != DELETED)
+    def attach(self, cluster: Cluster) -> None:
+        options, trace = self.options, None if self.setup.replay is None else self.setup.trace()
+        self._meter = meter = UsageMeter(cluster.kernel, _Source(cluster, options, trace).of)
+        cluster.processes.usage = meter
+        metrics = MetricsServer(cluster.kernel, meter, options.scrape, options.window)
+        for scheduler in cluster.schedulers:
+            scheduler.cache.table.metrics = metrics
+        cluster.api.observe(Node, lambda event: meter.node_changed(event.object, is_there=event.type != DELETED))
+        cluster.kubelets.on_silence.append(lambda node, is_heard: meter.answers(node, is_heard=is_heard))
 
-    cluster.api.observe(Node, node_changed)
-    cluster.kubelets.on_silence.append(lambda node, is_heard: meter.answers(node, is_heard=is_heard))
-    return meter
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        self._log = UsageLog(self._meter)
+        recorder.on_sample.append(self._log.sample)
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        return {"usage": self._log.to_arrow()}
+
+
+FEATURE = UsageFeature
 
 
 class _Source:
@@ -71,7 +79,6 @@ class _Source:
         return Drawing(drawn, request, most, key, self._kernel.now, self._options.step, self._options.peak)
 
 
-# Table ``usage``: what pods really used, from sample to sample.
 _KINDS = {
     "t_us": pa.int64(),
     "used_cpu": pa.float64(),

@@ -26,10 +26,12 @@ def run_digest() -> str:
 
 @cache
 def run_sources(read: Read = read_source) -> dict[str, bytes]:
-    """The files of ksched that every run executes, by path: ``ksched.runs`` and what it imports."""
+    """The files of ksched that every run executes, by path: ``ksched.runs``, the features and their imports."""
     root = _folder_of_ours("ksched")
     assert root is not None
-    return imported_sources((root / "ksched" / "runs").glob("*.py"), root, {"ksched": root}.get, read)
+    patterns = ("runs/*.py", "features/*/__init__.py", "features/*/feature.py")
+    entries = [file for pattern in patterns for file in (root / "ksched").glob(pattern)]
+    return imported_sources(entries, root, {"ksched": root}.get, read)
 
 
 def source_digest(module: str, file: Path, read: Read = read_source) -> str:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from ksched.accounting import states
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.kubelet.execution.progress import Checkpoints, Progress
+from ksched.cluster.kubelet.execution.progress import Progress
 from ksched.objects import Deployment, Pod
 from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import FINISHED, GANG_MIN, SUCCEEDED, WORKLOAD_ANNOTATION
@@ -86,7 +86,7 @@ class _Workload:
 class JobLedger:
     """The jobs of one run. The attributes ``on_*`` are lists of listeners."""
 
-    def __init__(self, cluster: Cluster, pods: PodLog, checkpoints: Sequence[Checkpoints]) -> None:
+    def __init__(self, cluster: Cluster, pods: PodLog) -> None:
         self.log = ReplicaLog()
         self.losses = LossLog()
         self.attempts: dict[str, Attempt] = {}
@@ -95,6 +95,8 @@ class JobLedger:
         """Replicas that have yet to complete, to terminate or, if they are endless, to get a node."""
         self.futile_restarts: Counter[Replica] = Counter()
         """Interruptions of each replica since it last saved work and since any replica ended."""
+        self.explain_eviction: Callable[[str], Interruption] = lambda uid: interruptions.EVICTION
+        """Names the component behind a use of the eviction API, which the pod's status does not."""
         self.on_bound: list[Callable[[Attempt], object]] = []
         self.on_interrupted: list[Callable[[Replica, Attempt, Interruption], object]] = []
         self.on_closed: list[Callable[[Replica], object]] = []
@@ -106,7 +108,7 @@ class JobLedger:
         self._gangs: dict[int, Gang] = {}
         self._by_node: defaultdict[str, dict[str, Attempt]] = defaultdict(dict)
         work = cluster.processes.work
-        self.progress = Progress(cluster.kernel, checkpoints, cluster.seed, None if work is None else work.done)
+        self.progress = Progress(cluster.kernel, (), cluster.seed, None if work is None else work.done)
         self.progress.is_current, self.progress.on_settled = self._is_current, self._record_work
         cluster.processes.progress = self.progress
         cluster.kubelets.on_machine.append(self._machine_changed)
@@ -294,13 +296,8 @@ class JobLedger:
             self.interrupt(replica.attempt, interruptions.DELETION)
 
     def _cause(self, attempt: Attempt) -> Interruption:
-        cause, autoscaling = interruption_of(attempt.pod), self._cluster.autoscaling
-        if cause is not interruptions.EVICTION or autoscaling is None:
-            return cause or interruptions.DELETION
-        descheduler = autoscaling.descheduler
-        if descheduler is not None and (autoscaling.scaler is None or attempt.uid in descheduler.evicted):
-            return interruptions.DESCHEDULING
-        return cause if autoscaling.scaler is None else interruptions.SCALE_DOWN
+        cause = interruption_of(attempt.pod) or interruptions.DELETION
+        return self.explain_eviction(attempt.uid) if cause is interruptions.EVICTION else cause
 
     # -- work -----------------------------------------------------------------------------------------------
 

@@ -6,12 +6,12 @@ when every replica is settled, or when the cluster is idle and no component expe
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.priorities import OBSERVE
-from ksched.features.faults.injector import Faults
-from ksched.objects import allocatable_amounts
+from ksched.runs.feature import Feature
 from ksched.runs.jobs.ledger import JobLedger, Replica
 from ksched.sim.kernel import HOUR, MINUTE, Timer
 from ksched.tables import compile_spec
@@ -38,8 +38,8 @@ class RunEnd:
     def __init__(
         self,
         cluster: Cluster,
+        features: Sequence[Feature[Any]],
         ledger: JobLedger,
-        faults: Faults | None,
         stop: Callable[[], object],
         *,
         horizon: int | None,
@@ -50,14 +50,13 @@ class RunEnd:
         self.warning: str | None = None
         """Why the run was given up, if it was."""
         self._cluster = cluster
+        self._features = features
         self._kernel = cluster.kernel
         self._ledger = ledger
-        self._faults = faults
         self._stop = stop
         self._has_horizon = horizon is not None
         self._last_node_change = last_node_change
         self._last_change = 0
-        self._repaired_at = 0
         self._idle_checks = 0
         self._timer: Timer | None = None
         ledger.on_change.append(self.changed)
@@ -113,32 +112,14 @@ class RunEnd:
         if not unfinished:
             return
         yield self._last_node_change
-        # Faults that come at a rate never cease, so those that begin much later are not waited for.
-        if self._faults is not None and now <= self._last_change + (_DAY if self._may_fit(unfinished) else SETTLE):
-            self._repaired_at = self._faults.over_at
-        yield self._repaired_at
         if any(replica.active is None or replica.active.node for replica in unfinished):
             yield now  # a controller backs off, or a pod is starting
         if any(attempt.pod.metadata.deletion_timestamp for attempt in ledger.attempts.values()):
             yield now
         yield self._cluster.scheduler.next_change() or 0
-        autoscaling = self._cluster.autoscaling
-        if autoscaling is not None and autoscaling.may_help:
-            yield now
-        if autoscaling is not None and autoscaling.descheduler is not None:
-            yield self._last_change + autoscaling.descheduler.interval
-
-    def _may_fit(self, replicas: list[Replica]) -> bool:
-        """Test whether a node, if it were healthy and empty, would be large enough for one of the replicas."""
-        if self._cluster.autoscaling is not None:
-            return True
-        sizes = [allocatable_amounts(node.status) for node in self._cluster.scheduler.nodes.store.values()]
-        specs = {compile_spec(pods_of(replica.arrival.objects[0]).spec) for replica in replicas}
-        return any(
-            all(amount <= size.get(name, 0) for name, amount in spec.requests.items())
-            for spec in specs
-            for size in sizes
-        )
+        waiting = list({compile_spec(pods_of(replica.arrival.objects[0]).spec) for replica in unfinished})
+        for feature in self._features:
+            yield feature.busy_until(now, self._last_change, waiting)
 
     def _reason_to_give_up(self) -> str | None:
         restarts = self._ledger.futile_restarts.most_common(1)

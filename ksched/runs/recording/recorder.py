@@ -7,7 +7,7 @@ latency of clients, and costs the simulated cluster nothing.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import MappingProxyType
 
@@ -17,12 +17,9 @@ import pyarrow.compute as pc
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
 from ksched.cluster.apiserver.server import ApiServer
-from ksched.cluster.cluster import Cluster
-from ksched.cluster.kubelet.execution.metrics import UsageMeter
-from ksched.features.control_plane.feature import LoadLog, StartupLog
-from ksched.features.usage.feature import UsageLog
 from ksched.framework import Decision, Rejection
 from ksched.objects import Node, Pod
+from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.columns import TableFile, integers
 from ksched.runs.recording.decision_log import DecisionLog, EventLog, main_reason
 from ksched.runs.recording.pod_log import Ints, NodeLog, PodLog
@@ -97,27 +94,16 @@ class Recorder:
         """How many pods had arrived each time the probes measured."""
         self._last_probe = (-1, 0, 0)
         self._final_nodes: pa.Table | None = None
-        self._load: LoadLog | None = None
-        self._startup: StartupLog | None = None
-        self._usage: UsageLog | None = None
+        self.ledger: JobLedger | None = None
+        """The jobs of a run that follows the trace's clock."""
+        self.on_sample: list[Callable[[int], object]] = []
+        """Called with the time of each sample (us)."""
         self.failed = 0
         """Pods given up after a failed attempt (inflate)."""
         self.arrives_when_tried = False
         """Whether a pod has arrived once the scheduler tries to place it, where times mean nothing, or once created."""
         api.observe(Pod, self._pod_changed)
         api.observe(Node, self._node_changed)
-
-    def observe_control_plane(self, cluster: Cluster) -> None:
-        """Record how busy it is as well."""
-        self._load = LoadLog(cluster)
-
-    def observe_usage(self, meter: UsageMeter) -> None:
-        """Record what pods really use as well."""
-        self._usage = UsageLog(meter)
-
-    def observe_start_up(self, cluster: Cluster) -> None:
-        """Record what pods wait for until they run as well."""
-        self._startup = StartupLog(cluster, self.pods)
 
     @property
     def now_us(self) -> int:
@@ -183,10 +169,8 @@ class Recorder:
             "failed_pods": self.failed,
         }
         self.samples.append(counts)
-        if self._load is not None:
-            self._load.sample(self.now_us)
-        if self._usage is not None:
-            self._usage.sample(self.now_us)
+        for listener in self.on_sample:
+            listener(self.now_us)
         self.probe()
 
     def probe(self) -> None:
@@ -213,9 +197,6 @@ class Recorder:
             "decisions": self.decisions.finished(),
             "samples": self.samples.to_arrow(demand),
             "events": self.events.to_arrow(),
-            **({} if self._usage is None else {"usage": self._usage.to_arrow()}),
-            **({} if self._startup is None else {"startup": self._startup.to_arrow()}),
-            **({} if self._load is None else {"control_plane": self._load.to_arrow()}),
             **{name: probe_table(probe, self._probed, demand[:, GPU]) for name, probe in self._probes.items()},
         }
 

@@ -59,8 +59,9 @@ def test_what_only_plans_runs_or_reads_results_is_no_part_of_a_run(room: str) ->
     [
         ("experiments/progress.py", False),
         ("traces/generate.py", False),
+        ("features/traffic/report.py", False),
         ("runs/drivers.py", True),
-        ("runs/table_file.py", True),
+        ("features/traffic/flows.py", True),
         ("framework/kubernetes/1.30.yaml", True),
         ("cluster/kubelet/kubelet.py", True),
     ],
@@ -85,6 +86,6 @@ def test_what_a_plugin_alone_imports_from_ksched_is_part_of_the_plugin(tmp_path:
 
         return source_digest("policy", tmp_path / "policy.py", read)
 
-    assert digest("testing/__init__.py") != digest("")
+    assert digest("contract/check.py") != digest("")
     assert digest("tables/node_table.py") == digest(""), "every run executes it"
     assert digest("cli/run.py") == digest("")

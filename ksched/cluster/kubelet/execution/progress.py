@@ -95,7 +95,7 @@ class Progress:
         """Receives the useful and wasted work of each execution, and the virtual time at which it stopped (ns)."""
         self._kernel = kernel
         self._clock = clock or (lambda uid: kernel.now)
-        self._rules = rules
+        self.rules = rules
         self._seed = seed
         self._saved: dict[Work, int] = {}
         self._runs: dict[str, _Run] = {}
@@ -198,4 +198,4 @@ class Progress:
         return 0 if rule is None else rule.restart
 
     def _rule(self, pod: Pod) -> Checkpoints | None:
-        return next((rule for rule in self._rules if rule.apply_to(pod, self._seed)), None)
+        return next((rule for rule in self.rules if rule.apply_to(pod, self._seed)), None)

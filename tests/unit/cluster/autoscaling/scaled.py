@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from ksched.cluster import Cluster, ClusterConfig
-from ksched.cluster.cluster import kube_scheduler
-from ksched.features.autoscaling.feature import start_autoscaling
-from ksched.features.autoscaling.options import AutoscalingOptions
+from ksched.features.autoscaling.feature import AutoscalingFeature
 from ksched.framework import load_configuration
-from ksched.framework.configure.registry import STRATEGIES, find
 from ksched.objects import Node, Pod
+from ksched.runs.builder import build_cluster
+from ksched.runs.cluster_options import ClusterOptions
 from ksched.sim import SECOND
 from ksched.testing import make_pod
 
@@ -21,19 +19,13 @@ class Scaled:
     """``cluster`` with the node ``groups``; times are in seconds."""
 
     def __init__(self, groups: dict[str, Any], *, seed: int = 0, nodes: Any = (), **options: Any) -> None:
-        configuration = load_configuration({})
-        config = ClusterConfig.model_validate({"controllers": {"enabled": False}})
-        self.cluster = Cluster(config, kube_scheduler(configuration), seed=seed)
-        self.options = AutoscalingOptions.model_validate({"groups": groups, **options})
+        config = ClusterOptions(controllers={"enabled": False}, autoscaling={"groups": groups, **options})
+        self.cluster = cluster = build_cluster(config, load_configuration({}), nodes, seed=seed)
+        self.options = config.autoscaling
         self.evicted: list[str] = []
         self._deleted: set[str] = set()
-        cluster = self.cluster
-        chosen = self.options.descheduler.strategies if self.options.descheduler else {}
-        strategies = {name: find(name, family=STRATEGIES) for name in chosen}
-        self.scaling = start_autoscaling(cluster, self.options, configuration, strategies)
+        self.scaling = cluster.feature(AutoscalingFeature).components
         self.cloud = self.scaling.cloud
-        for node in (*nodes, *self.cloud.at_start()):
-            cluster.client.create(node)
         cluster.client.informer(Pod, on_delete=self._made_again)
         cluster.run(0)
 

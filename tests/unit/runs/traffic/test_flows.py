@@ -111,7 +111,7 @@ def test_names_the_trace_does_not_have_are_told(tmp_path):
     assert "the trace has none of that name: db" in "".join(simulation.warnings(()))
     with pytest.raises(InputError, match="no workload or app called 'wo'"):
         run_one(tmp_path, {"mode": "timestamp"}, traffic={"calls": [{"caller": "wo", "called": "v1", "rate": 1}]})
-    with pytest.raises(InputError, match="in mode snapshot time means nothing"):
+    with pytest.raises(InputError, match="mode snapshot"):
         run_one(tmp_path, {"mode": "snapshot"}, traffic=traffic())
 
 

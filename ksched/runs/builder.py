@@ -1,0 +1,106 @@
+"""The one place where clusters are assembled: for runs, ``play``, ``serve``, tests, conformance and self-checks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, TypeVar
+
+from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.selection import Selection
+from ksched.cluster.cluster import Cluster, kube_scheduler
+from ksched.cluster.kubelet.runtime.high_level import runtime_source
+from ksched.errors import InputError
+from ksched.framework import SchedulerConfiguration
+from ksched.objects import KubeObject, Pod, default
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.feature import Feature, Setup
+from ksched.runs.source import Source
+from ksched.sim.kernel import Kernel
+from ksched.traces.pod_templates import with_images
+
+FeatureT = TypeVar("FeatureT", bound=Feature[Any])
+ObjectT = TypeVar("ObjectT", bound=KubeObject)
+
+
+def source_hashes(setup: Setup, features: Iterable[Feature[Any]]) -> dict[str, str]:
+    """Hash the user's files that the cluster options name."""
+    hashes = runtime_source(setup.options.runtime.name, setup.where(("runtime", "name")))
+    for feature in features:
+        hashes |= feature.source_hashes()
+    return hashes
+
+
+def build_cluster(
+    options: ClusterOptions,
+    scheduler: SchedulerConfiguration | None = None,
+    objects: Sequence[KubeObject] = (),
+    **setup: Any,
+) -> AssembledCluster:
+    """Assemble a cluster and store its initial ``objects``. ``setup`` gives further fields of :class:`Setup`."""
+    source = Source(tuple(objects))
+    cluster = AssembledCluster(Setup(options, scheduler, nodes=source.nodes, **setup))
+    cluster.populate(source)
+    return cluster
+
+
+class AssembledCluster(Cluster):
+    """A cluster with its scheduler and features. Connect any observers, then call :meth:`populate` once."""
+
+    def __init__(self, setup: Setup, kernel: Kernel | None = None) -> None:
+        self.features = setup.features()
+        scheduler = None if setup.scheduler is None else kube_scheduler(setup.scheduler, setup.options.scheduler)
+        counts_load = any(feature.counts_load for feature in self.features)
+        super().__init__(setup.options, scheduler, seed=setup.seed, kernel=kernel, counts_load=counts_load)
+        for feature in self.features:
+            feature.attach(self)
+
+    def feature(self, cls: type[FeatureT]) -> FeatureT | None:
+        """Find a feature by class; None if it is not enabled."""
+        return next((feature for feature in self.features if isinstance(feature, cls)), None)
+
+    def populate(self, source: Source, client: Client | None = None) -> Source:
+        """Store the initial objects and start the features. Return the source as the features changed it."""
+        for feature in self.features:
+            source = feature.transform(source)
+        if source.replay is not None and self.config.images is not None and self.config.images.number:
+            source = source._replace(replay=with_images(source.replay, self.registry.image_of))
+        self.store(source.objects, client)
+        self.run(self.kernel.now)  # components react to these objects before anything else arrives
+        for feature in self.features:
+            feature.start(self)
+        return source
+
+    def store(self, objects: Sequence[KubeObject], client: Client | None = None) -> None:
+        """Apply objects, and advance time until the api-server has answered for all of them."""
+        answered: list[KubeObject] = []
+        for obj in objects:
+            self.submit(obj, answered.append, client)
+        while len(answered) < len(objects) and self.kernel.step():
+            pass
+
+    def submit(
+        self, obj: KubeObject, done: Callable[[KubeObject], object] = lambda obj: None, client: Client | None = None
+    ) -> None:
+        """Create or replace an object without waiting; ``done`` receives it once the api-server has answered."""
+        writer = client or self.client
+
+        def answered(result: object, error: ApiError | None) -> None:
+            if error is not None and error.is_already_exists:
+                writer.update(default(obj), answered)
+                return
+            done(obj)
+            if error is not None:
+                raise InputError(f"the api-server refused {obj.KIND} {obj.key}: {error}")
+
+        PersistentClient(writer).create(obj, answered)
+
+    def objects(self, cls: type[ObjectT]) -> dict[str, ObjectT]:
+        """List the stored objects of a kind, by "namespace/name"."""
+        found: list[ObjectT] = []
+        self.api.list_cached(cls, Selection(cls), lambda result, error: found.extend(result.items))
+        return {obj.key: obj for obj in found}
+
+    def pods(self) -> dict[str, Pod]:
+        """List all pods, by "namespace/name"."""
+        return self.objects(Pod)

@@ -1,0 +1,167 @@
+"""The protocol between the core and the optional features in :mod:`ksched.features`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
+
+from ksched.documents import KeyPath
+from ksched.errors import InputError
+from ksched.features import modules
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ksched.cluster.cluster import Cluster
+    from ksched.framework import SchedulerConfiguration
+    from ksched.objects import Node
+    from ksched.runs.cluster_options import ClusterOptions
+    from ksched.runs.recording.recorder import Recorder
+    from ksched.runs.source import Source
+    from ksched.tables import SpecInfo
+    from ksched.traces import Trace
+
+OptionsT = TypeVar("OptionsT")
+
+
+def feature_classes() -> list[type[Feature[Any]]]:
+    """Import all registered features."""
+    return [module.FEATURE for module in modules("feature")]
+
+
+def _dotted(path: KeyPath) -> str:
+    return ".".join(map(str, path))
+
+
+def _no_trace() -> Trace:
+    raise LookupError("this cluster replays no trace")
+
+
+@dataclass(frozen=True)
+class Setup:
+    """Everything that a cluster is built from.
+
+    Attributes:
+        options: The cluster options, with the files they name resolved (``ClusterOptions.located``).
+        scheduler: The scheduler's configuration; None for a cluster without one.
+        folder: Where references to plugin files start.
+        references: Plugin references by name, from :meth:`Feature.references`.
+        where: Names the place of an option in the user's file, for errors.
+        nodes: Returns all nodes that the trace or the manifests provide.
+        replay: The resolved replay options; None unless a trace is replayed.
+        trace: Loads that trace. Planning avoids this where it can.
+    """
+
+    options: ClusterOptions
+    scheduler: SchedulerConfiguration | None = None
+    seed: int = 0
+    folder: Path = Path()
+    references: Mapping[str, str] = field(default_factory=dict)
+    where: Callable[[KeyPath], str] = _dotted
+    nodes: Callable[[], Sequence[Node]] = tuple
+    replay: Mapping[str, Any] | None = None
+    trace: Callable[[], Trace] = _no_trace
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether a trace is replayed by its own clock."""
+        return self.replay is not None and self.replay["mode"] == "timestamp"
+
+    def features(self) -> list[Feature[Any]]:
+        """Instantiate the features that are enabled."""
+        return [feature for cls in feature_classes() if (feature := cls(self)).is_enabled]
+
+    def possible_nodes(self) -> Sequence[Node]:
+        """Return examples of all nodes that the cluster may have."""
+        nodes = self.nodes()
+        for feature in self.features():
+            nodes = feature.possible_nodes(nodes)
+        return nodes
+
+
+class Feature(Generic[OptionsT]):
+    """One optional part of a cluster. Every hook has a default; the core calls them in the order listed here.
+
+    If its options model has ``located(folder)``, that resolves the files it names. If the model's ``needs_services``
+    is true, the cluster runs kube-proxies.
+    """
+
+    key: ClassVar[str] = ""
+    """Its key among the cluster options, in experiment files and as an axis; empty if it has no options."""
+    options_type: ClassVar[Any] = None
+    default: ClassVar[Any] = None
+    description: ClassVar[str] = ""
+    changes_nodes: ClassVar[bool] = False
+    """Whether nodes may change between a decision and its binding, so that a kubelet can reject a well-placed pod."""
+    counts_load: ClassVar[bool] = False
+    """Whether the api-server has to count its requests."""
+
+    def __init__(self, setup: Setup) -> None:
+        self.setup = setup
+        self.options: OptionsT = getattr(setup.options, self.key) if self.key else self.default
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether the feature takes part. No hook is called otherwise."""
+        return bool(self.options != self.default)
+
+    # -- planning an experiment -----------------------------------------------------------------------------
+
+    def check(self, replay: Mapping[str, Any]) -> None:
+        """Raise InputError if the options cannot work with this trace, replay and policy."""
+
+    def possible_nodes(self, nodes: Sequence[Node]) -> Sequence[Node]:
+        """Return examples of all nodes that a run may have, given those it would have without this feature."""
+        return nodes
+
+    def stored_options(self, resolved: Any, written: Any) -> Any:
+        """Choose what identifies a run, from the options as JSON. It must not contain paths of this machine."""
+        return resolved
+
+    def references(self) -> dict[str, str]:
+        """Return where the plugins are that the stored options name."""
+        return {}
+
+    def source_hashes(self) -> dict[str, str]:
+        """Hash the user's files that the options name: a run with other files is another run."""
+        return {}
+
+    # -- building a cluster ---------------------------------------------------------------------------------
+
+    def attach(self, cluster: Cluster) -> None:
+        """Connect to a cluster that has no objects yet; raise InputError if it cannot honour the options."""
+
+    def transform(self, source: Source) -> Source:
+        """Change the initial objects and the replay."""
+        return source
+
+    def start(self, cluster: Cluster) -> None:
+        """Begin to act, now that the initial objects are stored."""
+
+    # -- recorded runs --------------------------------------------------------------------------------------
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        """Connect to the recorder and its job ledger, before the first pod arrives."""
+
+    def busy_until(self, now: int, idle_since: int, waiting: Sequence[SpecInfo]) -> int:
+        """Return the last time (ns), past or future, at which it may help pods that wait in an idle cluster."""
+        return 0
+
+    def warnings(self, end_ns: int) -> Sequence[str]:
+        """Report what may make the run mean something other than its author intended."""
+        return ()
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        """Build its result tables."""
+        return {}
+
+    def require_timed_replay(self, replay: Mapping[str, Any]) -> None:
+        """Raise InputError unless the trace is replayed by its own clock."""
+        if replay["mode"] != "timestamp":
+            raise InputError(
+                f"this key needs a replay by the trace's times, which mean nothing in mode {replay['mode']}",
+                where=self.setup.where((self.key,)),
+                hint="replay the trace in mode timestamp",
+            )

@@ -1,0 +1,98 @@
+"""The objects that a cluster starts with and those that arrive later, and how they are made from a trace."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Sequence
+from functools import lru_cache
+from pathlib import Path
+from typing import NamedTuple
+
+from ksched.objects import KubeObject, Node
+from ksched.objects.gpu import allowed_models
+from ksched.objects.machinery.base import forget_results
+from ksched.runs.recording.samples import Shape
+from ksched.runs.replay_options import claims_gpus, make_replay
+from ksched.runs.run_spec import RunSpec
+from ksched.tables import ExpectedPod, compile_spec
+from ksched.traces import Trace, load_trace
+from ksched.traces.gpu_claims import claimable, claimable_node
+from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes
+from ksched.traces.replay import Replay
+from ksched.traces.specs import priority_classes, shapes_of
+
+
+class Source(NamedTuple):
+    """The initial ``objects`` of a cluster and, for a trace, its arrivals and the later changes to its nodes."""
+
+    objects: tuple[KubeObject, ...]
+    replay: Replay | None = None
+    node_changes: tuple[NodeChange, ...] = ()
+
+    def nodes(self) -> list[Node]:
+        """List the initial nodes."""
+        return [obj for obj in self.objects if isinstance(obj, Node)]
+
+
+def trace_of(spec: RunSpec) -> Trace:
+    """The trace of a run, edited as the run says."""
+    return _load(spec.trace_source, spec.trace_edits, spec.data)
+
+
+@lru_cache(maxsize=1)
+def _load(source: str, edits: str, data: Path | None) -> Trace:
+    # Results cached for the specs of the trace before are of no more use, and a sweep has many traces.
+    forget_results()
+    trace = load_trace(source, data=data)
+    if not edits:
+        return trace
+    from ksched.traces.edit import TraceEdits, edit_trace  # most runs need none of it
+
+    return edit_trace(trace, TraceEdits.model_validate_json(edits), data=data)
+
+
+@lru_cache(maxsize=1)
+def trace_source(trace: Trace, options: str, seed: int) -> Source:
+    """Runs that differ only in their policy create the same objects; these are immutable, so one set serves all."""
+    named = json.loads(options)
+    replay = make_replay(trace, named, seed)
+    nodes = cluster_nodes(trace, max_pods=named["max_pods"], ranks=replay.node_ranks)
+    at_start: Sequence[KubeObject] = nodes
+    changes = node_changes(trace, max_pods=named["max_pods"]) if replay.mode == "timestamp" else []
+    if claims_gpus(named):
+        templates = shapes_of(trace).gpu_templates()
+        at_start = claimable(nodes, templates)
+        changes = [
+            change._replace(objects=claimable_node(node, templates))
+            for change in changes
+            for node in change.objects
+            if isinstance(node, Node)
+        ]
+    return Source((*priority_classes(trace), *at_start), replay, tuple(changes))
+
+
+@lru_cache(maxsize=1)
+def expected_pods(trace: Trace) -> tuple[ExpectedPod, ...]:
+    """The request shapes among the pods of a trace and how often each occurs."""
+    distinct = shapes_of(trace)
+    return tuple(
+        ExpectedPod(compile_spec(distinct.spec(number)), int(distinct.count[number])) for number in range(len(distinct))
+    )
+
+
+@lru_cache(maxsize=1)
+def shapes(trace: Trace) -> dict[Shape, int]:
+    """The same request shapes in the form that :class:`StateSampler` takes."""
+    found: Counter[Shape] = Counter()
+    for pod in expected_pods(trace):
+        info, gpu = pod.info, pod.info.gpu
+        shape = Shape(
+            info.requests.get("cpu", 0),
+            info.requests.get("memory", 0),
+            gpu.count if gpu else 0,
+            gpu.milli if gpu else 0,
+            tuple(sorted(set(allowed_models(info.spec)))),
+        )
+        found[shape] += pod.count
+    return dict(found)
