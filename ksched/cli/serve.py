@@ -53,6 +53,7 @@ def serve(
         raise InputError(
             f"{error.name} is not installed", where="ksched serve", hint="pip install 'ksched[serve]'"
         ) from None
+    from ksched.cluster import Cluster
     from ksched.framework import load_configuration
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import Door
@@ -64,7 +65,7 @@ def serve(
     if trace is not None:
         if nodes or snapshot is not None or controllers != "all":
             raise InputError("a trace brings its own nodes, and its workloads need controllers", where="--trace")
-        cluster = from_trace(trace, profile, data).cluster
+        cluster: Cluster = from_trace(trace, profile, data).cluster
     elif controllers == "none":
         if nodes or profile is not None:
             raise InputError("the api-server alone has no nodes and no scheduler", where="--controllers")

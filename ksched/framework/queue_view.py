@@ -64,7 +64,7 @@ class QueuedPods(PodColumns):
     @property
     def waited_s(self) -> FloatArray:
         """Seconds since the scheduler first saw the pod, float64[n]."""
-        return (self._now - self._made["since"]) / SECOND
+        return np.asarray((self._now - self._made["since"]) / SECOND)
 
 
 class RunningPods(PodColumns):
@@ -107,7 +107,7 @@ class RunningPods(PodColumns):
             return np.nan if text is None else self._started(text)
 
         ran = (self._now - self.column("since", since, np.float64)) / SECOND
-        return np.nan_to_num(ran, copy=False).clip(min=0)
+        return np.asarray(np.nan_to_num(ran, copy=False).clip(min=0))
 
     @property
     def estimated_left_s(self) -> FloatArray:

@@ -145,7 +145,7 @@ class GroupLog:
 
         def in_order(times: Ints) -> Ints:
             times = np.where(times == NEVER, _LATER, times)[of_gangs]
-            return times[np.lexsort((times, code))]
+            return np.asarray(times[np.lexsort((times, code))])
 
         created, bound, running = in_order(pods.created), in_order(pods.bound), in_order(pods.running)
         complete = np.minimum(bound[last], end_us)

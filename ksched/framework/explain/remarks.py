@@ -145,7 +145,8 @@ def _assumed(table: NodeTable, said: Explanation) -> Iterator[str]:
     there = [placed.pod for placed in table.pods_on(said.decision.node or "")]
     idle = sum(not pod.requests.get(CPU) for pod in there)
     by_resources = lead.index.str.startswith("NodeResources")
-    if 2 * idle > len(there) and lead[by_resources].sum() > max(lead[~by_resources].sum(), 0):
+    points = lead.to_numpy()
+    if 2 * idle > len(there) and points[by_resources].sum() > max(points[~by_resources].sum(), 0):
         yield (
             f"most pods on {said.decision.node} request no cpu: the scheduler looks at requests, not at what pods use, "
             f"and scores {assumed}"

@@ -33,7 +33,7 @@ async def issue(backend: Backend, namespace: str | None, name: str, request: Req
     options = write_options(request, "CreateOptions")
     wanted, warnings = read_as(request, "TokenRequest", _VERSION, _REQUEST, options.validation)
     await backend.ask(backend.api.get, ServiceAccount, namespace, name)
-    spec = {"audiences": [_ISSUER], "expirationSeconds": _USUAL_S} | (wanted.get("spec") or {})
+    spec: dict[str, Any] = {"audiences": [_ISSUER], "expirationSeconds": _USUAL_S} | (wanted.get("spec") or {})
     _check(spec["expirationSeconds"])
     now = backend.cluster.clock.timestamp()
     expires = datetime.fromisoformat(now) + timedelta(seconds=spec["expirationSeconds"])

@@ -102,7 +102,8 @@ def _elapsed(rows: Rows, column: str) -> Array | None:
     values = rows.columns[column_key(column)]
     if not pa.types.is_duration(values.type):
         return None
-    return np.asarray(pc.fill_null(values.cast(pa.duration("us")).cast(pa.int64()).cast(pa.float64()), np.nan)) / 1e6
+    microseconds = values.cast(pa.duration("us")).cast(pa.int64()).cast(pa.float64())
+    return np.asarray(pc.fill_null(pc.divide(microseconds, 1e6), np.nan))
 
 
 # ---------------------------------------------------------------------------------------------------------- times

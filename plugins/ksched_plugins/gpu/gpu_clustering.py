@@ -46,7 +46,7 @@ class GpuClustering:
         own = present[:, kind] if kind < present.shape[1] else np.zeros(len(nodes), dtype=np.bool_)
         company = np.where(own, np.where(kinds == 1, 75, 50), np.where(kinds == 0, 25, 0))
         used = self._gpu_milli - np.minimum(nodes.devices.milli_free, self._gpu_milli)
-        return (25 * used // self._gpu_milli + company).astype(np.int64)
+        return np.asarray(25 * used // self._gpu_milli + company, dtype=np.int64)
 
 
 def _kind(pod: PodView) -> int | None:

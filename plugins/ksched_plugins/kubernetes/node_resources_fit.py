@@ -183,7 +183,7 @@ class NodeResourcesFit:
         if everywhere and not self._is_ratio:
             total: Int64Array = (self._points(allocatable, requested) * share.weights).sum(axis=0)
             total //= max(share.weight, 1)
-            return total
+            return np.asarray(total)
         points = self._points(np.maximum(allocatable, 1), requested)
         weights = share.weights * (allocatable > 0)
         if self._is_ratio:
