@@ -13,7 +13,7 @@ quick: $(DEV)
 	$(BIN)/ruff format --check .
 	$(BIN)/lint-imports
 	$(BIN)/mypy
-	$(BIN)/python .ci/touched_tests.py $(SINCE) | xargs -r $(BIN)/pytest -q -n auto --dist loadfile
+	$(BIN)/python .ci/touched_tests.py $(SINCE) | xargs -r $(BIN)/pytest -q -n auto --dist loadfile -m ""
 
 check:
 	.ci/run

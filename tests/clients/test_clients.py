@@ -10,6 +10,8 @@ import time
 
 import pytest
 
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kubectl")]
+
 
 def deployment(name: str, replicas: int = 2) -> dict:
     labels = {"app": name}

@@ -18,6 +18,8 @@ from ksched.framework.cache import node_table
 from ksched.objects import Node, Pod
 from ksched.tables import PodView
 
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kubectl")]
+
 POLICY = """
 import numpy as np
 

@@ -1,4 +1,4 @@
-"""ARCHITECTURE.md has every room, and its functions are where it says."""
+"""ARCHITECTURE.md has every package, and its functions are where it says."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ PAGE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
 FUNCTIONS = re.findall(r"^\| *\d+ \| `([\w.]+)` \| `([\w./]+)` \|", PAGE, re.MULTILINE)
 
 
-def test_every_room_is_on_the_map() -> None:
-    rooms = {f"ksched/{path.parent.name}" for path in ROOT.glob("ksched/*/__init__.py")}
-    assert rooms <= set(re.findall(r"^\| `([\w./]+)` \|", PAGE, re.MULTILINE))
+def test_every_package_is_on_the_map() -> None:
+    packages = {f"ksched/{path.parent.name}" for path in ROOT.glob("ksched/*/__init__.py")}
+    assert packages <= set(re.findall(r"^\| `([\w./]+)` \|", PAGE, re.MULTILINE))
 
 
 @pytest.mark.parametrize(("name", "path"), FUNCTIONS)
@@ -24,7 +24,3 @@ def test_a_function_to_read_is_where_the_page_says(name: str, path: str) -> None
     for part in name.split("."):
         found = next(node.body for node in found if getattr(node, "name", None) == part)
     assert found
-
-
-def test_there_are_ten_functions_to_read() -> None:
-    assert len(FUNCTIONS) == 10

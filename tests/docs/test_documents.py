@@ -201,7 +201,15 @@ def matches(shown: str, printed: str) -> bool:
     return re.fullmatch(pattern, text) is not None
 
 
-@pytest.mark.parametrize("document", RUN, ids=lambda path: str(path.relative_to(ROOT)))
+def page(path: Path):
+    name = str(path.relative_to(ROOT))
+    marks = [] if name == "README.md" else [pytest.mark.slow]
+    if any("$ kubectl" in block.body for block in blocks(path.read_text(encoding="utf-8"), name)):
+        marks.append(pytest.mark.needs("kubectl"))
+    return pytest.param(path, id=name, marks=marks)
+
+
+@pytest.mark.parametrize("document", [page(path) for path in RUN])
 def test_what_a_document_shows_happens(document: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))  # as for a script in that folder

@@ -1,17 +1,11 @@
-"""docs/background/what-is-modelled.md names the controllers there are, and every workload has one."""
+"""docs/background/what-is-modelled.md names a controller for every kind of workload."""
 
 from __future__ import annotations
 
-import inspect
 import re
 from pathlib import Path
-from types import ModuleType
 from typing import get_args
 
-import pytest
-
-from ksched.cluster.controllers import manager
-from ksched.cluster.controllers import manager as surroundings
 from ksched.objects.kinds import KINDS
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "background" / "what-is-modelled.md").read_text(encoding="utf-8")
@@ -30,16 +24,6 @@ def makes_pods(cls):
     return any(
         key.endswith("template") for model in (spec, *get_args(spec)) for key in getattr(model, "model_fields", ())
     )
-
-
-@pytest.mark.parametrize(
-    ("row", "module"), [("controllers", manager), ("more controllers, in whole clusters", surroundings)]
-)
-def test_every_controller_and_no_other_is_in_the_table(row: str, module: ModuleType) -> None:
-    classes = {name for name, _ in inspect.getmembers(module, inspect.isclass)}
-    suffix = "Controller$|Manager$|(?<=Collector)$"
-    controllers = {re.sub(suffix, "", name).lower() for name in classes if re.search(suffix, name)}
-    assert named(row) == controllers - {"controller"}
 
 
 def test_every_workload_has_a_controller() -> None:

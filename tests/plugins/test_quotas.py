@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from random import Random
 
@@ -17,7 +18,14 @@ from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.quota import Workload
 from ksched_plugins.shares.reclaim import short_of, targets
 
-TABLE = yaml.safe_load((Path(__file__).parent / "kueue_preemption.yaml").read_text())
+KUEUE_CASES = Path(os.environ.get("KSCHED_DATA", ""), "kueue", "preemption.yaml")
+TABLE = yaml.safe_load(KUEUE_CASES.read_text()) if KUEUE_CASES.is_file() else {}
+
+
+def kueue_cases(kind):
+    missing = pytest.param(None, marks=pytest.mark.skip(reason="needs kueue/preemption.yaml under KSCHED_DATA"))
+    cases = [pytest.param(case, id=case["name"], marks=pytest.mark.data) for case in TABLE.get(kind, ())]
+    return pytest.mark.parametrize("case", cases or [missing])
 
 
 def queues_of(case):
@@ -49,12 +57,12 @@ def preempted(case, choose):
     return found
 
 
-@pytest.mark.parametrize("case", TABLE["classical"], ids=lambda case: case["name"])
+@kueue_cases("classical")
 def test_the_workloads_are_preempted_that_kueue_preempts(case):
     assert preempted(case, lambda queue, one: targets(queue, one, case["needed"])) == case["preempted"]
 
 
-@pytest.mark.parametrize("case", TABLE["fair"], ids=lambda case: case["name"])
+@kueue_cases("fair")
 def test_under_fair_sharing_too(case):
     def choose(queue, one):
         return fair_targets(queue, one, short_of(queue, one), case["strategies"])

@@ -140,9 +140,12 @@ def test_slots_are_all_nodes_or_the_best_by_the_policys_scores(trace: Path) -> N
 def test_environments_run_side_by_side(trace: Path) -> None:
     envs = gymnasium.make_vec(ksched.gym.ID, num_envs=2, vectorization_mode="sync", source=trace)
     _, infos = envs.reset(seed=1)
+    ended = np.zeros(2, dtype=bool)
     for _ in range(2 * len(BUSY)):
-        *_, infos = envs.step(np.array([mask.argmax() for mask in infos["action_mask"]]))
+        _, _, terminated, _, infos = envs.step(np.array([mask.argmax() for mask in infos["action_mask"]]))
+        ended |= terminated
     envs.close()
+    assert ended.all()
 
 
 def test_episodes_of_an_experiment_are_its_runs_of_one_policy(trace: Path) -> None:
