@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict
-
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.load import Load
@@ -24,6 +22,7 @@ from ksched.cluster.proxy.connections import Caller, Connection, Connections, is
 from ksched.cluster.proxy.proxies import KubeProxies
 from ksched.cluster.proxy.service_port import Backend
 from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
+from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.kubernetes.version import DEFAULT, VersionName, kubernetes_version
@@ -33,14 +32,12 @@ from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
 
 
-class ClusterConfig(BaseModel):
+class ClusterConfig(Options):
     """Everything that can be set about the cluster, by component. All latencies are zero by default.
 
     ``epoch``: the date (RFC 3339, UTC) of virtual time 0. ``kubernetes``: the version whose api-server and scheduler
     are modelled; an experiment file has it at the top level.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     etcd: EtcdConfig = EtcdConfig()
     apiserver: ApiServerConfig = ApiServerConfig()

@@ -32,6 +32,7 @@ from typing import Any, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
+from ksched.common.options import Options
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.errors import InputError, nearest
 from ksched.experiments.of_trace import experiment_of_trace
@@ -113,10 +114,10 @@ def with_feature_keys(model: type[_Model]) -> type[_Model]:
 
 
 @with_feature_keys
-class ExperimentKeys(BaseModel):
+class ExperimentKeys(Options):
     """The keys an experiment file may have; paths in it are relative to the file."""
 
-    model_config = ConfigDict(extra="forbid")
+    model_config = ConfigDict(frozen=False)
 
     name: str = Field(description="letters, digits, `-`, `_` and `.`; results go to `results/<name>` by default")
     question: str = Field("", description="what the experiment asks; heads its report")

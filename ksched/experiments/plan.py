@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
+from ksched.common.options import Options
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
@@ -49,10 +50,8 @@ MANY_CELLS = 10_000
 """Above this a sweep is probably a slip; it has to be confirmed."""
 
 
-class TraceFragment(BaseModel):
+class TraceFragment(Options):
     """The keys of a trace in an experiment file."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     path: str | None = Field(None, description="a trace's directory, relative to the experiment file")
     name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")

@@ -13,8 +13,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt, model_validator
+from pydantic import ConfigDict, Field, NonNegativeInt, model_validator
 
+from ksched.common.options import Options
 from ksched.errors import InputError, nearest
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.framework.configure import configuration, registry
@@ -28,10 +29,10 @@ _SHORT_FORM = ("score", "filter", "place", "disable")
 _OTHER_POINTS = {"multiPoint", *POINTS, *POINTS.values()} - set(_SHORT_FORM)
 
 
-class PolicyFragment(BaseModel):
+class PolicyFragment(Options):
     """The keys of a policy in an experiment file."""
 
-    model_config = ConfigDict(extra="forbid", populate_by_name=True, frozen=True)
+    model_config = ConfigDict(populate_by_name=True)
 
     profile: str | None = Field(None, description="a KubeSchedulerConfiguration file, relative to the experiment file")
     plugins: dict[str, Any] | None = Field(None, description="`plugins` of a profile, in upstream's own form")

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Self
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import BeforeValidator, ConfigDict, Field, model_validator
+
+from ksched.common.options import Options
 
 Value = bool | int | float | str
 
@@ -17,13 +19,13 @@ def _one(given: Any) -> Any:
     return [given] if isinstance(given, str) else given
 
 
-class SearchedArgument(BaseModel):
+class SearchedArgument(Options):
     """Where an argument is searched: between two numbers, or in a list of ``choices`` (which may stand alone).
 
     Two whole numbers mean a whole number.
     """
 
-    model_config = ConfigDict(extra="forbid", frozen=True, populate_by_name=True)
+    model_config = ConfigDict(populate_by_name=True)
 
     low: int | float | None = Field(None, alias="from", description="the least value")
     high: int | float | None = Field(None, alias="to", description="the greatest value")
@@ -70,10 +72,8 @@ class SearchedArgument(BaseModel):
         return all(isinstance(one, int) for one in (self.low, self.high, self.step) if one is not None)
 
 
-class TuneKeys(BaseModel):
+class TuneKeys(Options):
     """What `ksched tune` searches."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     arguments: dict[str, Annotated[SearchedArgument, BeforeValidator(_choices)]] = Field(
         description="name -> where it is searched; `${name}` stands for the value in the policy", min_length=1

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import AfterValidator, BeforeValidator, Field
 
+from ksched.common.options import Options
 from ksched.experiments.file import ExperimentKeys, with_feature_keys
 from ksched.objects.machinery.quantity import Quantity
 from ksched.sim import Duration
@@ -20,10 +21,8 @@ def _checked(value: int | float | str) -> int | float | str:
 Amount = Annotated[int | float | str, AfterValidator(_checked)]
 
 
-class NodeKeys(BaseModel):
+class NodeKeys(Options):
     """A node of the cluster."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     cpu: Amount = Field(4, description="cores, `4` or `500m`")
     memory: Amount = Field("16Gi", description="such as `16Gi`")
@@ -47,10 +46,8 @@ def _as_in_experiments(key: str) -> Any:
 
 
 @with_feature_keys
-class PlayKeys(BaseModel):
+class PlayKeys(Options):
     """The keys of the document that begins a file for ``ksched play``."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     nodes: Nodes | None = Field(
         None, description="a number of nodes with 4 cpu and 16Gi each (3), or name -> what is special about it"
@@ -63,10 +60,8 @@ class PlayKeys(BaseModel):
     kubernetes: Any = _as_in_experiments("kubernetes")
 
 
-class StepKeys(BaseModel):
+class StepKeys(Options):
     """The keys of a document between manifests."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     at: Duration = Field(description="when the manifests below it are applied, counted from the beginning")
     delete: list[str] = Field([], description="what is deleted then, as `KIND NAME` or `KIND NAMESPACE/NAME`")

@@ -7,8 +7,9 @@ from importlib import resources
 from typing import Annotated, Any
 
 import yaml
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, model_validator
+from pydantic import AfterValidator, Field, model_validator
 
+from ksched.common.options import Options
 from ksched.errors import nearest
 
 HOURS = 24
@@ -51,10 +52,8 @@ Machine = Annotated[str | Curve, AfterValidator(_known_machine)]
 Rate = Annotated[Annotated[float, Field(ge=0)] | tuple[float, ...] | None, AfterValidator(_rate)]
 
 
-class EnergyOptions(BaseModel):
+class EnergyOptions(Options):
     """What nodes draw, for the report: no run changes or is done again for it."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     machines: dict[str, Machine] = Field(
         {},

@@ -7,8 +7,9 @@ from dataclasses import replace
 from statistics import NormalDist
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import Field, model_validator
 
+from ksched.common.options import Options
 from ksched.framework import chance
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.traces.pod_metadata import seconds_text
@@ -21,15 +22,13 @@ from ksched.units import SECOND
 _NORMAL = NormalDist()
 
 
-class Estimates(BaseModel):
+class Estimates(Options):
     """Where estimates come from, and how far off they are. A text alone is the ``source``.
 
     An estimate is what the source says, times ``factor``, times two draws: one for ``error``, one for ``spread``. Both
     follow from the seed and the workload alone, so all policies are told the same. Pods that are submitted together
     share an estimate: that of the longest of them.
     """
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     source: Literal["run-time", "requested", "history"] = Field(
         "run-time",

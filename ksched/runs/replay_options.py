@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, PositiveInt
+from pydantic import Field, PositiveInt
 
+from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.runs.estimates import Estimates, with_estimates
 from ksched.sim.delays import Duration
@@ -25,10 +26,8 @@ _DEFAULTS: dict[str, dict[str, Any]] = {
 _ORDERS: dict[str, OrderFunction] = {"shuffle": shuffle_then_sample, "fgd-atc23": fgd_order}
 
 
-class ReplayOptions(BaseModel):
+class ReplayOptions(Options):
     """How the pods of a trace arrive. A key that does not concern the mode is an error."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     mode: Mode | None = Field(None, description="default: the mode the trace's manifest recommends")
     expand: Literal["workloads", "pods"] | None = Field(

@@ -15,8 +15,9 @@ import re
 from typing import Annotated, Any, Literal
 
 import numpy as np
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, model_validator
+from pydantic import BeforeValidator, Field, ValidationInfo, model_validator
 
+from ksched.common.options import Options
 from ksched.sim.streams import Streams
 
 _UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
@@ -59,9 +60,7 @@ Duration = Annotated[int, BeforeValidator(typed_duration)]
 """Nanoseconds as an int; what people type has a unit, as ``5ms``."""
 
 
-class _Distribution(BaseModel):
-    model_config = ConfigDict(frozen=True, extra="forbid")
-
+class _Distribution(Options):
     @property
     def is_zero(self) -> bool:
         """True when every sample is 0."""

@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
+from ksched.common.options import Options
 from ksched.sim.delays import Constant, Delay, Sampler
 from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
@@ -27,10 +28,8 @@ class Torn:
 TORN = Torn()
 
 
-class DiskConfig(BaseModel):
+class DiskConfig(Options):
     """``sync``: time of one sync (fsync). ``torn``: chance that a loss of power leaves the first lost record torn."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     sync: Delay = Constant()
     torn: float = Field(default=0.5, ge=0, le=1)

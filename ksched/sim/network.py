@@ -12,8 +12,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
+from ksched.common.options import Options
 from ksched.sim.delays import Constant, Delay, Sampler
 from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
@@ -22,14 +23,12 @@ Receive = Callable[[str, Any], object]
 """Called with (sender, message)."""
 
 
-class LinkQuality(BaseModel):
+class LinkQuality(Options):
     """What one direction of a link does to messages.
 
     ``delay``: time on the way. ``loss``, ``duplicate``, ``reorder``: chances per message of getting lost, of arriving
     twice, and of a ``detour`` on which later messages may overtake it.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     delay: Delay = Constant()
     loss: float = Field(default=0.0, ge=0, le=1)

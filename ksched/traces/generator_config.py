@@ -8,8 +8,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import Field, model_validator
 
+from ksched.common.options import Options
 from ksched.documents import Document, described, read_document, validated
 from ksched.errors import InputError
 
@@ -18,11 +19,7 @@ Positive = Annotated[float, Field(gt=0)]
 Share = Annotated[float, Field(ge=0, le=1)]
 
 
-class _Config(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True)
-
-
-class Taint(_Config):
+class Taint(Options):
     """A taint, or what a pod tolerates, with ``key``, ``value`` and ``effect`` as in Kubernetes."""
 
     key: str
@@ -30,7 +27,7 @@ class Taint(_Config):
     effect: Literal["NoSchedule", "PreferNoSchedule", "NoExecute"] = "NoSchedule"
 
 
-class Pool(_Config):
+class Pool(Options):
     """Identical nodes.
 
     ``name``: begins the nodes' names. ``count``: how many; relative when the configuration names a total.
@@ -55,7 +52,7 @@ class Pool(_Config):
         return self
 
 
-class Shape(_Config):
+class Shape(Options):
     """One joint atom of a pod's requests.
 
     ``cpu``: cores. ``memory_gib``: GiB. ``gpus``: devices. ``gpu_milli``: of each device; below 1000 it is a share of
@@ -75,14 +72,14 @@ class Shape(_Config):
         return self
 
 
-class Replicas(_Config):
+class Replicas(Options):
     """A number of ``pods`` a workload may have, drawn with this ``weight`` relative to the others."""
 
     pods: int = Field(ge=1)
     weight: Positive = 1.0
 
 
-class WorkClass(_Config):
+class WorkClass(Options):
     """A class of work: what it asks for, how long it runs, how it arrives.
 
     ``name``: begins the workloads' names. ``kind``: a job ends by itself, a service is deleted. ``tail_alpha``:
@@ -173,7 +170,7 @@ DEFAULT_CLASSES = (
 )  # fmt: skip
 
 
-class GeneratorConfig(_Config):
+class GeneratorConfig(Options):
     """A generated trace; equal configurations give equal traces.
 
     ``name``: of the trace. ``seed``: of all that is drawn. ``pods``: how many. ``zones``: failure zones nodes are

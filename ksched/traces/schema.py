@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import Any, Literal
 
 import pyarrow as pa
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
+
+from ksched.common.options import Options
 
 
 class WorkloadKind(enum.IntEnum):
@@ -375,10 +377,8 @@ REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 ReplayMode = Literal["timestamp", "inflate", "snapshot"]
 
 
-class SourceFile(BaseModel):
+class SourceFile(Options):
     """One file a trace was made from: ``name``, ``sha256`` and size in ``bytes``."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     name: str
     sha256: str
@@ -392,10 +392,8 @@ class SourceFile(BaseModel):
         return cls(name=path.name, sha256=digest, bytes=path.stat().st_size)
 
 
-class Manifest(BaseModel):
+class Manifest(Options):
     """``manifest.json``: where the tables come from and how to read them."""
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     schema_version: Literal["ktrace/1"] = Field(default="ktrace/1", description="Version of this format.")
     name: str = Field(description="Short name of the trace.")

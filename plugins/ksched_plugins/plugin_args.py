@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from typing import Any, get_args
 
-from pydantic import BaseModel, ConfigDict, model_validator
+from pydantic import ConfigDict, model_validator
 from pydantic.alias_generators import to_camel
 
+from ksched.common.options import Options
 
-class PluginArgs(BaseModel):
+
+class PluginArgs(Options):
     """camelCase keys as everywhere in the file, snake_case attributes; unknown keys are errors.
 
     null means absent, as in Go, unless the argument may be None.
     """
 
-    model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True)
+    model_config = ConfigDict(alias_generator=to_camel, populate_by_name=True)
 
     @model_validator(mode="before")
     @classmethod

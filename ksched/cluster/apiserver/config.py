@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pydantic import BaseModel, ConfigDict
-
+from ksched.common.options import Options
 from ksched.sim.delays import Constant, Delay, Duration
 from ksched.sim.kernel import MINUTE
 
 
-class ApiServerConfig(BaseModel):
+class ApiServerConfig(Options):
     """Latencies and switches of the api-server.
 
     ``request`` and ``response``: one way between a client and the api-server, the server's own work included.
@@ -21,8 +20,6 @@ class ApiServerConfig(BaseModel):
     to exist, new nodes wait for the node controller, and finalizers for theirs. ``lenient`` does without all that, and
     takes priorities as bare numbers: a trace has pods and nodes, and nothing around them.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     request: Delay = Constant()
     response: Delay = Constant()

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, NonNegativeInt, PositiveInt
+from pydantic import Field, NonNegativeFloat, NonNegativeInt, PositiveInt
 
+from ksched.common.options import Options
 from ksched.sim.delays import Duration
 from ksched.sim.kernel import MILLISECOND, MINUTE, SECOND
 
 
-class ControllersConfig(BaseModel):
+class ControllersConfig(Options):
     """Constants of kube-controller-manager.
 
     ``enabled``: whether it runs at all; without it only bare pods make sense. ``workers``: syncs of one controller
@@ -28,8 +29,6 @@ class ControllersConfig(BaseModel):
     ``terminated_pods``: when more pods than this have ended the oldest are removed (0: never), which changes no result
     and keeps memory small.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     enabled: bool = True
     workers: PositiveInt = 5

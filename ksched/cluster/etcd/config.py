@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import Field, model_validator
 
+from ksched.common.options import Options
 from ksched.sim.delays import Constant, Delay, Duration, LogNormal
 from ksched.sim.disk import DiskConfig
 from ksched.sim.kernel import MICROSECOND, MILLISECOND, SECOND
 from ksched.sim.network import LinkQuality
 
 
-class EtcdConfig(BaseModel):
+class EtcdConfig(Options):
     """Sizes, latencies and limits of etcd; times default to zero and limits to etcd's.
 
     ``members``: how many vote. ``network``: one way between a client (the api-server) and a member. ``commit`` and
@@ -28,8 +29,6 @@ class EtcdConfig(BaseModel):
     ``stepped`` runs every heartbeat and the whole of Raft, also where they cannot change the outcome. Results are the
     same; tests compare them.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     members: Literal[1, 3, 5] = 1
     network: Delay = Constant()

@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import BeforeValidator, Field, model_validator
 
+from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.objects.kinds import default, violations
 from ksched.objects.machinery.quantity import Quantity
@@ -43,7 +44,7 @@ def _static_pod(value: Any) -> dict[str, Any]:
 StaticPod = Annotated[dict[str, Any], BeforeValidator(_static_pod)]
 
 
-class KubeletConfig(BaseModel):
+class KubeletConfig(Options):
     """Constants of the kubelet, upstream's by default.
 
     ``enabled``: whether nodes have one at all; without it pods stay Pending once they are bound and never end, as in
@@ -51,8 +52,6 @@ class KubeletConfig(BaseModel):
     restarted, doubled each time. ``max_backoff``: the longest wait. ``backoff_reset``: after a container has run so
     long its wait is ``initial_backoff`` again.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     enabled: bool = True
     initial_backoff: Duration = 10 * SECOND
@@ -84,15 +83,13 @@ _MEASURED: Final = {
 """Median, and p90 through sigma, of containerd 1.6 over runc 1.1 on a virtual machine with two processors."""
 
 
-class RuntimeConfig(BaseModel):
+class RuntimeConfig(Options):
     """The container runtime, and how long its calls take.
 
     ``run_pod_sandbox``: once per pod. ``pull_image``, ``create_container`` and ``start_container``: once per container,
     one after the other. ``stop_container``: how long a process takes to end after SIGTERM; when that exceeds the grace
     period it is killed. ``sigterm_exit_code``: what it then exits with.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     name: str = Field(
         "containerd", description="`containerd`, `cri-o`, or a class of your own: `path/to/file.py:Class`."

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
+from ksched.common.options import Options
 from ksched.sim.delays import ZERO, Delay, Duration
 from ksched.sim.kernel import HOUR, SECOND
 
@@ -13,7 +14,7 @@ Mode = Literal["iptables", "ipvs"]
 Scheduler = Literal["rr", "lc", "wrr", "sh"]
 
 
-class ProxyConfig(BaseModel):
+class ProxyConfig(Options):
     """How the kube-proxy of every node works.
 
     ``enabled``: whether pods have addresses and Services lead to them; a run with ``traffic`` and a served cluster have
@@ -23,8 +24,6 @@ class ProxyConfig(BaseModel):
     gone. ``sync_period``: after so long the rules are written again even if nothing has changed. ``sync``: how long it
     takes to write them.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     enabled: bool = False
     mode: Mode = "iptables"

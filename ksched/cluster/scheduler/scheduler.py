@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import ApiError
@@ -25,6 +25,7 @@ from ksched.cluster.scheduler.evictions import Evictions
 from ksched.cluster.scheduler.group_cycle import GroupCycles, Steps, judges_of
 from ksched.cluster.scheduler.held_pods import HeldPods, OtherPods
 from ksched.cluster.scheduler.progress import Progress, StallDetector
+from ksched.common.options import Options
 from ksched.framework import (
     Action,
     ClusterEvent,
@@ -71,7 +72,7 @@ _IS_PREEMPTING = Status.unschedulable("waiting for the preemption for this pod t
 _AFTER_EVICTION = [EventToRegister(ClusterEvent(POD, Action.DELETE), lambda pod, old, new: False)]
 
 
-class SchedulerModel(BaseModel):
+class SchedulerModel(Options):
     """What can be set about the scheduler beside its KubeSchedulerConfiguration.
 
     ``decision``: how long one scheduling cycle takes; pods wait for each other that long. ``tie_break``: how one of
@@ -84,8 +85,6 @@ class SchedulerModel(BaseModel):
     cluster's latencies say. Two may choose the same room: the kubelet refuses the pod that comes second (OutOfcpu), and
     its controller makes another.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     decision: Delay = Constant()
     tie_break: TieBreak = TieBreak.RANDOM

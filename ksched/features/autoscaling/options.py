@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, NonNegativeFloat, NonNegativeInt, model_validator
+from pydantic import BeforeValidator, Field, NonNegativeFloat, NonNegativeInt, model_validator
 
+from ksched.common.options import Options
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
@@ -16,10 +17,8 @@ from ksched.sim.delays import Constant, Delay
 from ksched.sim.kernel import MINUTE
 
 
-class GroupTaint(BaseModel):
+class GroupTaint(Options):
     """A taint of a group's nodes."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     key: str = Field(description="its key")
     value: str | None = Field(None, description="its value")
@@ -36,10 +35,8 @@ class GroupTaint(BaseModel):
         return Taint(key=self.key, value=self.value, effect=self.effect)
 
 
-class NodeGroup(BaseModel):
+class NodeGroup(Options):
     """Machines of one kind that can be had at any time: an instance type, or an autoscaling group of a cloud."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     like: str | None = Field(None, description="a node of the trace whose resources, labels and taints they have")
     resources: dict[str, str | int | float] = Field(
@@ -82,10 +79,8 @@ Scaler = Annotated[
 ]
 
 
-class AutoscalingOptions(BaseModel):
+class AutoscalingOptions(Options):
     """Node groups with prices, who scales them, and who moves pods. Without any of it nothing is scaled."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     groups: dict[str, NodeGroup] = Field(default_factory=dict, description="node groups by name")
     scaler: Scaler | None = Field(

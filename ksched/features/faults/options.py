@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from typing import Annotated
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import BeforeValidator, ConfigDict, Field, model_validator
 
 from ksched.cluster.kubelet.execution.progress import Checkpoints
+from ksched.common.options import Options
 from ksched.features.faults.kinds import (
     ApiserverRestart,
     EtcdCrash,
@@ -24,10 +25,10 @@ from ksched.features.faults.targets import Fault, OfNodes
 from ksched.sim.delays import Delay, Duration
 
 
-class What(BaseModel):
+class What(Options):
     """What fails: exactly one of the kinds."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
+    model_config = ConfigDict(populate_by_name=True)
 
     node_crash: NodeCrash | None = None
     kubelet_stall: KubeletStall | None = None
@@ -100,10 +101,8 @@ class Rate(What):
         return self
 
 
-class FaultsOptions(BaseModel):
+class FaultsOptions(Options):
     """What fails during a run. Every policy meets the same faults at the same times."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     schedule: tuple[Scheduled, ...] = Field((), description="faults at given times")
     rates: tuple[Rate, ...] = Field((), description="faults that come by chance")

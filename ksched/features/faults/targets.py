@@ -8,9 +8,10 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import Field, model_validator
 
 from ksched.cluster.apiserver.selection import Selection
+from ksched.common.options import Options
 from ksched.objects import Node
 from ksched.objects.wellknown import ZONE_LABEL
 
@@ -18,10 +19,8 @@ if TYPE_CHECKING:
     from ksched.cluster.cluster import Cluster
 
 
-class Fault(BaseModel):
+class Fault(Options):
     """One kind of fault. The injector never begins it for a part that has it already."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     @property
     def target(self) -> str:

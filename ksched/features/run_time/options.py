@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, PositiveFloat, model_validator
+from pydantic import Field, PositiveFloat, model_validator
+
+from ksched.common.options import Options
 
 
-class Neighbours(BaseModel):
+class Neighbours(Options):
     """Pods are slowed down by what the others on their node take."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     slowdown: PositiveFloat = Field(
         description="how much longer a pod takes beside neighbours that take the whole node: 0.5 is half as long "
@@ -21,10 +21,8 @@ class Neighbours(BaseModel):
     by: Literal["usage", "requests"] = Field("usage", description="what they use now, or what they request")
 
 
-class Pairs(BaseModel):
+class Pairs(Options):
     """Speeds measured alone and beside one other."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     file: str = Field(
         description="a table with the columns `job`, `beside` (empty: alone) and `speed`, and `gpu_model` where that "
@@ -37,10 +35,8 @@ class Pairs(BaseModel):
     )
 
 
-class RunTimeOptions(BaseModel):
+class RunTimeOptions(Options):
     """What makes a pod run faster or slower than its trace or manifest says. Speeds of several keys are multiplied."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     factors: dict[str, PositiveFloat] | str | None = Field(
         None,

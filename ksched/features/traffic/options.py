@@ -6,9 +6,7 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from pydantic import (
-    BaseModel,
     BeforeValidator,
-    ConfigDict,
     Field,
     NonNegativeInt,
     PositiveFloat,
@@ -18,6 +16,7 @@ from pydantic import (
 )
 
 from ksched.cluster.proxy.service_port import HEADLESS
+from ksched.common.options import Options
 from ksched.errors import nearest
 from ksched.objects.core.networking import SERVICE, Service, ServiceSpec
 from ksched.objects.machinery.quantity import Quantity
@@ -34,10 +33,8 @@ def _bytes(value: Any) -> Any:
 Bytes = Annotated[int, BeforeValidator(_bytes), Field(ge=0)]
 
 
-class Call(BaseModel):
+class Call(Options):
     """One workload that calls another."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     caller: str | None = Field(
         None, description="who calls: the name or the `app` of workloads; default: clients outside the cluster"
@@ -58,20 +55,16 @@ class Call(BaseModel):
         return self
 
 
-class Latencies(BaseModel):
+class Latencies(Options):
     """How long a request and its answer are under way, by distance."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     node: Duration = Field(50 * MICROSECOND, description="between pods of one node")
     zone: Duration = Field(250 * MICROSECOND, description="between nodes of one zone")
     far: Duration = Field(1 * MILLISECOND, description="between zones")
 
 
-class TrafficOptions(BaseModel):
+class TrafficOptions(Options):
     """Who calls whom in a run, and how the network between them is."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     calls: tuple[Call, ...] | str = Field(
         (), description="the calls; or a file of Alibaba's microservice traces, MSCallGraph_*.csv"

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, field_validator, model_validator
+from pydantic import Field, NonNegativeFloat, field_validator, model_validator
 
+from ksched.common.options import Options
 from ksched.sim.delays import Duration
 from ksched.units import HOUR, MINUTE, SECOND
 
@@ -11,10 +12,8 @@ _MOST = 10
 """Pods that use more times their request than this on average are a percentage that was meant."""
 
 
-class Drawn(BaseModel):
+class Drawn(Options):
     """How much of its request a pod uses, drawn by seed for each pod."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     share: NonNegativeFloat = Field(1.0, description="of the request, on average over pods")
     spread: NonNegativeFloat = Field(
@@ -31,10 +30,8 @@ class Drawn(BaseModel):
         return share
 
 
-class UsageOptions(BaseModel):
+class UsageOptions(Options):
     """What pods use where neither they nor the trace say it, and how their nodes are asked for it."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     trace: bool = Field(True, description="take what the trace knows of usage; the rest is drawn")
     cpu: Drawn = Field(Drawn(), description="without it, pods use what they request")

@@ -8,9 +8,10 @@ import re
 from pathlib import Path
 from typing import Any, Self
 
-from pydantic import AliasGenerator, BaseModel, ConfigDict, Field, field_validator, model_validator
+from pydantic import AliasGenerator, ConfigDict, Field, field_validator, model_validator
 from pydantic.alias_generators import to_camel
 
+from ksched.common.options import Options
 from ksched.documents import Document, described, load_documents, read_document, validated
 from ksched.errors import InputError
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
@@ -19,10 +20,8 @@ API_VERSION = "kubescheduler.config.k8s.io/v1"
 KIND = "KubeSchedulerConfiguration"
 
 
-class _Strict(BaseModel):
+class _Strict(Options):
     model_config = ConfigDict(
-        extra="forbid",
-        frozen=True,
         populate_by_name=True,
         alias_generator=AliasGenerator(validation_alias=to_camel, serialization_alias=to_camel, alias=to_camel),
     )

@@ -12,14 +12,15 @@ from functools import cache
 from importlib import resources
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field
+from pydantic import AfterValidator, Field
 
+from ksched.common.options import Options
 from ksched.documents import load_documents
 from ksched.errors import InputError, nearest
 
 
-class _Data(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True)
+class _Data(Options):
+    pass
 
 
 class Texts(_Data):

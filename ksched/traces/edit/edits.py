@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Annotated, Literal
 
 import numpy as np
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import BeforeValidator, ConfigDict, Field
 
+from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.traces.edit.jobs import chosen, sampled
 from ksched.traces.edit.join import joined
@@ -43,7 +44,7 @@ def faster(tables: Tables, factor: float) -> Change:
 Names = Annotated[tuple[str, ...], BeforeValidator(lambda given: (given,) if isinstance(given, str) else given)]
 
 
-class TraceEdits(BaseModel):
+class TraceEdits(Options):
     """What to do to a trace, in this order. Run times are never changed, and jobs stay whole.
 
     ``join``: other traces, whose jobs come beside its own. ``begin``, ``to``: a stretch of time, shifted to begin at 0,
@@ -51,7 +52,7 @@ class TraceEdits(BaseModel):
     ``seed``. ``load``: how much faster jobs come. ``nodes``: how many nodes, or which.
     """
 
-    model_config = ConfigDict(extra="forbid", frozen=True, populate_by_name=True)
+    model_config = ConfigDict(populate_by_name=True)
 
     join: Names = Field((), description="other traces whose jobs run on the same nodes")
     begin: str | None = Field(

@@ -12,8 +12,9 @@ from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Annotated, Any, Final, Literal, NamedTuple, Protocol
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import BeforeValidator, Field
 
+from ksched.common.options import Options
 from ksched.documents import load_documents, validated
 from ksched.errors import InputError
 from ksched.objects.core.pod import Container, Pod
@@ -90,10 +91,8 @@ Millicores = Annotated[tuple[tuple[int, int], ...], BeforeValidator(_millicores)
 Probed = Literal["startup", "readiness", "liveness"]
 
 
-class Behavior(BaseModel):
+class Behavior(Options):
     """What a container does each time it is started."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     run: Duration | None = Field(None, description="how long it runs; without it until it is stopped")
     exit: int | tuple[int, ...] = Field(0, description="its exit code, or one per start, the last for all that follow")

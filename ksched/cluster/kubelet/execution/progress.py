@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from hashlib import blake2b
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field, SerializerFunctionWrapHandler, model_serializer
+from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
+from ksched.common.options import Options
 from ksched.objects import Pod
 from ksched.objects.wellknown import QUEUE_LABEL, WORKLOAD_ANNOTATION
 from ksched.sim.delays import Duration
@@ -19,10 +20,8 @@ from ksched.sim.kernel import Kernel
 
 
 # What a workload keeps of a run that is cut short: all up to its last checkpoint.
-class Checkpoints(BaseModel):
+class Checkpoints(Options):
     """Some workloads, and how often they write a checkpoint: those to which all that is given here applies."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     every: Duration = Field(
         description="time between two checkpoints of a pod, as run time at full speed; 0: it loses nothing"

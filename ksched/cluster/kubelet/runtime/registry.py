@@ -11,11 +11,12 @@ from itertools import accumulate
 from statistics import NormalDist
 from typing import Final
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
 from ksched.cluster.kubelet.config import Amount
 from ksched.cluster.kubelet.runtime.cri import Image, Layer
 from ksched.cluster.priorities import KUBELET
+from ksched.common.options import Options
 from ksched.sim.fair_share import UNLIMITED, FairShare, Transfer
 from ksched.sim.kernel import Kernel
 
@@ -25,13 +26,11 @@ _OWN_LAYERS: Final = (0.6, 0.3, 0.1)
 """Parts of an image's own bytes: one large layer, as the dependencies of a program are, and smaller ones."""
 
 
-class ImagesConfig(BaseModel):
+class ImagesConfig(Options):
     """Images with layers and sizes. Without this key an image has no size and every node has it.
 
     An image is a base that others share and three layers of its own.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     number: int = Field(
         0, ge=0, description="so many images share the workloads of a trace; 0: all pods have the same one."

@@ -6,18 +6,17 @@ import re
 from collections.abc import Collection
 from typing import Literal
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt, PositiveInt, field_validator
+from pydantic import Field, NonNegativeInt, PositiveInt, field_validator
 
+from ksched.common.options import Options
 from ksched.sim.delays import Duration
 from ksched.sim.kernel import MINUTE, SECOND
 
 Expander = Literal["random", "most-pods", "least-waste", "least-nodes", "price", "priority"]
 
 
-class ClusterAutoscalerOptions(BaseModel):
+class ClusterAutoscalerOptions(Options):
     """The cluster-autoscaler's flags, with ``_`` for ``-``."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     kind: Literal["cluster-autoscaler"] = Field("cluster-autoscaler", description="who scales")
     scan_interval: Duration = Field(10 * SECOND, gt=0, description="how often it looks")

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt, PositiveInt
+from pydantic import Field, NonNegativeInt, PositiveInt
 
+from ksched.common.options import Options
 from ksched.sim.delays import Duration
 from ksched.sim.kernel import MINUTE
 
@@ -20,10 +21,8 @@ DEFAULT_PROTECTIONS: tuple[Protection, ...] = (
 )
 
 
-class EvictorOptions(BaseModel):
+class EvictorOptions(Options):
     """Which pods may be evicted at all: upstream's DefaultEvictor."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     protect: tuple[Protection, ...] = Field(
         DEFAULT_PROTECTIONS, description="kinds of pods that are never evicted; pods without an owner only once failed"
@@ -34,10 +33,8 @@ class EvictorOptions(BaseModel):
     min_pod_age: Duration = Field(0, description="younger pods stay")
 
 
-class DeschedulerOptions(BaseModel):
+class DeschedulerOptions(Options):
     """The descheduler's policy: every ``interval`` the strategies look at the cluster, one after the other."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     interval: Duration = Field(5 * MINUTE, gt=0, description="from one round to the next")
     strategies: dict[str, dict[str, Any] | None] = Field(

@@ -6,8 +6,9 @@ import re
 from collections.abc import Collection
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, field_validator
+from pydantic import Field, field_validator
 
+from ksched.common.options import Options
 from ksched.objects.machinery.quantity import Quantity
 from ksched.sim.delays import Duration
 from ksched.sim.kernel import HOUR, SECOND
@@ -15,10 +16,8 @@ from ksched.sim.kernel import HOUR, SECOND
 _BUDGET = re.compile(r"(100|[0-9]{1,2})%|[0-9]+")
 
 
-class NodePool(BaseModel):
+class NodePool(Options):
     """A NodePool: which instance types (node groups) may be launched together, and how its nodes are disrupted."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     groups: tuple[str, ...] = Field((), description="its node groups; default: all that no other pool names")
     weight: int = Field(0, ge=0, le=100, description="pools of higher weight are tried first")
@@ -67,10 +66,8 @@ class NodePool(BaseModel):
         return min([nodes, *shares])
 
 
-class KarpenterOptions(BaseModel):
+class KarpenterOptions(Options):
     """Karpenter's settings and its NodePools."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     kind: Literal["karpenter"] = Field("karpenter", description="who scales")
     batch_idle_duration: Duration = Field(

@@ -1,0 +1,1 @@
+"""Utilities shared by all layers: option models, keyed randomness, durations and CSV input."""
