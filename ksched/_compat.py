@@ -121,6 +121,7 @@ MOVED_MODULES = {
     "cluster.autoscaling.karpenter": "features.autoscaling.karpenter",
     "cluster.faults": "features.faults.injector",
     "cluster.faults.kinds": "features.faults.kinds",
+    "framework.chance": "common.randomness",
     "runs.run_time": "features.run_time",
     "runs.traffic": "features.traffic",
     "runs.usage": "features.usage",
@@ -425,7 +426,9 @@ MOVED_MODULES = {
     "testing.snapshots": "contract.snapshots",
     "testing.swarm": "verify.swarm",
     "testing.usage": "contract.clusters",
+    "traces.csv_text": "traces.rows",
     "traces.edit.rate": "traces.edit.edits",
+    "traces.formats.plain_csv": "common.csv_files",
     "traces.openb": "traces.formats.openb",
 }
 """Module or package that no longer exists -> its successor. Each module of a moved package needs its own line."""
@@ -452,11 +455,14 @@ MOVED_NAMES = {
         "report.metrics.registry": "BETTER Better ENTRY_POINT_GROUP Function Metric Outcome all_metrics "
         "find_metric metric"
     },
+    "report.statistics.samples": {"common.randomness": "generator=resampling_generator"},
     "result_directory": {
         "result_directory.layout": "EXPORTS FAILED RUN_COLUMNS ResultDirectory SCHEMA_VERSION State TABLES read_json"
     },
     "testing.conformance_run": {"experiments.executors": "default_jobs"},
     "testing.etcd_swarm": {"testing.swarm": "parse_seeds"},
+    "traces.formats.plain_csv": {"traces.formats.raw_files": "beside first_cell"},
+    "traces.formats.raw_files": {"common.csv_files": "is_zipped numbers=read_numbers"},
     "traces.nodes": {"objects.node_labels": "RACK_LABEL PARTITION_LABEL PLATFORM_LABEL GPU_MEMORY_LABEL"},
     "traces.replay": {"traces.released": "replay"},
     "traces.specs": {"traces.released": "initial_nodes"},

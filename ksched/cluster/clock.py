@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
+from ksched.common.times import DATE_FORMAT, format_timestamp
 from ksched.sim.kernel import SECOND, Kernel
 
 EPOCH = "2025-01-01T00:00:00Z"
 """The date of virtual time 0. Any date would do; results never show it."""
 
-DATE_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 _TO_MINUTES = len("2025-01-01T00:00:")
 _TO_SECONDS = len("2025-01-01T00:00:00")
 _SECONDS = [f"{second:02}Z" for second in range(60)]
@@ -46,7 +46,7 @@ class Clock:
         """The text of a time given in seconds since the start."""
         into = second - self._since
         if into < 0:  # of something that began before; the minute that is now stays at hand
-            return (self._epoch + timedelta(seconds=second)).isoformat()[:_TO_SECONDS] + "Z"
+            return format_timestamp(self._epoch + timedelta(seconds=second))
         if into >= len(self._texts):
             into = (self._epoch.second + second) % 60
             self._since = second - into

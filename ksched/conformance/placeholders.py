@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from ksched.common.times import format_timestamp
+
 _HOLE = re.compile(r"\$\{(\w+)(?::(\w+)|([+-]\d+))?\}")
 _STAMP = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z"
 _FORMS = {
@@ -58,7 +60,7 @@ class Placeholders:
         kind, name, offset = hole.groups()
         if kind == "now":
             moment = (self._now or datetime.now(UTC)) + timedelta(seconds=int(offset or 0))
-            return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
+            return format_timestamp(moment)
         if kind == "uid":  # one that no answer gave: the client made it up
             return self._values.setdefault((kind, name), str(uuid.UUID(int=int(name), version=4)))
         return self._values.get((kind, name), hole[0])

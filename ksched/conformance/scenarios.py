@@ -25,6 +25,7 @@ from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.lifecycle.namespace import ROOT_CERTIFICATE
 from ksched.cluster.etcd.ops import WatchBatch
 from ksched.cluster.kubelet import KubeletConfig
+from ksched.common.times import format_timestamp
 from ksched.conformance.histories import Compared, Histories, Write, compare, histories
 from ksched.conformance.recordings import read_runs
 from ksched.conformance.stand_ins import StandInKubelets, StandInScheduler
@@ -204,7 +205,7 @@ def _epoch(run: Run) -> str:
     )
     first = next(on_time, 0)
     began = datetime.fromisoformat(EPOCH) - timedelta(seconds=int(first))
-    return began.strftime("%Y-%m-%dT%H:%M:%SZ")
+    return format_timestamp(began)
 
 
 def judged(runs: Sequence[Run]) -> list[Compared]:

@@ -7,8 +7,8 @@ from typing import Any, Protocol, TypeVar, overload
 
 import numpy as np
 
+from ksched.common import randomness
 from ksched.errors import PluginError
-from ksched.framework import chance
 from ksched.framework.listers import Listers
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject
@@ -211,8 +211,8 @@ class Cycle:
     @property
     def _stream(self) -> int:
         pod = self._pod
-        start = chance.stream_of(self._seed, self.plugin)
-        return chance.extended(start, pod.workload, pod.index, self.incarnation, self.attempt)
+        start = randomness.stream_of(self._seed, self.plugin)
+        return randomness.extended(start, pod.workload, pod.index, self.incarnation, self.attempt)
 
     @overload
     def random(self, counter: int = 0) -> int: ...
@@ -220,7 +220,7 @@ class Cycle:
     def random(self, counter: chance.Counters) -> chance.Draws: ...
     def random(self, counter: int | chance.Counters = 0) -> int | chance.Draws:
         """64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``."""
-        return chance.draw(self._stream, counter)
+        return randomness.draw(self._stream, counter)
 
     @property
     def rng(self) -> np.random.Generator:

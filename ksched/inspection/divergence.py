@@ -87,19 +87,6 @@ class Pair:
         return {a: v for a, v in self.run.axes.items() if a not in self.policy_axes and a != SEED}
 
 
-def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
-    """Where two recorded runs part; None if they make the same choices to the end.
-
-    If either cannot be re-simulated up to that decision, ``rows`` is empty and ``note`` says why.
-    """
-    choices = RecordedChoices.read(run.folder), RecordedChoices.read(baseline.folder)
-    number = first_difference(*choices)
-    if number is None:
-        return None
-    with closing(RunExplainer(baseline, choices[1])) as explainer:
-        return _divergence(run, explainer, choices, number)
-
-
 def divergences(
     results: Path | str | ResultDirectory, baseline: Mapping[str, str] | None = None, *, jobs: int = 1
 ) -> list[dict[str, Any]]:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.file import is_trace_name, load_experiment
 from ksched.experiments.plan import make_plan
@@ -26,7 +27,6 @@ from ksched.inspection.reopen import find_run
 from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
-from ksched.sim.delays import parse_duration
 from ksched.tables import PodView
 from ksched.units import SECOND
 

@@ -19,6 +19,7 @@ from ksched.cluster.apiserver.errors import ApiError, conflict
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.server import ApiServer, ObjectList
 from ksched.cluster.apiserver.subresources import Assignment
+from ksched.common.times import format_timestamp
 from ksched.live.clock import RealClock
 from ksched.live.connection import Connection, Unreachable, refusal
 from ksched.objects import KubeObject
@@ -312,4 +313,4 @@ def _timed(condition: Condition, before: Condition | None) -> Condition:
         return condition
     if before is not None and before.status == condition.status and before.last_transition_time:
         return condition.replaced(last_transition_time=before.last_transition_time)
-    return condition.replaced(last_transition_time=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"))
+    return condition.replaced(last_transition_time=format_timestamp(datetime.now(UTC)))

@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
+from ksched.common.times import format_timestamp
 from ksched.sim.kernel import SECOND, Kernel
 
 
@@ -58,4 +59,4 @@ class RealClock:
 # Times as the api writes them.
 def micro_time(seconds: float) -> str:
     """A MicroTime: seconds since 1970 with six digits after the point."""
-    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+    return format_timestamp(datetime.fromtimestamp(seconds, UTC), micro=True)

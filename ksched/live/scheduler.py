@@ -11,8 +11,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from ksched.cluster.clock import DATE_FORMAT, Clock
+from ksched.cluster.clock import Clock
 from ksched.cluster.scheduler.scheduler import NOT_FINISHED, Scheduler
+from ksched.common.times import format_timestamp
 from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration
 from ksched.framework.kubernetes.version import known_versions
@@ -144,7 +145,7 @@ def start(
     clock = RealClock(kernel)
     kind = RemoteApi if writes else Rehearsal
     api = kind(connection, clock, kernel, tasks, {Pod: NOT_FINISHED}, warn)
-    began = datetime.now(UTC).strftime(DATE_FORMAT)
+    began = format_timestamp(datetime.now(UTC))
     scheduler = Scheduler(
         kernel, api.client("ksched"), configuration, seed=0, streams=api.streams, clock=Clock(kernel, began)
     )

@@ -9,8 +9,8 @@ from typing import Any, Literal
 
 from pydantic import Field, model_validator
 
+from ksched.common import randomness
 from ksched.common.options import Options
-from ksched.framework import chance
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.traces.pod_metadata import seconds_text
 from ksched.traces.pod_templates import with_pods
@@ -48,8 +48,8 @@ class Estimates(Options):
 
     def of(self, seconds: float, workload: int, seed: int) -> float:
         """The estimate for a workload of which the source says ``seconds``."""
-        key = chance.key(seed, "estimate", workload)
-        even, normal = ((chance.draw(key, counter) + 0.5) / 2**64 for counter in (0, 1))
+        key = randomness.key(seed, "estimate", workload)
+        even, normal = ((randomness.draw(key, counter) + 0.5) / 2**64 for counter in (0, 1))
         off = 1 + self.error * (2 * even - 1)
         if self.spread > 1:
             off *= self.spread ** _NORMAL.inv_cdf(min(normal, 1 - 2**-53))

@@ -14,6 +14,7 @@ from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.etcd.ops import PutIf
 from ksched.cluster.kubelet import Containerd, KubeletConfig
 from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
+from ksched.common.times import format_timestamp
 from ksched.errors import InputError
 from ksched.experiments.file import DEFAULT_SEED
 from ksched.framework import SchedulerConfiguration
@@ -131,7 +132,7 @@ def from_trace(trace: str, profile: Path | None, data: Path | None) -> Simulatio
 
 
 def _now() -> str:
-    return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return format_timestamp(datetime.now(UTC))
 
 
 def load_snapshot(cluster: Cluster, path: Path) -> int:

@@ -1,5 +1,6 @@
 """Virtual time and chance: the event kernel, random streams, delays and channels. Knows no Kubernetes."""
 
+from ksched.common.times import parse_duration
 from ksched.sim.channels import Channel, OrderedChannel, Pipe
 from ksched.sim.delays import (
     Constant,
@@ -9,7 +10,6 @@ from ksched.sim.delays import (
     LogNormal,
     Sampler,
     Uniform,
-    parse_duration,
 )
 from ksched.sim.kernel import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND, Kernel, Timer
 from ksched.sim.streams import Streams

@@ -11,42 +11,14 @@ A zero delay draws no random number, so switching a latency off shifts nothing e
 from __future__ import annotations
 
 import math
-import re
 from typing import Annotated, Any, Literal
 
 import numpy as np
 from pydantic import BeforeValidator, Field, ValidationInfo, model_validator
 
 from ksched.common.options import Options
+from ksched.common.times import parse_duration
 from ksched.sim.streams import Streams
-
-_UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
-_PART = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
-
-
-def parse_duration(value: object) -> int:
-    """Nanoseconds of a duration in Go's notation (``1.5s``, ``1h30m``, ``250ms``) or of an int that is ns already.
-
-    Raises ValueError for anything else: a bare float or a number without a unit in a text is not guessed at.
-    """
-    if isinstance(value, int) and not isinstance(value, bool):
-        if value < 0:
-            raise ValueError(f"a duration must not be negative, got {value}")
-        return value
-    text = value.strip() if isinstance(value, str) else ""
-    if text == "0":
-        return 0
-    total, end = 0, 0
-    for part in _PART.finditer(text):
-        if part.start() != end:
-            break
-        whole, _, fraction = part[1].partition(".")
-        unit = _UNITS[part[2]]
-        total += int(whole or 0) * unit + (int(fraction) * unit // 10 ** len(fraction) if fraction else 0)
-        end = part.end()
-    if not text or end != len(text):
-        raise ValueError(f"{value!r} is not a duration: write a number with a unit, for example 5ms, 1.5s or 2m")
-    return total
 
 
 def typed_duration(value: object, info: ValidationInfo) -> int:

@@ -7,9 +7,9 @@ two policies that run on the same seed comparable.
 
 from __future__ import annotations
 
-import hashlib
-
 import numpy as np
+
+from ksched.common.randomness import component_generator
 
 
 class Streams:
@@ -25,7 +25,5 @@ class Streams:
         """The stream called ``name``; asking again returns the same generator, further along."""
         generator = self._generators.get(name)
         if generator is None:
-            words = np.frombuffer(hashlib.blake2b(name.encode(), digest_size=16).digest(), dtype="<u4")
-            sequence = np.random.SeedSequence(self.seed, spawn_key=tuple(int(word) for word in words))
-            generator = self._generators[name] = np.random.Generator(np.random.PCG64(sequence))
+            generator = self._generators[name] = component_generator(self.seed, name)
         return generator

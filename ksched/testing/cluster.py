@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from ksched.common.times import parse_duration
 from ksched.errors import InputError, nearest
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
@@ -20,7 +21,6 @@ from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
 from ksched.runs.source import Source
-from ksched.sim.delays import parse_duration
 from ksched.sim.kernel import SECOND
 from ksched.tables.factories import make_node
 

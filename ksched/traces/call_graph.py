@@ -18,7 +18,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.errors import InputError
-from ksched.traces.csv_text import read_csv
+from ksched.traces.rows import read_csv
 
 NAMES = ("traceid", "um", "rpctype", "dm")
 CALL_IDS = ("rpcid", "rpc_id")

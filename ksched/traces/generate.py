@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import json
 import math
-import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
@@ -22,6 +21,7 @@ import numpy as np
 import pyarrow as pa
 from scipy.special import ndtr, ndtri
 
+from ksched.common.randomness import trace_generator
 from ksched.errors import InputError
 from ksched.objects.wellknown import ZONE_LABEL
 from ksched.traces.build import US_PER_S, masked, table_of
@@ -78,8 +78,7 @@ class _Draws:
         self._seed = seed
 
     def uniform(self, name: str, size: int | tuple[int, ...]) -> Array:
-        sequence = np.random.SeedSequence(self._seed, spawn_key=(zlib.crc32(name.encode()),))
-        return np.random.Generator(np.random.PCG64(sequence)).random(size)
+        return trace_generator(self._seed, name).random(size)
 
     def normal(self, name: str, size: int | tuple[int, ...]) -> Array:
         return np.asarray(ndtri(np.maximum(self.uniform(name, size), 2.0**-54)))

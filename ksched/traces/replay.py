@@ -16,6 +16,7 @@ from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
+from ksched.common.randomness import spawned_generator
 from ksched.errors import InputError
 from ksched.objects import Deployment, Job, KubeObject, Pod, PodSpec
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, JOB_ANNOTATION, WORKLOAD_ANNOTATION
@@ -239,7 +240,7 @@ def shuffle_then_sample(problem: InflateProblem, seed: int) -> Order:
     or, when it is above the target to begin with, random pods dropped until it no longer is.
     """
     n = len(problem.names)
-    shuffle, tune = (np.random.Generator(np.random.PCG64(np.random.SeedSequence(seed, spawn_key=(k,)))) for k in (0, 1))
+    shuffle, tune = spawned_generator(seed, 0), spawned_generator(seed, 1)
     # Sorting uniform doubles rather than Generator.permutation: its draws may change with numpy's releases.
     order = np.argsort(shuffle.random(n), kind="stable")
     total = int(problem.demand.sum())

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.csv_files import column_key, read_text
 from ksched.errors import InputError
 from ksched.traces.schema import SourceFile
 
@@ -154,11 +156,6 @@ class Rows:
         return self.fault(row, name, text or f"{written!r} is not a number", hint)
 
 
-def column_key(name: str) -> str:
-    """A column's name without regard to case, spaces, hyphens and underscores between words."""
-    return re.sub(r"[\s_-]+", "_", name.strip().strip("\ufeff")).casefold()
-
-
 def _as_text(column: pa.Array) -> pa.Array:
     """Values as text; whole numbers that pandas made fractions, because one is missing, are whole again."""
     if pa.types.is_floating(column.type):
@@ -171,3 +168,12 @@ def _as_text(column: pa.Array) -> pa.Array:
 def _ends_with_sum(values: Array) -> bool:
     above = np.nansum(values[:-1])
     return bool(above > 0 and np.isclose(values[-1], above, rtol=1e-9))
+
+
+def read_csv(path: Path, required: Sequence[str], *, usual: Collection[str] = (), encoding: str | None = None) -> Rows:
+    """Read a non-empty CSV file with :func:`~ksched.common.csv_files.read_text` and record its checksum."""
+    table = read_text(path, required, usual=usual, encoding=encoding)
+    if not len(table.lines):
+        raise InputError("has no rows", where=str(path))
+    left_out = {"blank line": table.blank_lines} if table.blank_lines else {}
+    return Rows(str(path), table.columns, table.names, table.lines, table.separator, SourceFile.of(path), left_out)

@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from hashlib import blake2b
 from typing import TYPE_CHECKING
-
-import numpy as np
 
 from ksched.cluster.apiserver.cacher import ADDED, WatchEvent
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.priorities import FAIL
+from ksched.common.randomness import keyed_generator
 from ksched.features.faults.options import FaultsOptions, Rate, Scheduled, What
 from ksched.features.faults.targets import OfNodes, all_nodes
 from ksched.objects import Node
@@ -79,8 +77,7 @@ class Rates:
         return node.name if self._rate.together is None else node.metadata.labels.get(self._rate.together)
 
     def _wait(self, part: str, count: int) -> None:
-        digest = blake2b(f"{self._name}/{part}/{count}".encode(), digest_size=16).digest()
-        chance = np.random.Generator(np.random.PCG64(int.from_bytes(digest)))
+        chance = keyed_generator(self._name, part, count)
         kernel = self._cluster.kernel
         due = kernel.now + int(chance.standard_exponential() * self._rate.mtbf)
         kernel.call_background(due, self._fail, part, count, self._rate.repair.sample(chance), priority=FAIL)

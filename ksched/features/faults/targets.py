@@ -5,13 +5,13 @@ A new kind is a class in a file of its own under ``kinds/`` and a key in ``optio
 
 from __future__ import annotations
 
-from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field, model_validator
 
 from ksched.cluster.apiserver.selection import Selection
 from ksched.common.options import Options
+from ksched.common.randomness import keyed_bits
 from ksched.objects import Node
 from ksched.objects.wellknown import ZONE_LABEL
 
@@ -76,7 +76,7 @@ class OfNodes(Fault):
     def takes(self, name: str, cluster: Cluster, draw: str) -> bool:
         """Whether a node that joins later is of the share, drawn for itself."""
         lot = _lot(name, cluster, draw)
-        return self.share is None or int.from_bytes(lot) < self.share * 2 ** (8 * len(lot))
+        return self.share is None or lot < self.share * 2**512
 
     def means(self, node: Node) -> bool:
         """Whether the fault is about this node, leaving the share aside."""
@@ -85,8 +85,8 @@ class OfNodes(Fault):
         return self.node in (None, node.name) and wanted.items() <= labels.items()
 
 
-def _lot(name: str, cluster: Cluster, draw: str) -> bytes:
-    return blake2b(f"{cluster.seed}/{draw}/{name}".encode()).digest()
+def _lot(name: str, cluster: Cluster, draw: str) -> int:
+    return keyed_bits(cluster.seed, draw, name, size=64)
 
 
 def all_nodes(cluster: Cluster) -> tuple[list[Node], int]:

@@ -11,8 +11,7 @@ from ksched.documents import read_document
 from ksched.errors import InputError, nearest
 from ksched.features.run_time.options import Neighbours, Pairs
 from ksched.objects.resources import CPU
-from ksched.traces.csv_text import read_csv
-from ksched.traces.rows import Rows
+from ksched.traces.rows import Rows, read_csv
 
 # A speed for each kind of node, from a table.
 SPEED: Final = "speed"

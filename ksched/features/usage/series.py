@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from bisect import bisect_right
 from collections.abc import Sequence
-from hashlib import blake2b
 from statistics import NormalDist
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -14,6 +13,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.cluster.kubelet.execution.behavior import Used
+from ksched.common.randomness import keyed_uniform
 from ksched.features.usage.options import Drawn
 from ksched.traces import Trace
 from ksched.traces.specs import object_name
@@ -95,7 +95,7 @@ def _factor(deviation: float, key: str) -> float:
     if not deviation:
         return 1.0
     variance = math.log1p(deviation**2)
-    lot = (int.from_bytes(blake2b(key.encode(), digest_size=6).digest()) + 0.5) / (1 << 48)
+    lot = keyed_uniform(key, size=6)
     return math.exp(math.sqrt(variance) * _NORMAL.inv_cdf(lot) - variance / 2)
 
 

@@ -4,7 +4,6 @@ Keys are upstream's (k8s.io/kube-scheduler/config/v1/types.go). Keys that only c
 in (leader election, client connection, profiling) are accepted and have no effect here.
 """
 
-import re
 from pathlib import Path
 from typing import Any, Self
 
@@ -12,6 +11,7 @@ from pydantic import AliasGenerator, ConfigDict, Field, field_validator, model_v
 from pydantic.alias_generators import to_camel
 
 from ksched.common.options import Options
+from ksched.common.times import parse_go_duration
 from ksched.documents import Document, described, load_documents, read_document, validated
 from ksched.errors import InputError
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
@@ -94,7 +94,7 @@ class PluginConfig(_Strict):
     """Arguments of one plugin: ``args`` as its own model says, ``name`` the plugin's own, wherever its file is."""
 
     name: str
-    args: dict[str, Any] = {}
+    args: dict[str, Any] = Field(default={})
 
     @field_validator("args")
     @classmethod
@@ -158,12 +158,12 @@ class ExtenderSpec(_Strict):
     @property
     def timeout_s(self) -> float:
         """``httpTimeout`` in seconds."""
-        return _seconds(self.http_timeout) or 5.0
+        return parse_go_duration(self.http_timeout) / 1e9 or 5.0
 
     @field_validator("http_timeout")
     @classmethod
     def _a_duration(cls, text: str) -> str:
-        _seconds(text)
+        parse_go_duration(text)
         return text
 
     @model_validator(mode="after")
@@ -175,18 +175,6 @@ class ExtenderSpec(_Strict):
         if self.prioritize_verb and self.weight <= 0:
             raise ValueError("an extender with a prioritizeVerb needs a positive weight")
         return self
-
-
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_DURATION = re.compile(r"(\d+(?:\.\d*)?)(ns|us|µs|ms|s|m|h)")
-
-
-def _seconds(text: str) -> float:
-    """A Go duration ("1m30s", "500ms") in seconds; ValueError if it is none."""
-    parts = _DURATION.findall(text)
-    if not text or (text != "0" and "".join(number + unit for number, unit in parts) != text):
-        raise ValueError(f"{text!r} is not a duration such as 5s or 500ms")
-    return sum(float(number) * _UNITS[unit] for number, unit in parts)
 
 
 class ConfigurationSpec(_Strict):
@@ -208,8 +196,8 @@ class ConfigurationSpec(_Strict):
     pod_max_backoff_seconds: int = Field(default=10, gt=0)
     profiles: tuple[ProfileSpec, ...] = (ProfileSpec(),)
     extenders: tuple[ExtenderSpec, ...] = ()
-    leader_election: dict[str, Any] = {}
-    client_connection: dict[str, Any] = {}
+    leader_election: dict[str, Any] = Field(default={})
+    client_connection: dict[str, Any] = Field(default={})
     enable_profiling: bool = True
     enable_contention_profiling: bool = True
     delay_cache_until_active: bool = False

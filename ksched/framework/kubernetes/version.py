@@ -19,11 +19,7 @@ from ksched.documents import load_documents
 from ksched.errors import InputError, nearest
 
 
-class _Data(Options):
-    pass
-
-
-class Texts(_Data):
+class Texts(Options):
     """Reasons whose wording changed; what differs from pod to pod is in braces."""
 
     untolerated_taint: str
@@ -34,7 +30,7 @@ class Texts(_Data):
     left_out: str = Field(description="of nodes that PreFilter left out, by {plugins}; empty: they are not mentioned")
 
 
-class Features(_Data):
+class Features(Options):
     """What the scheduler and the api-server of a version do that others do not.
 
     Named after upstream's feature gate where there is one.
@@ -92,13 +88,13 @@ class Features(_Data):
         }
 
 
-class Queue(_Data):
+class Queue(Options):
     """Constants of the scheduling queue, in seconds; what KubeSchedulerConfiguration says about it is not here."""
 
     unschedulable_s: int = Field(description="After this long a pod that no event woke is tried again")
 
 
-class Version(_Data):
+class Version(Options):
     """One minor version."""
 
     name: str

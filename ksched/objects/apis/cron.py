@@ -6,6 +6,8 @@ import re
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
+from ksched.common.times import parse_go_duration
+
 
 class _Unit(NamedTuple):
     """What one field counts, and the names its numbers have."""
@@ -27,7 +29,6 @@ _NAMED: Final = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-_DURATION: Final = re.compile(r"[-+]?(?:0|(?:(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))+)")
 
 
 class Schedule(NamedTuple):
@@ -72,8 +73,10 @@ def parse_schedule(text: str) -> Schedule | None:
 
 def _check_duration(text: str) -> None:
     duration = text.removeprefix("@every ")
-    if not _DURATION.fullmatch(duration):
-        raise ValueError(f'failed to parse duration {text}: time: invalid duration "{duration}"')
+    try:
+        parse_go_duration(duration, signed=True)
+    except ValueError:
+        raise ValueError(f'failed to parse duration {text}: time: invalid duration "{duration}"') from None
 
 
 def _numbers(field: str, unit: _Unit) -> frozenset[int]:

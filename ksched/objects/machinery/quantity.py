@@ -104,11 +104,6 @@ class Quantity:
             return self
         return Quantity(_divide_away(self.nano, _MILLI_IN_NANO) * _MILLI_IN_NANO, None, self.format)
 
-    def fits_int64(self, *, milli: bool = False) -> bool:
-        """Whether :meth:`value` (or :meth:`milli_value`) is exact rather than stopped at the int64 limits."""
-        unit = _MILLI_IN_NANO if milli else _NANO
-        return -INT64_MAX * unit <= self.nano <= INT64_MAX * unit
-
     def canonical(self) -> str:
         """The text kubectl would print: no fraction digits, the largest suffix that loses nothing."""
         return _canonical(self.nano, self.format)

@@ -6,17 +6,15 @@ workload, policy, tuning ratio and seed are; cells are compared as they are prin
 
 from __future__ import annotations
 
-import csv
-import gzip
 import math
-import zlib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import IO, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import pandas as pd
 
+from ksched.common.csv_files import read_text
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.export.load_curves import FILES, KEYS, LAST_PERCENT, cells, curves_of, key, original
@@ -142,20 +140,10 @@ def read(folder: Path, file: str, percents: Sequence[str] = ()) -> Rows:
             where=str(folder),
             hint="`ksched run` writes it where the experiment says 'exports: [load-curves]'",
         )
-    try:
-        with _opened(path) as text:
-            found = _by_run(_rows(text, path, percents))
-    except (OSError, EOFError, zlib.error, UnicodeDecodeError, csv.Error) as error:
-        raise InputError(f"cannot read this file: {error}", where=str(path), hint="is it whole?") from error
+    found = _by_run(_rows(path, percents))
     if not found:
         raise InputError("the file has no rows", where=str(path), hint="no run is finished yet")
     return found
-
-
-def _opened(path: Path) -> IO[str]:
-    if path.suffix == ".gz":
-        return gzip.open(path, "rt", newline="", encoding="utf-8")
-    return path.open(newline="", encoding="utf-8")
 
 
 def _by_run(rows: Iterable[tuple[str, dict[str, str]]]) -> Rows:
@@ -172,26 +160,18 @@ def _by_run(rows: Iterable[tuple[str, dict[str, str]]]) -> Rows:
     return found
 
 
-def _rows(text: IO[str], path: Path, percents: Sequence[str]) -> Iterator[tuple[str, dict[str, str]]]:
+def _rows(path: Path, percents: Sequence[str]) -> Iterator[tuple[str, dict[str, str]]]:
     """Every row with its place."""
-    reader = csv.DictReader(text, strict=True)
-    missing = [name for name in (*KEYS, *percents) if name not in (reader.fieldnames or ())]
-    if missing:
-        raise InputError(
-            f"the column {missing[0]!r} is missing",
-            where=f"{path}:1",
-            hint=f"expected are {', '.join(KEYS)} and the percents from 0 to {LAST_PERCENT}",
-        )
-    for row in reader:
-        where = f"{path}:{reader.line_num}"
+    table = read_text(path, (*KEYS, *percents))
+    columns = [column.to_pylist() for column in table.columns.values()]
+    for line, *cells in zip(table.lines, *columns, strict=True):
+        where, row = f"{path}:{line}", dict(zip(table.columns, cells, strict=True))
         _check(row, where)
         yield where, row
 
 
-def _check(row: Mapping[str | None, Any], where: str) -> None:
-    if None in row or None in row.values():
-        raise InputError("this line has not as many cells as the first", where=where, hint="is the file whole?")
-    for percent in filter(str.isdecimal, map(str, row)):
+def _check(row: Mapping[str, str], where: str) -> None:
+    for percent in filter(str.isdecimal, row):
         if row[percent] and not _is_finite(row[percent]):
             raise InputError(f"column {percent}: {row[percent]!r} is not a finite number", where=where)
 

@@ -25,6 +25,7 @@ the same numbers, independent of earlier calls. scipy is imported where it is us
 
 from __future__ import annotations
 
+from ksched.common.randomness import resampling_generator as generator
 from ksched.report.statistics.effect_sizes import cliffs_delta, hedges_g, rank_biserial, relative_difference
 from ksched.report.statistics.intervals import (
     BOOTSTRAP_FROM,
@@ -49,7 +50,7 @@ from ksched.report.statistics.paired_tests import holm, permutation_p, t_test_p,
 from ksched.report.statistics.power import PowerNote, detectable_difference, pairs_needed, power, power_note
 from ksched.report.statistics.ranks import RankComparison, average_ranks, compare_ranks, friedman, nemenyi_difference
 from ksched.report.statistics.resampling import Resampled, block_bootstrap, block_length, job_bootstrap
-from ksched.report.statistics.samples import generator, skewness
+from ksched.report.statistics.samples import skewness
 from ksched.report.statistics.stopping import Precision, enough
 
 __all__ = [

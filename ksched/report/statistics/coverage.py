@@ -14,8 +14,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from ksched.common.randomness import resampling_generator
 from ksched.report.statistics.intervals import Method, mean_interval, t_interval
-from ksched.report.statistics.samples import Floats, generator
+from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.stopping import enough
 
 
@@ -59,7 +60,7 @@ def interval_coverage(
     The samples depend on seed, distribution and n alone: all methods see the same ones.
     """
     name = f"{seed}/{distribution.name}/{n}"
-    samples = distribution.draw(generator(name), (rounds, n))
+    samples = distribution.draw(resampling_generator(name), (rounds, n))
     bounds = np.array(
         [mean_interval(d, key=f"{name}/{i}", resamples=RESAMPLES, method=method)[:2] for i, d in enumerate(samples)]
     )
@@ -72,7 +73,7 @@ def stopping_coverage(
 ) -> tuple[float, float]:
     """(share of intervals at the stop that contain the mean, mean number of values at the stop)."""
     width = 2 * 1.96 * distribution.sd / math.sqrt(STOP_AT)
-    sequences = distribution.draw(generator(f"{seed}/{distribution.name}/stop"), (rounds, CAP))
+    sequences = distribution.draw(resampling_generator(f"{seed}/{distribution.name}/stop"), (rounds, CAP))
     covered, lengths = 0, 0
     for sequence in sequences:
         n = next(n for n in range(least, CAP + 1) if enough(sequence[:n], width, least=least, most=CAP))

@@ -20,7 +20,8 @@ from typing import Literal
 import numpy as np
 import numpy.typing as npt
 
-from ksched.report.statistics.samples import Floats, generator, sample, standard_error
+from ksched.common.randomness import resampling_generator
+from ksched.report.statistics.samples import Floats, sample, standard_error
 
 CONFIDENCE = 0.95
 BOOTSTRAP_FROM = 30
@@ -88,7 +89,9 @@ def studentised_interval(
     if tail < 1:
         raise ValueError(f"{resamples} resamples have no {(1 - confidence) / 2:.3g} quantile: draw more")
     mean, error = float(np.mean(d)), standard_error(d)
-    t = np.sort(np.concatenate([_t_statistics(drawn, mean) for drawn in _resamples(d, generator(key), resamples)]))
+    t = np.sort(
+        np.concatenate([_t_statistics(drawn, mean) for drawn in _resamples(d, resampling_generator(key), resamples)])
+    )
     return mean - float(t[resamples - tail]) * error, mean - float(t[tail - 1]) * error
 
 
@@ -132,7 +135,7 @@ def bca_interval(
     )
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", stats.DegenerateDataWarning)
-        found = bootstrap(method="BCa", rng=generator(key)).confidence_interval
+        found = bootstrap(method="BCa", rng=resampling_generator(key)).confidence_interval
         if not (math.isfinite(found.low) and math.isfinite(found.high)):
-            found = bootstrap(method="percentile", rng=generator(key)).confidence_interval
+            found = bootstrap(method="percentile", rng=resampling_generator(key)).confidence_interval
     return float(found.low), float(found.high)

@@ -16,7 +16,8 @@ from functools import cache
 import numpy as np
 import numpy.typing as npt
 
-from ksched.report.statistics.samples import Floats, generator, sample, standard_error
+from ksched.common.randomness import resampling_generator
+from ksched.report.statistics.samples import Floats, sample, standard_error
 
 MOST_EXACT = 13
 """Up to so many nonzero differences all assignments of signs are enumerated."""
@@ -52,7 +53,7 @@ def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = 
     if len(d) <= MOST_EXACT:
         sums = 2 * (_all_signs(len(d)) @ size) - size.sum()
         return float(np.mean(np.abs(sums) >= extreme))
-    rng = generator(f"{key}\0signs")
+    rng = resampling_generator(f"{key}\0signs")
     rows = max(1, _BATCH // len(d))
     hits = 0
     for start in range(0, signings, rows):

@@ -23,8 +23,9 @@ from typing import Literal, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from ksched.common.randomness import resampling_generator
 from ksched.report.statistics.intervals import CONFIDENCE, RESAMPLES
-from ksched.report.statistics.samples import Floats, generator, sample
+from ksched.report.statistics.samples import Floats, sample
 
 Statistic = Callable[[Floats], float]
 Indices = npt.NDArray[np.int64]
@@ -69,7 +70,7 @@ def block_bootstrap(
         raise ValueError(f"{len(rows)} rows have no room for {FEWEST_BLOCKS} blocks of {length}")
     if kind not in ("circular", "moving"):
         raise ValueError(f"no blocks of kind {kind!r}: there are circular, moving")
-    drawn = _block_indices(len(rows), length, kind, generator(key), resamples)
+    drawn = _block_indices(len(rows), length, kind, resampling_generator(key), resamples)
     return _percentiles(rows, statistic, drawn, confidence, f"{kind} blocks of {length}")
 
 
@@ -95,7 +96,7 @@ def job_bootstrap(
     _, job_of_row, sizes = np.unique(names, return_inverse=True, return_counts=True)
     if len(sizes) < 2:
         raise ValueError("one job cannot be resampled: needs at least two")
-    drawn = _job_indices(job_of_row, sizes, generator(key), resamples)
+    drawn = _job_indices(job_of_row, sizes, resampling_generator(key), resamples)
     return _percentiles(rows, statistic, drawn, confidence, f"{len(sizes)} jobs")
 
 

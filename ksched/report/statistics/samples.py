@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import math
 
 import numpy as np
@@ -59,10 +58,3 @@ def skewness(d: Floats) -> float:
 def standard_error(d: Floats) -> float:
     """Of the mean; NaN below two values."""
     return float(np.std(d, ddof=1)) / math.sqrt(len(d)) if len(d) > 1 else math.nan
-
-
-# Random streams by name: what is drawn depends on the name alone.
-def generator(key: str) -> np.random.Generator:
-    """A counter-based generator (Philox; Salmon et al. 2011) whose stream depends on ``key`` alone."""
-    digest = hashlib.sha256(key.encode()).digest()
-    return np.random.Generator(np.random.Philox(key=int.from_bytes(digest[:16], "little")))

@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
+from ksched.common.times import format_timestamp
 from ksched.objects.machinery.quantity import Quantity
 from ksched.serve.schema import (
     ANY,
@@ -254,7 +255,7 @@ def _time(text: str, *, micro: bool) -> str:
             f'parsing time {json.dumps(text)} as "{layout}": cannot parse {json.dumps(rest)} as "{expected}"'
         ) from None
     moment = moment.astimezone(UTC)
-    return moment.strftime("%Y-%m-%dT%H:%M:%S.%fZ" if micro else "%Y-%m-%dT%H:%M:%SZ")
+    return format_timestamp(moment, micro=micro)
 
 
 def _unparsed(text: str, layout: str) -> tuple[str, str]:

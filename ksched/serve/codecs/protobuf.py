@@ -15,6 +15,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Any
 
+from ksched.common.times import format_timestamp
 from ksched.serve import schema
 from ksched.serve.codecs.encoding import encode
 from ksched.serve.schema import STRUCT
@@ -128,7 +129,7 @@ def _time(parts: dict[int, Any], *, micro: bool = False) -> str | None:
     if not parts:
         return None
     moment = _EPOCH + timedelta(seconds=seconds, microseconds=parts.get(2, 0) // 1000)
-    return moment.strftime("%Y-%m-%dT%H:%M:%S.%fZ" if micro else "%Y-%m-%dT%H:%M:%SZ")
+    return format_timestamp(moment, micro=micro)
 
 
 def _int_or_string(parts: dict[int, Any]) -> int | str:

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from ksched.cluster.apiserver import errors
+from ksched.common.times import format_timestamp
 from ksched.objects.core.configuration import ServiceAccount
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.serve.backend import Backend
@@ -44,7 +45,7 @@ async def issue(backend: Backend, namespace: str | None, name: str, request: Req
         "iss": _ISSUER,
         "sub": f"system:serviceaccount:{namespace}:{name}",
     }
-    status = {"token": _jwt(claims), "expirationTimestamp": expires.strftime("%Y-%m-%dT%H:%M:%SZ")}
+    status = {"token": _jwt(claims), "expirationTimestamp": format_timestamp(expires)}
     metadata = {"name": name, "namespace": namespace, "creationTimestamp": now}
     answer = {"kind": "TokenRequest", "apiVersion": _VERSION, "metadata": metadata, "spec": spec, "status": status}
     return Response(201, encode(answer, _REQUEST), warnings=warnings)

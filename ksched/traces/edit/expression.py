@@ -20,12 +20,13 @@ from typing import Any
 
 import numpy as np
 
+from ksched.common.times import parse_duration
 from ksched.errors import InputError, nearest
 
 _TOKEN = re.compile(r"""\s*(?:'([^']*)'|"([^"]*)"|(<=|>=|==|!=|=|<|>|~|\(|\)|\[|\]|,)|([^\s'"()\[\],<>=!~]+))""")
 _NUMBER = re.compile(r"([-+]?\d+(?:\.\d+)?(?:e[-+]?\d+)?)\s*([a-z]*)", re.IGNORECASE)
 _UNITS = {
-    "": 1, "k": 1e3, "s": 1, "min": 60, "m": 60, "h": 3600, "d": 86_400,
+    "": 1, "k": 1e3,
     "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40,
     "mb": 1e6, "gb": 1e9, "tb": 1e12,
 }  # fmt: skip
@@ -161,9 +162,12 @@ class _Reader:
     def _number(self, name: str) -> float:
         text = self._value()
         found = _NUMBER.fullmatch(text.strip())
-        if found is None or found[2].lower() not in _UNITS:
-            raise InputError(f"{name} is a number, {text!r} is not", hint="for example 16, 2h or 64GiB")
-        return float(found[1]) * _UNITS[found[2].lower()]
+        if found is not None and found[2].lower() in _UNITS:
+            return float(found[1]) * _UNITS[found[2].lower()]
+        try:
+            return parse_duration(text.removeprefix("-")) / (-1e9 if text.startswith("-") else 1e9)
+        except ValueError:
+            raise InputError(f"{name} is a number, {text!r} is not", hint="for example 16, 2h or 64GiB") from None
 
 
 def _any(values: Array, test: Callable[[str], bool]) -> Array:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
+from contextlib import suppress
 
 import numpy as np
 import pyarrow as pa
 
+from ksched.common.times import parse_duration
 from ksched.errors import InputError
-from ksched.traces.build import US_PER_S
 from ksched.traces.edit.tables import (
     POD_TIMES,
     WORKLOAD_TIMES,
@@ -24,8 +24,6 @@ from ksched.traces.edit.tables import (
 from ksched.traces.schema import Manifest, Quality
 from ksched.traces.trace import column, valid
 
-_UNITS = {"": 1, "s": 1, "m": 60, "min": 60, "h": 3600, "d": 86_400, "w": 604_800}
-_PART = re.compile(r"(\d+(?:\.\d+)?) *(s|min|m|h|d|w|)(?= *\d| *$)")
 FIRST = "first"
 ENDLESS = 2**62
 
@@ -90,10 +88,8 @@ def _machines(tables: Tables, begin: int, end: int) -> Tables:
 
 def _time(text: str, manifest: Manifest) -> int:
     """Microseconds since the trace's zero of a time since then (``2h``, ``1d12h``, ``90``) or of a date."""
-    written = text.strip().lower()
-    parts = _PART.findall(written)
-    if parts and _PART.sub("", written).strip() == "":
-        return round(sum(float(number) * _UNITS[unit] for number, unit in parts) * US_PER_S)
+    with suppress(ValueError):
+        return round(parse_duration(text, bare_seconds=True), -3) // 1000
     import pandas as pd  # here, because every run imports this module and few name a date
 
     try:

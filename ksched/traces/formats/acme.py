@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from ksched.common.csv_files import NUMBER, TEXT, ZONED_TIME, read_plain
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, ZONED_TIME, read_plain
 from ksched.traces.formats.raw_files import variant_path
 from ksched.traces.jobs import from_jobs
 from ksched.traces.schema import SourceFile

@@ -23,10 +23,10 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.alibaba_2018 import is_time, started
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, beside, first_cell, read_plain
-from ksched.traces.formats.raw_files import variant_path
+from ksched.traces.formats.raw_files import beside, first_cell, variant_path
 from ksched.traces.jobs import from_jobs
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace

@@ -19,8 +19,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, read_plain
 from ksched.traces.formats.raw_files import variant_path
 from ksched.traces.jobs import from_jobs
 from ksched.traces.load import concurrency

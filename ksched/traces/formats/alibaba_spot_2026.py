@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pyarrow.compute as pc
 
+from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, beside, read_plain
-from ksched.traces.formats.raw_files import variant_path
+from ksched.traces.formats.raw_files import beside, variant_path
 from ksched.traces.jobs import from_jobs
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace

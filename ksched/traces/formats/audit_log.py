@@ -16,12 +16,13 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.manifests import parse
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.kube_objects import PodTable, seconds, workload_of
-from ksched.traces.formats.raw_files import opened, stem
+from ksched.traces.formats.raw_files import stem
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 

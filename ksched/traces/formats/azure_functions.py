@@ -20,11 +20,10 @@ import numpy as np
 import pandas as pd
 
 from ksched.errors import InputError
-from ksched.traces.csv_text import read_csv
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.raw_files import marked, stem
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, Rows, read_csv
 from ksched.traces.schema import Quality, SourceFile
 from ksched.traces.trace import Trace
 

@@ -15,9 +15,9 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, read_plain
 from ksched.traces.formats.raw_files import named_files, variant_path
 from ksched.traces.jobs import from_jobs
 from ksched.traces.schema import SourceFile

@@ -20,11 +20,12 @@ from typing import Any
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.traces.build import table_of
 from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.gpu_job_lists import gpu_trace
-from ksched.traces.formats.raw_files import named_files, opened, variant_path
+from ksched.traces.formats.raw_files import named_files, variant_path
 from ksched.traces.schema import PROFILES
 from ksched.traces.trace import Trace
 

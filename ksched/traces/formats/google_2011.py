@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pandas as pd
 
+from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.event_log import (
@@ -35,7 +36,6 @@ from ksched.traces.formats.event_log import (
     read_attempts,
     trace_of_attempts,
 )
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, read_plain
 from ksched.traces.schema import EndState, SourceFile
 from ksched.traces.trace import Trace
 

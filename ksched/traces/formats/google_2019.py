@@ -25,8 +25,8 @@ import pyarrow as pa
 import pyarrow.json
 import pyarrow.parquet as pq
 
+from ksched.common.csv_files import opened
 from ksched.errors import InputError
-from ksched.traces.csv_text import read_csv
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.event_log import (
     ADD,
@@ -48,8 +48,8 @@ from ksched.traces.formats.event_log import (
     read_attempts,
     trace_of_attempts,
 )
-from ksched.traces.formats.raw_files import opened
 from ksched.traces.jobs import from_jobs
+from ksched.traces.rows import read_csv
 from ksched.traces.schema import EndState, SourceFile
 from ksched.traces.trace import Trace
 

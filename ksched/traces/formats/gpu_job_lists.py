@@ -8,13 +8,13 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.common.csv_files import column_key, opened
 from ksched.errors import InputError
-from ksched.traces.csv_text import read_csv
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.gangs import spread
-from ksched.traces.formats.raw_files import named_files, opened, stem, variant_path
+from ksched.traces.formats.raw_files import named_files, stem, variant_path
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Rows, column_key
+from ksched.traces.rows import Rows, read_csv
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 

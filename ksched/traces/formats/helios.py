@@ -17,12 +17,11 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from ksched.traces.csv_text import read_csv
+from ksched.common.csv_files import NUMBER, TEXT, TIME, read_plain
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, TIME, beside, read_plain
-from ksched.traces.formats.raw_files import variant_path
+from ksched.traces.formats.raw_files import beside, variant_path
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Array
+from ksched.traces.rows import Array, read_csv
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 

@@ -28,9 +28,8 @@ import pyarrow.compute as pc
 
 from ksched.errors import InputError, nearest
 from ksched.traces.build import MAX_US, US_PER_S, masked, seconds_to_us, table_of
-from ksched.traces.csv_text import read_csv
 from ksched.traces.formats import TraceFormat
-from ksched.traces.rows import Rows
+from ksched.traces.rows import Rows, read_csv
 from ksched.traces.schema import NODES, PODS, WORKLOADS, EndState, Manifest, Quality, WorkloadKind
 from ksched.traces.trace import Trace
 

@@ -21,10 +21,10 @@ from typing import Any
 
 import pyarrow as pa
 
+from ksched.common.csv_files import NUMBER, TEXT, opened, read_plain
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.plain_csv import NUMBER, TEXT, beside, read_plain
-from ksched.traces.formats.raw_files import opened, variant_path
+from ksched.traces.formats.raw_files import beside, variant_path
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import Array
 from ksched.traces.schema import SourceFile

@@ -13,12 +13,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.objects.core.pod import Pod, PodSpec
 from ksched.objects.manifests import parse
 from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.kube_objects import PodTable
-from ksched.traces.formats.raw_files import named_files, opened, variant_path
+from ksched.traces.formats.raw_files import named_files, variant_path
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 

@@ -23,10 +23,11 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.common.csv_files import read_numbers
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.gangs import spread
-from ksched.traces.formats.raw_files import located, named_files, numbers, variant_path
+from ksched.traces.formats.raw_files import located, named_files, variant_path
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
@@ -51,7 +52,7 @@ def _read(data: Path, variant: str) -> Trace:
     if together and not (together.isdecimal() and int(together)):
         raise InputError(f"{together!r} is no number of processors", where=variant, hint=f"write {name}@8")
     path = variant_path(_variants(data), name, data)
-    frame, lines, comments = numbers(path, FIELDS, comment=";", separator=r"\s+")
+    frame, lines, comments = read_numbers(path, FIELDS, comment=";", separator=r"\s+")
     frame["line"] = lines
     header = _header(comments)
     drops: Counter[str] = Counter()

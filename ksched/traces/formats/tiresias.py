@@ -10,10 +10,10 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from ksched.traces.csv_text import read_csv
 from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.gpu_job_lists import GPUS_PER_NODE, csv_files, gpu_trace, texts
 from ksched.traces.formats.raw_files import variant_path
+from ksched.traces.rows import read_csv
 from ksched.traces.trace import Trace
 
 JOBS = ("job_id", "num_gpu", "submit_time", "model_name", "duration")

@@ -11,10 +11,11 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.usual_columns import UNITS, Taken
-from ksched.traces.rows import Array, Rows, column_key
+from ksched.traces.rows import Array, Rows
 
 _WITH_UNIT = re.compile(r"([-+]?[\d.]+(?:e[-+]?\d+)?)\s*([a-zµ%]+)", re.IGNORECASE)
 _CLOCK = re.compile(r"(?:(\d+)(?:-| days? ,? ?|d ))?(\d+):(\d\d)(?::(\d\d(?:\.\d+)?))?")

@@ -11,9 +11,9 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from ksched.common.csv_files import column_key
 from ksched.errors import InputError
-from ksched.traces.csv_text import read_csv
-from ksched.traces.rows import Rows, column_key
+from ksched.traces.rows import Rows, read_csv
 from ksched.traces.schema import SourceFile
 
 Table: TypeAlias = pd.DataFrame | pa.Table | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str

@@ -7,8 +7,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Literal
 
+from ksched.common.csv_files import column_key
 from ksched.errors import InputError, nearest
-from ksched.traces.rows import Rows, column_key
+from ksched.traces.rows import Rows
 
 Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration"]
 

@@ -10,8 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 import numpy as np
-from pydantic import Field
+from pydantic import field_validator
 
+from ksched.common.times import parse_go_duration
 from ksched.framework import (
     DEFAULT_FEATURES,
     Action,
@@ -42,7 +43,6 @@ from ksched_plugins.kubernetes.pod_claims import ClaimProblem, claims_of
 from ksched_plugins.plugin_args import PluginArgs
 
 _STATE = "DynamicResources"
-_DURATION = r"^(\d+(\.\d+)?(ns|us|µs|ms|s|m|h))+$"
 _NONE_LEFT = "cannot allocate all claims"
 _ALTERNATIVES = 8
 """What the first alternative of a request is worth (upstream: FirstAvailableDeviceRequestMaxSize)."""
@@ -73,8 +73,14 @@ class _State:
 class DynamicResourcesArgs(PluginArgs):
     """``filterTimeout`` and ``bindingTimeout`` have no effect: searches take no virtual time, drivers none to bind."""
 
-    filter_timeout: str = Field(default="10s", pattern=_DURATION)
-    binding_timeout: str = Field(default="10m0s", pattern=_DURATION)
+    filter_timeout: str = "10s"
+    binding_timeout: str = "10m0s"
+
+    @field_validator("filter_timeout", "binding_timeout")
+    @classmethod
+    def _check_duration(cls, text: str) -> str:
+        parse_go_duration(text)
+        return text
 
 
 class DynamicResources:

@@ -10,7 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ksched.framework import Cycle, chance
+from ksched.common import randomness
+from ksched.framework import Cycle
 
 from .build import pod, table_of
 
@@ -20,15 +21,15 @@ N = 1 << 16
 @given(st.integers(0, 2**64 - 1), st.lists(st.integers(-(2**63), 2**63 - 1), min_size=1, max_size=8))
 @settings(max_examples=200, deadline=None, derandomize=True)
 def test_one_draw_equals_the_same_draw_in_an_array(state: int, counters: list[int]) -> None:
-    drawn = chance.draw(state, np.array(counters))
+    drawn = randomness.draw(state, np.array(counters))
     assert drawn.dtype == np.uint64
-    assert drawn.tolist() == [chance.draw(state, counter) for counter in counters]
+    assert drawn.tolist() == [randomness.draw(state, counter) for counter in counters]
     assert all(0 <= draw < 2**64 for draw in drawn.tolist())
 
 
 def test_draws_are_known_values() -> None:
     """SplitMix64 from seed 0 begins 0xe220a8397b1dcdaf (its authors' reference)."""
-    assert chance.draw(0, 0) == 0xE220A8397B1DCDAF
+    assert randomness.draw(0, 0) == 0xE220A8397B1DCDAF
 
 
 KEYS = [
@@ -46,8 +47,8 @@ KEYS = [
 @pytest.mark.parametrize(("sentence", "parts"), KEYS, ids=[r[0] for r in KEYS])
 def test_draws_of_another_key_are_others(sentence: str, parts: tuple) -> None:
     counters = np.arange(1000)
-    one = chance.draw(chance.key(1, "P", "w", 0, 0, 1), counters)
-    other = chance.draw(chance.key(*parts), counters)
+    one = randomness.draw(randomness.key(1, "P", "w", 0, 0, 1), counters)
+    other = randomness.draw(randomness.key(*parts), counters)
     assert not np.isin(one, other).any()
     agreeing_bits = np.unpackbits((~(one ^ other)).view(np.uint8)).mean()
     assert 0.48 < agreeing_bits < 0.52
@@ -56,11 +57,13 @@ def test_draws_of_another_key_are_others(sentence: str, parts: tuple) -> None:
 @pytest.mark.parametrize("stream", ["counters", "attempts", "workloads"])
 def test_draws_are_uniform(stream: str) -> None:
     if stream == "counters":
-        draws = chance.draw(chance.key(7), np.arange(N))
+        draws = randomness.draw(randomness.key(7), np.arange(N))
     elif stream == "attempts":
-        draws = np.array([chance.draw(chance.key(7, "P", "w", 0, 0, i), 0) for i in range(N // 8)], dtype=np.uint64)
+        draws = np.array(
+            [randomness.draw(randomness.key(7, "P", "w", 0, 0, i), 0) for i in range(N // 8)], dtype=np.uint64
+        )
     else:
-        draws = np.array([chance.draw(chance.key(7, "P", f"w{i}"), 0) for i in range(N // 8)], dtype=np.uint64)
+        draws = np.array([randomness.draw(randomness.key(7, "P", f"w{i}"), 0) for i in range(N // 8)], dtype=np.uint64)
     n = len(draws)
     bits = np.unpackbits(draws.view(np.uint8)).reshape(n, 64).mean(axis=0)
     assert (abs(bits - 0.5) < 5 * 0.5 / np.sqrt(n)).all(), "every bit is set half the time"
@@ -91,11 +94,11 @@ def test_a_cycle_draws_by_seed_plugin_workload_index_and_attempt() -> None:
 
 
 def test_draws_do_not_depend_on_the_hash_seed() -> None:
-    code = "from ksched.framework import chance; print(chance.draw(chance.key(3, 'P', 'ns/w'), 5))"
+    code = "from ksched.common import randomness; print(randomness.draw(randomness.key(3, 'P', 'ns/w'), 5))"
     outputs = {
         subprocess.run(
             [sys.executable, "-c", code], env={"PYTHONHASHSEED": seed}, capture_output=True, text=True, check=True
         ).stdout
         for seed in ("0", "123")
     }
-    assert outputs == {f"{chance.draw(chance.key(3, 'P', 'ns/w'), 5)}\n"}
+    assert outputs == {f"{randomness.draw(randomness.key(3, 'P', 'ns/w'), 5)}\n"}

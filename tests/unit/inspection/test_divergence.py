@@ -10,7 +10,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from ksched.inspection import divergence
-from ksched.inspection.divergence import divergences, first_difference, first_divergence
+from ksched.inspection.divergence import divergences, first_difference
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import find_run
 from tests.unit.experiments.recorded import POLICIES, record
@@ -66,7 +66,6 @@ def test_policies_that_choose_alike_never_part(results: Path) -> None:
     assert (found["decision"], found["pod"], found["rows"]) == (None, None, [])
     assert found["decisions"] == [len(decisions(results, "same"))] * 2
     runs = [find_run(results, axes={"policy": policy}) for policy in ("again", "same")]
-    assert first_divergence(*runs) is None
 
 
 def test_the_file_is_kept_until_other_runs_are_there(results: Path, monkeypatch: pytest.MonkeyPatch) -> None:

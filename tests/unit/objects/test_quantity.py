@@ -122,9 +122,6 @@ def test_decimal_quantities_beyond_int64_keep_their_value():
     big = Quantity.parse("18446744073709551616")
     assert big == Quantity.parse("1.8446744073709551616e19")
     assert big > Quantity.parse("9223372036854775807")
-    assert not big.fits_int64()
-    assert Quantity.parse("9223372036854775807").fits_int64()
-    assert not Quantity.parse("9223372036854775807").fits_int64(milli=True)
 
 
 CANONICAL = [

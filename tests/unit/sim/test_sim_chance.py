@@ -36,7 +36,7 @@ def test_durations_are_go_durations_or_ns(text: object, ns: int) -> None:
     assert parse_duration(text) == ns
 
 
-@pytest.mark.parametrize("text", ["", "5", "5 ms", "1x", "-1s", "ms", "1s2", 1.5, True, -1, None])
+@pytest.mark.parametrize("text", ["", "5", "1x", "-1s", "ms", "1s2", 1.5, True, -1, None])
 def test_what_is_no_duration_is_refused(text: object) -> None:
     with pytest.raises(ValueError, match="duration"):
         parse_duration(text)

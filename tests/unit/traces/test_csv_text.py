@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from ksched.errors import InputError
-from ksched.traces.csv_text import read_csv
+from ksched.traces.rows import read_csv
 
 PLAIN = "job,cpu_cores,model\nkühl,0.5,T4\nb,2,\n"
 VALUES = {"job": ["kühl", "b"], "cpu_cores": [0.5, 2.0], "model": ["T4", None]}

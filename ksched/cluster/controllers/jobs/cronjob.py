@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, NamedTuple, Protocol
@@ -14,6 +13,7 @@ from ksched.cluster.controllers.common.events import NORMAL, WARNING, reference_
 from ksched.cluster.controllers.common.pods import controller_reference, referred
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
 from ksched.cluster.controllers.jobs.tracking import COMPLETE, JOB_FAILED, finished_condition
+from ksched.common.times import format_timestamp, parse_go_duration
 from ksched.objects.apis.batch import CronJob, Job
 from ksched.objects.apis.cron import Schedule, parse_schedule
 from ksched.objects.machinery.meta import ObjectMeta, ObjectReference
@@ -21,8 +21,6 @@ from ksched.sim.kernel import MILLISECOND
 
 # When a CronJob's timetable comes due (github.com/robfig/cron v3).
 _EVERY = "@every "
-_PARTS = re.compile(r"(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)")
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 _YEARS = 5
 
 
@@ -44,7 +42,7 @@ def parse_timetable(text: str, zone: str | None = None) -> Timetable:
         prefix, _, text = text.partition(" ")
         zone = prefix.partition("=")[2]
     if schedule is None:
-        return _Interval(_seconds(text.strip().removeprefix(_EVERY)))
+        return _Interval(abs(parse_go_duration(text.strip().removeprefix(_EVERY), signed=True)) / 1e9)
     return _Calendar(schedule, load_zone(zone))
 
 
@@ -100,11 +98,6 @@ class _Calendar(NamedTuple):
     def _fits_day(self, time: datetime) -> bool:
         fits = time.day in self.schedule.days, time.isoweekday() % 7 in self.schedule.weekdays
         return any(fits) if self.schedule.either else all(fits)
-
-
-def _seconds(text: str) -> float:
-    """A duration as Go writes it, such as ``1h30m``."""
-    return sum(float(number) * _UNITS[unit] for number, unit in _PARTS.findall(text))
 
 
 SCHEDULED_FOR = "batch.kubernetes.io/cronjob-scheduled-timestamp"
@@ -279,7 +272,7 @@ class CronJobController:
             created = yield from self._create(sync, due)
             if created is None:
                 return
-            sync.set(active=(*sync.active, reference_to(created)), last_schedule_time=_text(due))
+            sync.set(active=(*sync.active, reference_to(created)), last_schedule_time=format_timestamp(due))
         self._wait_for_next(sync.cron_job, timetable)
 
     def _may_start(self, sync: _Sync, due: datetime) -> bool:
@@ -289,7 +282,9 @@ class CronJobController:
             message = f"Missed scheduled time to start a job: {due.strftime('%a, %d %b %Y %H:%M:%S UTC')}"
             self._report(sync, "MissSchedule", message, WARNING)
             return False
-        if any(known.name == name for known in sync.active) or sync.cron_job.status.last_schedule_time == _text(due):
+        if any(
+            known.name == name for known in sync.active
+        ) or sync.cron_job.status.last_schedule_time == format_timestamp(due):
             return False
         if spec.concurrency_policy == "Forbid" and sync.active:
             message = "Not starting job because prior execution is running and concurrency policy is Forbid"
@@ -309,7 +304,7 @@ class CronJobController:
         """The new Job; None if there is one by its name that is not ours or known already."""
         cron_job = sync.cron_job
         template = cron_job.spec.job_template
-        scheduled = _text(due.astimezone(load_zone(cron_job.spec.time_zone)))
+        scheduled = format_timestamp(due.astimezone(load_zone(cron_job.spec.time_zone)))
         meta = ObjectMeta(
             name=_job_name(cron_job, due),
             namespace=cron_job.namespace,
@@ -383,7 +378,3 @@ def _last_start(cron_job: CronJob) -> datetime:
 def _job_name(cron_job: CronJob, due: datetime) -> str:
     """The same for the same time, so that no Job is made twice."""
     return f"{cron_job.name}-{int(due.timestamp()) // 60}"
-
-
-def _text(moment: datetime) -> str:
-    return moment.replace(microsecond=0).isoformat().replace("+00:00", "Z")

@@ -15,11 +15,12 @@ from typing import Annotated, Any, Final, Literal, NamedTuple, Protocol
 from pydantic import BeforeValidator, Field
 
 from ksched.common.options import Options
+from ksched.common.times import parse_duration
 from ksched.documents import load_documents, validated
 from ksched.errors import InputError
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.machinery.quantity import Quantity
-from ksched.sim.delays import Duration, parse_duration
+from ksched.sim.delays import Duration
 
 
 # What containers use: how their runtime learns of it, and who else wants to know.

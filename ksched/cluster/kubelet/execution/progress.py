@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from hashlib import blake2b
 from typing import Any
 
 from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
 from ksched.common.options import Options
+from ksched.common.randomness import keyed_bits
 from ksched.objects import Pod
 from ksched.objects.wellknown import QUEUE_LABEL, WORKLOAD_ANNOTATION
 from ksched.sim.delays import Duration
@@ -50,8 +50,7 @@ class Checkpoints(Options):
         if self.share == 1:
             return True
         name = meta.annotations.get(WORKLOAD_ANNOTATION, pod.key)
-        drawn = blake2b(f"{seed}/checkpoints/{self.every}/{name}".encode(), digest_size=7).digest()
-        return int.from_bytes(drawn) < self.share * (1 << 56)
+        return keyed_bits(seed, "checkpoints", self.every, name, size=7) < self.share * (1 << 56)
 
 
 Work = tuple[str, int]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import math
 from bisect import bisect_right
 from collections.abc import Callable
@@ -17,6 +16,7 @@ from ksched.cluster.kubelet.config import Amount
 from ksched.cluster.kubelet.runtime.cri import Image, Layer
 from ksched.cluster.priorities import KUBELET
 from ksched.common.options import Options
+from ksched.common.randomness import keyed_uniform
 from ksched.sim.fair_share import UNLIMITED, FairShare, Transfer
 from ksched.sim.kernel import Kernel
 
@@ -56,12 +56,6 @@ class ImagesConfig(Options):
     )
 
 
-def share(*what: object) -> float:
-    """A number above 0 and below 1 that is drawn for ``what``, by hash."""
-    digest = hashlib.blake2b("/".join(map(str, what)).encode(), digest_size=8).digest()
-    return (int.from_bytes(digest, "big") + 0.5) / 2**64
-
-
 class Catalog:
     """The images of one run."""
 
@@ -76,13 +70,13 @@ class Catalog:
 
     def name_for(self, workload: str) -> str:
         """The image of a trace's workload."""
-        number = bisect_right(self._until, share(self._seed, "workload", workload))
+        number = bisect_right(self._until, keyed_uniform(self._seed, "workload", workload))
         return f"registry.local/image-{min(number, len(self._until) - 1):04}:v1"
 
     def _image(self, name: str) -> Image:
         config = self._config
-        base = int(share(self._seed, "base", name) * config.bases)
-        deviations = _STANDARD.inv_cdf(share(self._seed, "size", name))
+        base = int(keyed_uniform(self._seed, "base", name) * config.bases)
+        deviations = _STANDARD.inv_cdf(keyed_uniform(self._seed, "size", name))
         size = config.median * math.exp(config.sigma * deviations)
         of_base = config.median // 5
         own = max(size - of_base, 1)

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 from scipy import stats
 
+from ksched.common.randomness import resampling_generator
 from ksched.report.statistics import coverage
 from ksched.report.statistics.coverage import DISTRIBUTIONS, SIZES, interval_coverage, stopping_coverage
 from ksched.report.statistics.intervals import Method
-from ksched.report.statistics.samples import generator
 
 NORMAL, SKEWED, HEAVY = DISTRIBUTIONS
 DOCUMENT = Path(__file__).resolve().parents[4] / "docs" / "background" / "statistics.md"
@@ -56,7 +56,7 @@ def test_the_sequential_rule_loses_coverage_and_a_minimum_number_of_seeds_limits
 
 def test_the_truth_of_each_distribution_is_right() -> None:
     for distribution in DISTRIBUTIONS:
-        values = distribution.draw(generator("truth"), (1, 400_000))
+        values = distribution.draw(resampling_generator("truth"), (1, 400_000))
         assert float(values.mean()) == pytest.approx(distribution.mean, abs=0.03)
         assert float(values.std()) == pytest.approx(distribution.sd, rel=0.1)
 

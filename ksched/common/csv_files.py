@@ -1,0 +1,315 @@
+"""CSV input, plain or gzipped.
+
+:func:`read_text` reads tables saved by people, spreadsheets, R or pandas. It detects the separator, the encoding and
+the header row, and keeps line numbers for errors. For large machine-written files with known columns,
+:func:`read_plain` streams typed columns and :func:`read_numbers` reads numeric logs with comments.
+"""
+
+from __future__ import annotations
+
+import csv
+import gzip
+import io
+import json
+import re
+import zlib
+from array import array
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from itertools import chain, islice
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.errors import InputError, nearest
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+Array = np.ndarray[Any, np.dtype[Any]]
+
+SEPARATORS = (",", ";", "\t", "|")
+HEADER_WITHIN = 50
+"""Lines of the file among which the header is looked for."""
+BATCH = 1 << 11
+SIGNATURES = {
+    b"PK\x03\x04": "an Excel workbook (.xlsx) or another zip archive",
+    b"\xd0\xcf\x11\xe0": "an Excel workbook (.xls)",
+    b"PAR1": "a Parquet file",
+}
+POINTER = b"version https://git-lfs"
+TEXT, NUMBER, TIME, ZONED_TIME = pa.utf8(), pa.float64(), pa.timestamp("s"), pa.timestamp("s", "UTC")
+NULLS = ["", "NA", "N/A", "NaN", "nan", "None", "null", "NULL"]
+CUT = ("Truncated compressed stream", "zlib inflate failed", "gzip")
+LINE_END = b"\n"
+END = "\x03"
+"""A sentinel last line: a row that contains it has an unclosed quote."""
+
+
+class TextTable(NamedTuple):
+    """Text columns and their original names, both by :func:`column_key`, with the first line of each row."""
+
+    columns: dict[str, pa.Array]
+    names: dict[str, str]
+    lines: Array
+    separator: str
+    blank_lines: int
+
+
+def read_text(
+    path: Path, required: Sequence[str], *, usual: Collection[str] = (), encoding: str | None = None
+) -> TextTable:
+    """Read all columns of a CSV file as text. The table may have no rows.
+
+    Args:
+        path: The file.
+        required: Columns that the header must have.
+        usual: Column keys that identify the header row if none are required.
+        encoding: A legacy code page, which cannot be detected.
+
+    Raises:
+        InputError: The file is unreadable or not CSV, lacks a column, or has a row of the wrong width.
+    """
+    try:
+        with opened(path) as file:
+            start = file.read(4)
+            for signature, kind in SIGNATURES.items():
+                if start.startswith(signature):
+                    raise InputError(f"is {kind}, not CSV text", where=str(path), hint="save the table as CSV UTF-8")
+            file.seek(0)
+            with io.TextIOWrapper(file, encoding=encoding or json.detect_encoding(start), newline="") as lines:
+                return _read(path, lines, required, usual)
+    except csv.Error as error:
+        raise InputError(f"not CSV: {error}", where=str(path)) from None
+    except UnicodeError as error:
+        raise _not_text(path, error) from None
+
+
+def _not_text(path: Path, error: UnicodeError) -> InputError:
+    """Locate the first undecodable byte. Decoding is chunked, so this reads the file again."""
+    place, text = str(path), f"not text: {error}"
+    with opened(path) as file:
+        data = file.read()
+    try:
+        data.decode("utf-8")
+    except UnicodeDecodeError as first:
+        text = f"not UTF-8 text: byte {first.start} is {data[first.start]:#x}"
+        place = f"{path}:{data.count(LINE_END, 0, first.start) + 1}"
+    hint = "save it as CSV UTF-8; spreadsheets on Windows otherwise write the system's code page"
+    return InputError(text, where=place, hint=hint)
+
+
+def _read(path: Path, lines: IO[str], required: Sequence[str], usual: Collection[str]) -> TextTable:
+    head = list(islice(lines, HEADER_WITHIN))
+    separator, above = _layout(head, [column_key(name) for name in required] or usual, exact=bool(required))
+    reader = _reader(chain(head, lines, [END]), separator)
+    for _ in range(above):
+        next(reader)
+    header = next(reader)
+    keys = _header(header, required, f"{path}:{reader.line_num}")
+    if header == [END]:
+        raise InputError("has no rows", where=str(path))
+    names = {key: name.strip().strip("\ufeff") for key, name in zip(keys, header, strict=True)}
+    rows = _rows(reader, len(keys), path)
+    chunks: list[list[pa.Array]] = []
+    starts, blank = array("i"), 0
+    while batch := list(islice(rows, BATCH)):
+        filled = [row for _, row in batch if row]
+        blank += len(batch) - len(filled)
+        starts.extend(line for line, row in batch if row)
+        chunks.append([pa.array(cells, pa.utf8()) for cells in zip(*filled, strict=True)])
+    if not starts:
+        chunks.append([pa.array([], pa.utf8())] * len(keys))
+    parts = zip(*filter(None, chunks), strict=True)
+    columns = {key: _stripped(pa.concat_arrays(part)) for key, part in zip(keys, parts, strict=True) if key}
+    return TextTable(columns, names, np.array(starts), separator, blank)
+
+
+def _rows(reader: Any, width: int, path: Path) -> Iterator[tuple[int, Sequence[str]]]:
+    """Yield the line on which each row begins, and its cells; none for a blank row."""
+    line = reader.line_num + 1
+    try:
+        for row in reader:
+            if row == [END]:
+                return
+            if row and row[-1].endswith(END):
+                break
+            if not "".join(row).strip(" \t\xa0-"):
+                yield line, ()
+            elif len(row) == width:
+                yield line, row
+            elif len(row) > width and not "".join(row[width:]).strip():
+                yield line, row[:width]
+            else:
+                raise InputError(f"{len(row)} cells, the header has {width} columns", where=f"{path}:{line}")
+            line = reader.line_num + 1
+    except csv.Error:
+        pass  # the cell is larger than csv allows, because it goes on to the end of the file
+    raise InputError("a quote is opened and not closed", where=f"{path}:{line}")
+
+
+def _reader(lines: Iterable[str], separator: str) -> Any:
+    return csv.reader(lines, delimiter=separator, skipinitialspace=True)
+
+
+def _layout(head: Sequence[str], known: Collection[str], *, exact: bool) -> tuple[str, int]:
+    """Return the separator and the number of rows above the header: the row with most ``known`` columns.
+
+    Ties go to the longest row, or to the first if ``exact``.
+    """
+    marked = re.fullmatch(r'\ufeff?"?sep=(.)"?[\s,;]*', head[0], re.IGNORECASE) if head else None
+    best, found = (SEPARATORS[0], 0), (0, 0)
+    for separator in marked[1] if marked else SEPARATORS:
+        for above, row in enumerate(_reader(head, separator)):
+            names = {column_key(cell) for cell in row}
+            score = (sum(name in names for name in known), 0 if exact else len(row))
+            if score > found:
+                best, found = (separator, above), score
+    return best
+
+
+def _header(row: Sequence[str], required: Sequence[str], where: str) -> list[str]:
+    keys = [column_key(name) for name in row]
+    for name in required:
+        if column_key(name) not in keys:
+            header = ",".join(row).strip(END) or "empty"
+            words = set(column_key(name).split("_"))
+            others = [cell.strip() for cell, key in zip(row, keys, strict=True) if key not in map(column_key, required)]
+            near = next((o for o in others if set(column_key(o).split("_")) == words), None) or nearest(name, others)
+            hint = (f"is it {near}? " if near else "") + f"expected {','.join(required):.200}"
+            raise InputError(f"column {name} is missing; the header is {header:.200}", where=where, hint=hint)
+    for key, name in zip(keys, row, strict=True):
+        if key and keys.count(key) > 1:
+            raise InputError(f"column {name.strip()} is there twice", where=where)
+    return keys
+
+
+def _stripped(cells: pa.Array) -> pa.Array:
+    cells = pc.utf8_trim(cells, " \t\r\n\xa0\0")
+    return cells if pc.all(pc.string_is_ascii(cells)).as_py() else pc.utf8_normalize(cells, "NFC")
+
+
+def column_key(name: str) -> str:
+    """Normalize a column name's case, spaces, hyphens and underscores between words."""
+    return re.sub(r"[\s_-]+", "_", name.strip().strip("\ufeff")).casefold()
+
+
+def is_zipped(path: Path) -> bool:
+    """Return whether the file is gzipped. Raise InputError for a Git LFS pointer."""
+    with path.open("rb") as file:
+        start = file.read(len(POINTER))
+    if start == POINTER:
+        raise InputError("is a pointer of Git LFS, not the data", where=str(path), hint="fetch it with: git lfs pull")
+    return start.startswith(b"\x1f\x8b")
+
+
+@contextmanager
+def opened(path: Path) -> Iterator[IO[bytes]]:
+    """Open a plain or gzipped file for binary reading, converting read errors to InputError."""
+    try:
+        zipped = is_zipped(path)
+        with path.open("rb") as plain:
+            if not zipped:
+                yield plain
+                return
+            with gzip.open(plain) as file:
+                yield file  # type: ignore[misc]
+    except (EOFError, gzip.BadGzipFile, zlib.error) as error:
+        raise InputError(f"damaged or cut gzip file: {error}", where=str(path), hint="fetch it again") from None
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror or error}", where=str(path)) from None
+
+
+def read_plain(
+    path: Path,
+    columns: Mapping[str, pa.DataType],
+    *,
+    header: bool,
+    wanted: Sequence[str] = (),
+    keep: Callable[[pa.RecordBatch], pa.Array] | None = None,
+) -> pa.Table:
+    """Read typed ``columns`` (name -> :data:`TEXT`, :data:`NUMBER` ...), or the ``wanted`` ones of them.
+
+    Without a ``header`` the file has exactly these columns in this order; with one it may have more, in any. Empty
+    cells are null. ``keep`` filters each batch while streaming, so only the selected rows use memory.
+    Raises InputError for a truncated file, a wrong column count, a missing column or a non-numeric cell.
+    """
+    from pyarrow import csv as arrow_csv
+
+    zipped = is_zipped(path)
+    reading = arrow_csv.ReadOptions(column_names=None if header else list(columns), block_size=1 << 22)
+    converting = arrow_csv.ConvertOptions(
+        column_types=dict(columns),
+        include_columns=list(wanted or columns),
+        null_values=NULLS,
+        strings_can_be_null=True,
+    )
+    try:
+        with pa.input_stream(str(path), compression="gzip" if zipped else None) as stream:
+            if keep is None:
+                table = arrow_csv.read_csv(stream, reading, convert_options=converting)
+            else:
+                batches = arrow_csv.open_csv(stream, reading, convert_options=converting)
+                table = pa.Table.from_batches((batch.filter(keep(batch)) for batch in batches), batches.schema)
+    except KeyError as error:
+        hint = f"expected a header with {', '.join(columns)}"
+        raise InputError(str(error.args[0]), where=str(path), hint=hint) from None
+    except (pa.ArrowException, OSError) as error:
+        text = str(error).splitlines()[0]
+        if any(part in text for part in CUT):
+            raise InputError("damaged or cut gzip file", where=str(path), hint="fetch it again") from None
+        layout = "a header with" if header else "no header and the columns"
+        raise InputError(f"not as expected: {text}", where=str(path), hint=f"{layout} {', '.join(columns)}") from None
+    if not table.num_rows:
+        raise InputError("has no rows" if keep is None else "has no such rows", where=str(path))
+    return table
+
+
+def read_numbers(
+    path: Path, names: Sequence[str], *, comment: str, separator: str
+) -> tuple[pd.DataFrame, Array, list[str]]:
+    """Read a headerless numeric table as (float64 columns, the line of each row, comment lines).
+
+    Extra cells are ignored. Raises InputError for a short or non-numeric row.
+    """
+    import pandas as pd  # slow to import, and runs do not need it
+
+    comments, lines = [], []
+    with opened(path) as file:
+        for number, line in enumerate(file, 1):
+            if line.startswith(comment.encode()):
+                comments.append(line.decode("utf-8", "replace").rstrip())
+            elif line.strip():
+                lines.append(number)
+    if not lines:
+        raise InputError("has no rows", where=str(path))
+    layout: Any = {"sep": separator, "comment": comment, "header": None, "usecols": range(len(names)), "names": names}
+    with opened(path) as file:
+        try:
+            frame = pd.read_csv(file, dtype=np.float64, **layout)
+        except ValueError:
+            raise _no_number(path, names, comment, separator) from None
+    last = frame[names[-1]].isna()
+    if last.any() or len(frame) < len(lines):
+        raise _no_number(path, names, comment, separator)
+    return frame, np.array(lines, dtype=np.int32), comments
+
+
+def _no_number(path: Path, names: Sequence[str], comment: str, separator: str) -> InputError:
+    """Build the error for the first short or non-numeric row."""
+    with opened(path) as file:
+        for number, line in enumerate(file, 1):
+            cells = line.decode("utf-8", "replace").partition(comment)[0].split(None if separator == r"\s+" else ",")
+            if not cells:
+                continue
+            if len(cells) < len(names):
+                return InputError(f"{len(cells)} fields, expected {len(names)}", where=f"{path}:{number}")
+            for name, cell in zip(names, cells, strict=False):
+                try:
+                    float(cell)
+                except ValueError:
+                    return InputError(f"{name}: {cell!r} is not a number", where=f"{path}:{number}")
+    return InputError("is no table of numbers", where=str(path))
