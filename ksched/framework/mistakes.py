@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 import traceback
+import warnings
 from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
@@ -51,7 +52,13 @@ def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
     """InputError where a method of a plugin has other parameters than it is called with."""
     for method, parameters in hooks().items():
         if not protocols.has_method(cls, method):
-            continue  # an author's own of that name
+            if _is_ignored_hook(cls, method):
+                warnings.warn(
+                    f"plugin {name}: ksched never calls {method}{line_of(cls, method)}, because its parameter names "
+                    f"differ from the hook's; write {definition(method)}, or rename it to _{method} if it is a helper",
+                    stacklevel=1,
+                )
+            continue
         found = inspect.getattr_static(cls, method, None)
         if isinstance(found, FunctionType) and (wrong := _wrong_parameters(found, parameters)):
             raise InputError(
@@ -59,6 +66,21 @@ def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
                 where=where,
                 hint=f"write {definition(method)}",
             )
+
+
+def _is_ignored_hook(cls: type, method: str) -> bool:
+    """Return whether a method with a hook's name but other parameter names may be meant as that hook.
+
+    It counts as a helper only if another method calls it and it cannot take the hook's arguments.
+    """
+    function = getattr(cls, method, None)
+    if not callable(function):
+        return False
+    try:
+        inspect.signature(function).bind(None, *hooks()[method])
+    except TypeError:
+        return not _used_by(cls, method)
+    return True
 
 
 def misspelt(cls: type) -> Iterator[str]:
@@ -107,7 +129,7 @@ def _plain(name: str) -> str:
 
 def _used_by(cls: type, name: str) -> bool:
     functions = [value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, FunctionType)]
-    return any(name in function.__code__.co_names for function in functions)
+    return any(name in function.__code__.co_names for function in functions if function.__name__ != name)
 
 
 def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
+from ksched.contract.check import plugin_checks
 from ksched.framework.protocols import POINTS, has_method, implements
 from ksched.tables import PodView
-from ksched.testing import make_node, make_pod, make_table
+from ksched.testing import Cluster, make_node, make_pod, make_table
 from tests.unit.framework.build import framework
 
 
@@ -30,3 +33,33 @@ def test_names_that_got_a_meaning_later_stay_the_authors_own() -> None:
     deciding = framework(make_table([make_node("a"), make_node("b")]), Policy)
     assert deciding.schedule(PodView(make_pod())).node == "b"
     assert not any(has_method(Policy, name) for name in ("observe", "pod_gone", "pod_ended", "sign_pod"))
+
+
+class WithHelper:
+    name = "WithHelper"
+    score, place = Policy.score, Policy.place
+
+
+class WithMisnamedParameter(WithHelper):
+    def pod_ended(self, pod, node, phase):
+        raise AssertionError
+
+
+class WithMissingParameter(WithHelper):
+    def pod_ended(self, pod):
+        self.history.pod_ended(pod)
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_helper_with_the_name_of_a_hook_causes_no_warning() -> None:
+    cluster = Cluster(1, plugins=[WithHelper])
+    cluster.apply([make_pod("p")])
+    cluster.run(10**9)
+    assert [decision.pod.name for decision in cluster.decisions if decision.node] == ["p"]
+
+
+@pytest.mark.parametrize("plugin", [WithMisnamedParameter, WithMissingParameter])
+@pytest.mark.parametrize("load", [plugin_checks, lambda plugin: Cluster(1, plugins=[plugin])])
+def test_an_ignored_hook_is_reported_with_its_fix(plugin, load) -> None:
+    with pytest.warns(UserWarning, match=r"def pod_ended\(self, pod, node_name, phase\)"):
+        load(plugin)
