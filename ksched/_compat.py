@@ -461,6 +461,7 @@ MOVED_NAMES = {
     },
     "testing.conformance_run": {"experiments.executors": "default_jobs"},
     "testing.etcd_swarm": {"testing.swarm": "parse_seeds"},
+    "serve.handlers.router": {"serve.handlers.router": "Door=RequestHandler"},
     "traces.formats.plain_csv": {"traces.formats.raw_files": "beside first_cell"},
     "traces.formats.raw_files": {"common.csv_files": "is_zipped numbers=read_numbers"},
     "traces.nodes": {"objects.node_labels": "RACK_LABEL PARTITION_LABEL PLATFORM_LABEL GPU_MEMORY_LABEL"},

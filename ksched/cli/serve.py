@@ -56,7 +56,7 @@ def serve(
     from ksched.cluster import Cluster
     from ksched.framework import load_configuration
     from ksched.serve.backend import Backend
-    from ksched.serve.handlers.router import Door
+    from ksched.serve.handlers.router import RequestHandler
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster
 
     if controllers not in ("all", "none"):
@@ -89,7 +89,7 @@ def serve(
                 path.touch(0o600)
                 path.write_bytes(content)
                 options[name] = path
-        app = application(Door(Backend(cluster, pace), usage=controllers == "all"), pace, token)
+        app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token)
         config = uvicorn.Config(app, log_level="warning", access_log=False, timeout_graceful_shutdown=1, **options)
         uvicorn.Server(config).run(sockets=[listening])
 

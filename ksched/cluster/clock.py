@@ -11,7 +11,6 @@ EPOCH = "2025-01-01T00:00:00Z"
 """The date of virtual time 0. Any date would do; results never show it."""
 
 _TO_MINUTES = len("2025-01-01T00:00:")
-_TO_SECONDS = len("2025-01-01T00:00:00")
 _SECONDS = [f"{second:02}Z" for second in range(60)]
 
 

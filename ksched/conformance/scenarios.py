@@ -1,7 +1,7 @@
 """Recorded scenarios of the real kube-controller-manager, replayed against the modelled cluster.
 
 A scenario is what a user did to a cluster, and every write that followed. The user's requests go through the modelled
-api-server's door at their recorded times; nodes, scheduler and flags are those of the recording
+api-server's handler at their recorded times; nodes, scheduler and flags are those of the recording
 (:mod:`ksched.conformance.stand_ins`). Every write is then collected in commit order and compared with the runs of the
 scenario in the file: :mod:`ksched.conformance.histories` says what agreement is. Leases are left out.
 
@@ -34,7 +34,7 @@ from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request
 from ksched.sim.delays import Constant
 from ksched.sim.kernel import MILLISECOND, SECOND
@@ -86,7 +86,7 @@ class Replay:
             epoch=_epoch(run),
         )
         self.cluster = AssembledCluster(Setup(options))
-        self.door = Door(Backend(self.cluster))
+        self.handler = RequestHandler(Backend(self.cluster))
         self.writes: list[Write] = []
         self._last: dict[bytes, KubeObject] = {}
         self._kubelets = StandInKubelets(self.cluster)
@@ -119,7 +119,7 @@ class Replay:
         raw = b"" if body is None else self._bound(json.dumps(body)).encode()
         headers = {"content-type": action.get("contentType") or "application/json", "user-agent": "user"}
         query = {name: [str(value)] for name, value in (action.get("query") or {}).items()}
-        await self.door.answer(Request(action["method"], self._bound(action["path"]), query, headers, raw))
+        await self.handler.answer(Request(action["method"], self._bound(action["path"]), query, headers, raw))
 
     def _happen(self, note: str) -> None:
         """What a note says of nodes: that they stop, or are back. One that names none is about all of them."""
@@ -159,7 +159,7 @@ class Replay:
 
     def _encoded(self, obj: KubeObject) -> Mapping[str, Any]:
         group, _, version = obj.API_VERSION.rpartition("/")
-        served = self.door.catalogue.find(group, version, obj.PLURAL)
+        served = self.handler.catalogue.find(group, version, obj.PLURAL)
         return obj.to_dict() if served is None else served.encode(obj)
 
 

@@ -20,7 +20,7 @@ from ksched.conformance.placeholders import Placeholders
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import JSON, Request, Response
 
 RECORDED = "2026-12-17T12:00:00Z"
@@ -102,26 +102,26 @@ class SessionAgreement:
 def replay(sessions: Iterable[Mapping[str, Any]]) -> Iterator[Answered]:
     """Send all requests of the sessions to one modelled api-server without controllers."""
     with asyncio.Runner() as runner:
-        door = runner.run(_open())
+        handler = runner.run(_open())
         for session in sessions:
-            yield from runner.run(_replayed(door, session))
+            yield from runner.run(_replayed(handler, session))
 
 
-async def _open() -> Door:
+async def _open() -> RequestHandler:
     options = ClusterOptions(
         controllers=ControllersConfig(enabled=False),
         kubelet=KubeletConfig(enabled=False),
         apiserver=ApiServerConfig(admission="strict"),
         epoch=RECORDED,
     )
-    return Door(Backend(build_cluster(options)))
+    return RequestHandler(Backend(build_cluster(options)))
 
 
-async def _replayed(door: Door, session: Mapping[str, Any]) -> list[Answered]:
+async def _replayed(handler: RequestHandler, session: Mapping[str, Any]) -> list[Answered]:
     holes = Placeholders()
     found = []
     for index, step in enumerate(session["steps"]):
-        differences = await _compared(door, holes, step)
+        differences = await _compared(handler, holes, step)
         if step.get("setup") or step.get("unstable"):
             continue
         found.append(
@@ -138,10 +138,10 @@ async def _replayed(door: Door, session: Mapping[str, Any]) -> list[Answered]:
     return found
 
 
-async def _compared(door: Door, holes: Placeholders, step: Mapping[str, Any]) -> list[str]:
+async def _compared(handler: RequestHandler, holes: Placeholders, step: Mapping[str, Any]) -> list[str]:
     expected = step["answer"]
     try:
-        response = await door.answer(_request(holes, step))
+        response = await handler.answer(_request(holes, step))
         got = await _content(response)
     except Exception as error:
         return [f"no answer: {type(error).__name__}: {error}"]

@@ -217,8 +217,8 @@ class Cycle:
     @overload
     def random(self, counter: int = 0) -> int: ...
     @overload
-    def random(self, counter: chance.Counters) -> chance.Draws: ...
-    def random(self, counter: int | chance.Counters = 0) -> int | chance.Draws:
+    def random(self, counter: randomness.Counters) -> randomness.Draws: ...
+    def random(self, counter: int | randomness.Counters = 0) -> int | randomness.Draws:
         """64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``."""
         return randomness.draw(self._stream, counter)
 

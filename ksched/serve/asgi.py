@@ -16,7 +16,7 @@ from starlette.routing import Route
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.serve.backend import RealTime, WhileWaiting
-from ksched.serve.handlers.router import Door, check_size
+from ksched.serve.handlers.router import RequestHandler, check_size
 from ksched.serve.messages import JSON, Request, Response, failure, json_line
 
 _METHODS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]
@@ -24,7 +24,7 @@ _OPEN = ("/healthz", "/livez", "/readyz", "/version")
 """Paths that need no token."""
 
 
-def application(door: Door, pace: RealTime | WhileWaiting, token: str | None) -> Starlette:
+def application(handler: RequestHandler, pace: RealTime | WhileWaiting, token: str | None) -> Starlette:
     """The application; ``token`` is what every client must present, None lets everybody in."""
 
     @asynccontextmanager
@@ -43,7 +43,7 @@ def application(door: Door, pace: RealTime | WhileWaiting, token: str | None) ->
         query: dict[str, list[str]] = {}
         for name, value in http.query_params.multi_items():
             query.setdefault(name, []).append(value)
-        return _sent(await door.answer(Request(http.method, http.url.path, query, http.headers, body)))
+        return _sent(await handler.answer(Request(http.method, http.url.path, query, http.headers, body)))
 
     return Starlette(routes=[Route("/{path:path}", answer, methods=_METHODS)], lifespan=running)
 

@@ -164,8 +164,8 @@ def _rows(path: Path, percents: Sequence[str]) -> Iterator[tuple[str, dict[str, 
     """Every row with its place."""
     table = read_text(path, (*KEYS, *percents))
     columns = [column.to_pylist() for column in table.columns.values()]
-    for line, *cells in zip(table.lines, *columns, strict=True):
-        where, row = f"{path}:{line}", dict(zip(table.columns, cells, strict=True))
+    for line, *values in zip(table.lines, *columns, strict=True):
+        where, row = f"{path}:{line}", dict(zip(table.columns, values, strict=True))
         _check(row, where)
         yield where, row
 

@@ -32,7 +32,7 @@ class Target(NamedTuple):
     watch: bool = False
 
 
-class Door:
+class RequestHandler:
     """Answers requests to the api-server behind ``backend``, and for ``usage`` to a metrics-server, too."""
 
     def __init__(self, backend: Backend, *, usage: bool = False) -> None:

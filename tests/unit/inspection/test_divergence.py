@@ -65,7 +65,6 @@ def test_policies_that_choose_alike_never_part(results: Path) -> None:
     found = entry(results, "again")
     assert (found["decision"], found["pod"], found["rows"]) == (None, None, [])
     assert found["decisions"] == [len(decisions(results, "same"))] * 2
-    runs = [find_run(results, axes={"policy": policy}) for policy in ("again", "same")]
 
 
 def test_the_file_is_kept_until_other_runs_are_there(results: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,7 +15,7 @@ from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.live.connection import Unreachable, read_answer
 from ksched.live.scheduler import Lines, first_error, start
 from ksched.serve.backend import Backend, RealTime
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, failure
 from ksched.testing import make_node
 
@@ -26,7 +26,7 @@ class Inside:
     """A connection that can be cut. ``requests`` are those that wrote something."""
 
     def __init__(self, cluster: Cluster, pace: RealTime) -> None:
-        self._door = Door(Backend(cluster, pace))
+        self._handler = RequestHandler(Backend(cluster, pace))
         self.requests: list[tuple[str, str]] = []
         self.is_cut = False
         self.forgets = False
@@ -38,7 +38,7 @@ class Inside:
             raise Unreachable("the api-server", "cut")
         if method != "GET":
             self.requests.append((method, path))
-        answer = await self._door.answer(self._request(method, path, query or {}, body, content_type))
+        answer = await self._handler.answer(self._request(method, path, query or {}, body, content_type))
         return read_answer(answer.status, answer.encoded())
 
     async def watch(self, path: str, query: Any) -> Any:
@@ -46,7 +46,7 @@ class Inside:
             yield {"type": "ERROR", "object": failure(gone(1, 2)).body}
             return
         query = {**query, "watch": "true", "timeoutSeconds": 300}
-        answer = await self._door.answer(self._request("GET", path, query, None, ""))
+        answer = await self._handler.answer(self._request("GET", path, query, None, ""))
         assert answer.stream is not None
         events = answer.stream.__aiter__()
         coming = asyncio.ensure_future(anext(events))

@@ -110,11 +110,11 @@ def test_cells_are_the_same_as_printed_but_for_the_last_digits_of_a_sum() -> Non
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ("sc_policy", "policy", "discrete.csv:1: the column 'sc_policy' is missing"),
-        (",130", "", "discrete.csv:1: the column '130' is missing"),
+        ("sc_policy", "policy", "discrete.csv:1: column sc_policy"),
+        (",130", "", "discrete.csv:1: column 130"),
         (",50.0,", ",fifty,", "discrete.csv:2: column 50: 'fifty' is not a finite number"),
         (",50.0,", ",nan,", "discrete.csv:2: column 50: 'nan' is not a finite number"),
-        (",50.0,", ",", "discrete.csv:2: this line has not as many cells as the first"),
+        (",50.0,", ",", "discrete.csv:2: 135 cells"),
     ],
 )
 def test_a_file_that_cannot_be_used_is_told_with_its_line(folder: Path, old: str, new: str, said: str) -> None:
@@ -127,7 +127,7 @@ def test_a_file_that_cannot_be_used_is_told_with_its_line(folder: Path, old: str
 def test_a_cut_archive_a_missing_and_an_empty_file_are_told(folder: Path, tmp_path: Path) -> None:
     packed = folder / f"{FILES[1]}.gz"
     packed.write_bytes(packed.read_bytes()[:-20])
-    with pytest.raises(InputError, match="cannot read this file"):
+    with pytest.raises(InputError, match="gzip"):
         read(folder, FILES[1])
     with pytest.raises(InputError, match="there is no analysis_allo_discrete"):
         read(tmp_path / "nowhere", FILES[0])

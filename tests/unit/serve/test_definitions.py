@@ -10,7 +10,7 @@ import pytest
 
 from ksched.cluster.cluster import Cluster
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, Response
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -38,14 +38,14 @@ def definition(**changes: Any) -> dict[str, Any]:
 
 
 class Client:
-    """Talks to a door of its own."""
+    """Talks to a handler of its own."""
 
     def __init__(self) -> None:
-        self.door = Door(Backend(Cluster()))
+        self.handler = RequestHandler(Backend(Cluster()))
 
     def ask(self, method: str, path: str, body: Any = None, **headers: str) -> Response:
         raw = b"" if body is None else json.dumps(body).encode()
-        return asyncio.run(self.door.answer(Request(method, path, headers=headers, body=raw)))
+        return asyncio.run(self.handler.answer(Request(method, path, headers=headers, body=raw)))
 
     def read(self, path: str, accept: str = "application/json") -> Any:
         return json.loads(self.ask("GET", path, accept=accept).encoded())

@@ -10,15 +10,15 @@ import pytest
 
 from ksched.cluster.cluster import Cluster
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, Response
 
 PODS = "/api/v1/namespaces/default/pods"
 
 
-def ask(door: Door, method: str, path: str, body: Any = None, **query: str) -> Response:
+def ask(handler: RequestHandler, method: str, path: str, body: Any = None, **query: str) -> Response:
     raw = json.dumps(body).encode() if body else b""
-    return asyncio.run(door.answer(Request(method, path, {key: [value] for key, value in query.items()}, body=raw)))
+    return asyncio.run(handler.answer(Request(method, path, {key: [value] for key, value in query.items()}, body=raw)))
 
 
 @pytest.mark.parametrize(
@@ -33,11 +33,11 @@ def ask(door: Door, method: str, path: str, body: Any = None, **query: str) -> R
     ],
 )
 def test_logs(spec: dict[str, str], container: str, message: str | None) -> None:
-    door = Door(Backend(Cluster()))
+    handler = RequestHandler(Backend(Cluster()))
     addresses = {"there": [{"type": "InternalIP", "address": "10.0.0.1"}], "n": []}
     for name, found in addresses.items():
-        ask(door, "POST", "/api/v1/nodes", {"metadata": {"name": name}, "status": {"addresses": found}})
+        ask(handler, "POST", "/api/v1/nodes", {"metadata": {"name": name}, "status": {"addresses": found}})
     containers = [{"name": name, "image": "i"} for name in ("a", "b")]
-    ask(door, "POST", PODS, {"metadata": {"name": "p"}, "spec": {"containers": containers} | spec})
-    response = ask(door, "GET", f"{PODS}/p/log", container=container)
+    ask(handler, "POST", PODS, {"metadata": {"name": "p"}, "spec": {"containers": containers} | spec})
+    response = ask(handler, "GET", f"{PODS}/p/log", container=container)
     assert (response.body["message"] if message else response.body) == (message or "")

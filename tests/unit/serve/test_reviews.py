@@ -11,7 +11,7 @@ import pytest
 
 from ksched.cluster.cluster import Cluster
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request
 
 
@@ -35,20 +35,20 @@ from ksched.serve.messages import Request
 def test_answers(path: str, kind: str, spec: dict[str, Any], status: dict[str, Any]) -> None:
     body = {"apiVersion": path.rpartition("/")[0], "kind": kind, "spec": spec}
     request = Request("POST", f"/apis/{path}", body=json.dumps(body).encode())
-    response = asyncio.run(Door(Backend(Cluster())).answer(request))
+    response = asyncio.run(RequestHandler(Backend(Cluster())).answer(request))
     assert (response.status, response.body) == (201, {**body, "metadata": {}, "status": status})
 
 
-def _token(door: Door, seconds: int) -> Any:
+def _token(handler: RequestHandler, seconds: int) -> Any:
     body = json.dumps({"spec": {"expirationSeconds": seconds}}).encode()
     path = "/api/v1/namespaces/default/serviceaccounts"
-    asyncio.run(door.answer(Request("POST", path, body=b'{"metadata":{"name":"a"}}')))
-    return asyncio.run(door.answer(Request("POST", f"{path}/a/token", body=body)))
+    asyncio.run(handler.answer(Request("POST", path, body=b'{"metadata":{"name":"a"}}')))
+    return asyncio.run(handler.answer(Request("POST", f"{path}/a/token", body=body)))
 
 
 def test_a_token_says_whose_it_is() -> None:
-    door = Door(Backend(Cluster()))
-    issued = _token(door, 600)
+    handler = RequestHandler(Backend(Cluster()))
+    issued = _token(handler, 600)
     claims = issued.body["status"]["token"].split(".")[1]
     assert json.loads(base64.urlsafe_b64decode(claims + "=="))["sub"] == "system:serviceaccount:default:a"
-    assert _token(door, 599).status == 422
+    assert _token(handler, 599).status == 422

@@ -4,7 +4,7 @@ import asyncio
 
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request
 from ksched.testing import Cluster, make_pod
 
@@ -18,12 +18,12 @@ spec: {selector: {app: web}, ports: [{name: http, port: 80}]}
 
 def test_a_service_answers_with_the_name_of_the_pod():
     cluster = Cluster(2, options={"apiserver": ApiServerConfig(admission="strict"), "proxy": {"mode": "ipvs"}})
-    door = Door(Backend(cluster))
+    handler = RequestHandler(Backend(cluster))
 
     def get(target, **query):
         path = f"/api/v1/namespaces/default/services/{target}/proxy/"
         response = asyncio.run(
-            door.answer(Request("GET", path, {key: [value] for key, value in query.items()}, body=b""))
+            handler.answer(Request("GET", path, {key: [value] for key, value in query.items()}, body=b""))
         )
         return response.status, response.body["message"] if response.status != 200 else response.body
 

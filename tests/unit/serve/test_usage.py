@@ -7,14 +7,14 @@ from typing import Any
 
 from ksched.objects.machinery.quantity import Quantity
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request
 from ksched.testing import Cluster, make_pod
 
 
-def used(door: Door, path: str) -> dict[str, tuple[int, int]]:
+def used(handler: RequestHandler, path: str) -> dict[str, tuple[int, int]]:
     """Millicores and bytes by name."""
-    body: Any = asyncio.run(door.answer(Request("GET", f"/apis/metrics.k8s.io/v1beta1/{path}"))).body
+    body: Any = asyncio.run(handler.answer(Request("GET", f"/apis/metrics.k8s.io/v1beta1/{path}"))).body
     items = body["items"]
     usages = {item["metadata"]["name"]: item.get("usage") or item["containers"][0]["usage"] for item in items}
     return {
@@ -29,6 +29,6 @@ def test_pods_use_what_their_containers_do_or_what_they_request() -> None:
     cluster.apply([make_pod("says", cpu=1, annotations=says), make_pod("silent", cpu=1, memory="1Gi")])
     for name in ("says", "silent"):
         cluster.until(f"{name} is Running")
-    door = Door(Backend(cluster), usage=True)
-    assert used(door, "pods") == {"says": (300, 64 << 20), "silent": (1000, 1 << 30)}
-    assert used(door, "nodes") == {"n0": (1300, 1088 << 20)}
+    handler = RequestHandler(Backend(cluster), usage=True)
+    assert used(handler, "pods") == {"says": (300, 64 << 20), "silent": (1000, 1 << 30)}
+    assert used(handler, "nodes") == {"n0": (1300, 1088 << 20)}

@@ -11,7 +11,7 @@ import pytest
 from ksched.cluster.cluster import Cluster, ClusterConfig
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.serve.backend import Backend
-from ksched.serve.handlers.router import Door
+from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, Response
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -30,10 +30,10 @@ APPLY = "application/apply-patch+yaml"
 
 
 class Client:
-    """Talks to a door of its own."""
+    """Talks to a handler of its own."""
 
     def __init__(self) -> None:
-        self._door = Door(Backend(Cluster(ClusterConfig(controllers=ControllersConfig(enabled=False)))))
+        self._handler = RequestHandler(Backend(Cluster(ClusterConfig(controllers=ControllersConfig(enabled=False)))))
 
     def ask(
         self, method: str, path: str, body: Any = None, content_type: str = "application/json", **query: str
@@ -41,7 +41,7 @@ class Client:
         headers = {"content-type": content_type, "user-agent": "test/1"}
         options = {name: [value] for name, value in query.items()}
         raw = b"" if body is None else json.dumps(body).encode()
-        return asyncio.run(self._door.answer(Request(method, path, options, headers, raw)))
+        return asyncio.run(self._handler.answer(Request(method, path, options, headers, raw)))
 
     def read(self, path: str) -> Any:
         return json.loads(self.ask("GET", path).encoded())
