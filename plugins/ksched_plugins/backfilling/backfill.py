@@ -56,7 +56,7 @@ class Backfill:
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
         """Rows for the pods of the jobs that start now."""
         waiting = WaitingJobs(cycle, pods, nodes)
-        forecast = Forecast(waiting.room.free, waiting.releases())
+        forecast = Forecast(waiting.capacity.free, waiting.releases())
         rows, reserved = np.full(len(pods), -1, dtype=np.intp), 0
         for job in waiting:
             start = forecast.now(job.wanted, waiting.able(job), job.length) if job.has_its_turn else None

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+from ksched_plugins.capacity import count_fitting
 
 
 class Release(NamedTuple):
@@ -45,7 +46,7 @@ class Forecast:
         """
         if packed(wanted, allowed, self._free[0]) is None:
             return None
-        rows = packed(wanted, allowed, self._room(0, length))
+        rows = packed(wanted, allowed, self._free_during(0, length))
         return None if rows is None else Start(0, rows)
 
     def later(self, wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], length: float) -> Start | None:
@@ -53,21 +54,21 @@ class Forecast:
         step = 1
         while step < len(self._times) or self._next_step():
             if packed(wanted, allowed, self._free[step]) is not None:
-                rows = packed(wanted, allowed, self._room(step, length))
+                rows = packed(wanted, allowed, self._free_during(step, length))
                 if rows is not None:
                     return Start(self._times[step], rows)
             step += 1
         return None
 
-    def _room(self, first: int, length: float) -> Int64Array:
+    def _free_during(self, first: int, length: float) -> Int64Array:
         """What is free for ``length`` seconds from the beginning of step ``first`` on."""
-        end, room = self._times[first] + length, self._free[first]
+        end, capacity = self._times[first] + length, self._free[first]
         self._look_to(end)
         for time, free in zip(self._times[first + 1 :], self._free[first + 1 :], strict=True):
             if time >= end:
                 break
-            room = np.minimum(room, free)
-        return room
+            capacity = np.minimum(capacity, free)
+        return capacity
 
     def take(self, start: Start, wanted: Sequence[Int64Array], length: float) -> None:
         """From now on the pods are counted where they are to run."""
@@ -111,19 +112,18 @@ class Forecast:
         return True
 
 
-def packed(wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], room: Int64Array) -> list[int] | None:
+def packed(wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], capacity: Int64Array) -> list[int] | None:
     """Rows for pods that start together, those alike on the nodes with the least room first; None if not all fit."""
-    if (np.sum(wanted, axis=0) > room.clip(0).sum(axis=1)).any():
+    if (np.sum(wanted, axis=0) > capacity.clip(0).sum(axis=1)).any():
         return None
     rows = [0] * len(wanted)
     alike: dict[tuple[bytes, bytes], list[int]] = {}
     for i, (amounts, nodes) in enumerate(zip(wanted, allowed, strict=True)):
         alike.setdefault((amounts.tobytes(), nodes.tobytes()), []).append(i)
-    left = room
+    left = capacity
     for pods in sorted(alike.values(), key=lambda pods: -int(wanted[pods[0]].max())):
         amounts, nodes = wanted[pods[0]], allowed[pods[0]]
-        asked = amounts > 0
-        number = np.where(nodes, (left[asked] // amounts[asked, None]).min(axis=0).clip(0), 0)
+        number = np.where(nodes, count_fitting(left, amounts), 0)
         if number.sum() < len(pods):
             return None
         order = np.flatnonzero(number)

@@ -15,7 +15,7 @@ from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched.tables.pod_columns import PodColumns
 from ksched_plugins.backfilling.forecast import Release
-from ksched_plugins.batches.room import Room
+from ksched_plugins.capacity import FreeCapacity
 from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.kubernetes.node_selection import selected_by
 
@@ -66,7 +66,7 @@ class WaitingJobs:
         self._cycle = cycle
         self._batch = batch
         self._nodes = nodes
-        self.room = Room([*batch, *cycle.queue], nodes)
+        self.capacity = FreeCapacity([*batch, *cycle.queue], nodes)
         self._suitable: dict[SpecInfo, BoolArray] = {}
 
     def __iter__(self) -> Iterator[Job]:
@@ -82,7 +82,7 @@ class WaitingJobs:
             yield Job(
                 own,
                 tuple([numbers.get(pod.uid) for pod in own]),
-                tuple([self.room.wanted_by(pod) for pod in own]),
+                tuple([self.capacity.request_of(pod) for pod in own]),
                 max(one.length for one in pods),
                 any(one.is_ready or one.pod.uid in numbers for one in pods),
                 max(one.attempts for one in pods),
@@ -105,7 +105,7 @@ class WaitingJobs:
         running = self._cycle.running
         left = np.maximum(_expected(running) - running.ran_s, _AT_LEAST_S)
         for pod, row, seconds in zip(running.pods, running.rows.tolist(), left.tolist(), strict=True):
-            yield Release(seconds, row, self.room.wanted_by(pod))
+            yield Release(seconds, row, self.capacity.request_of(pod))
 
     def suitable(self, job: Job) -> list[BoolArray]:
         """On which nodes each pod of the job may run once there is room, bool[nodes]."""

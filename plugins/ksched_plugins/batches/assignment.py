@@ -18,7 +18,7 @@ from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, IntArray
 from ksched_plugins.batches.best_fit_decreasing import Placement, largest_first
 from ksched_plugins.batches.programme import Programme
-from ksched_plugins.batches.room import Room
+from ksched_plugins.capacity import FreeCapacity
 from ksched_plugins.plugin_args import PluginArgs
 
 
@@ -55,32 +55,34 @@ class BatchAssignment:
 
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
         """A row for each pod that is in the plan."""
-        room, rows, names = Room(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp), nodes.names
+        capacity, rows, names = FreeCapacity(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp), nodes.names
         self._devices = {}
         for priority in sorted(set(pods.priority.tolist()), reverse=True):
             alike = np.flatnonzero(pods.priority == priority)
-            for one in self._plan([pods[i] for i in alike.tolist()], pods.fits[alike], room):
+            for one in self._plan([pods[i] for i in alike.tolist()], pods.fits[alike], capacity):
                 i = int(alike[one.pod])
                 rows[i] = one.row
                 self._devices[pods[i].uid] = (str(names[one.row]), one.devices)
         return rows
 
-    def _plan(self, pods: Sequence[PodView], fits: BoolArray, room: Room) -> list[Placement]:
+    def _plan(self, pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[Placement]:
         """The best plan for pods of one priority, which take their part of the ``room``."""
-        able = [i for i, pod in enumerate(pods) if (fits[i] & room.takes(pod)).any()]
-        trial = room.copy()
+        able = [i for i, pod in enumerate(pods) if (fits[i] & capacity.takes(pod)).any()]
+        trial = capacity.copy()
         greedy = largest_first(pods, fits, trial)
-        programme = Programme([pods[i] for i in able], fits[able], room) if len(greedy) < len(able) else None
+        programme = Programme([pods[i] for i in able], fits[able], capacity) if len(greedy) < len(able) else None
         found = programme.solve(self._search_limit) if programme is not None else None
         if found is None or len(found) <= len(greedy):
-            room.free, room.devices = trial.free, trial.devices
+            capacity.free, capacity.devices = trial.free, trial.devices
             return greedy
         # Shares first: a pod that takes whole GPUs gets those that are left.
         plan = []
         for one in sorted(found, key=lambda one: one.device < 0):
             i = able[one.pod]
-            if room.takes(pods[i])[one.row]:  # the solver counts in floating point
-                plan.append(Placement(i, one.row, room.put(pods[i], one.row, one.device if one.device >= 0 else None)))
+            if capacity.takes(pods[i])[one.row]:  # the solver counts in floating point
+                plan.append(
+                    Placement(i, one.row, capacity.put(pods[i], one.row, one.device if one.device >= 0 else None))
+                )
         return plan
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:

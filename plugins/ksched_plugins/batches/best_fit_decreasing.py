@@ -15,7 +15,7 @@ from pydantic import Field
 from ksched.framework import Batch, Cycle
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, IntArray
-from ksched_plugins.batches.room import Room
+from ksched_plugins.capacity import FreeCapacity
 from ksched_plugins.plugin_args import PluginArgs
 
 
@@ -43,10 +43,10 @@ class BestFitDecreasing:
 
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
         """A row for each pod while there is room."""
-        room, rows = Room(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp)
+        capacity, rows = FreeCapacity(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp)
         for priority in sorted(set(pods.priority.tolist()), reverse=True):
             alike = np.flatnonzero(pods.priority == priority)
-            for planned in largest_first([pods[i] for i in alike.tolist()], pods.fits[alike], room):
+            for planned in largest_first([pods[i] for i in alike.tolist()], pods.fits[alike], capacity):
                 rows[alike[planned.pod]] = planned.row
         return rows
 
@@ -59,12 +59,12 @@ class Placement(NamedTuple):
     devices: tuple[int, ...]
 
 
-def largest_first(pods: Sequence[PodView], fits: BoolArray, room: Room) -> list[Placement]:
+def largest_first(pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[Placement]:
     """Put pods into the ``room``, each on a node that it ``fits``, bool[pods, nodes]."""
     plan = []
-    for i in sorted(range(len(pods)), key=lambda i: -room.size(pods[i])):
-        fitting = np.flatnonzero(fits[i] & room.takes(pods[i]))
+    for i in sorted(range(len(pods)), key=lambda i: -capacity.size(pods[i])):
+        fitting = np.flatnonzero(fits[i] & capacity.takes(pods[i]))
         if len(fitting):
-            row = int(fitting[room.left(pods[i])[fitting].argmin()])
-            plan.append(Placement(i, row, room.put(pods[i], row)))
+            row = int(fitting[capacity.left(pods[i])[fitting].argmin()])
+            plan.append(Placement(i, row, capacity.put(pods[i], row)))
     return plan

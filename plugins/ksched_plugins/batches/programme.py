@@ -11,7 +11,7 @@ from scipy.sparse import coo_array
 
 from ksched.tables import WHOLE, PodView
 from ksched.tables.arrays import BoolArray
-from ksched_plugins.batches.room import Room
+from ksched_plugins.capacity import FreeCapacity
 
 NO_DEVICE = -1
 
@@ -30,9 +30,9 @@ class Programme:
     A variable is 0 or 1 and stands for a :class:`Choice`, or for opening a wholly free GPU to shares.
     """
 
-    def __init__(self, pods: Sequence[PodView], fits: BoolArray, room: Room) -> None:
+    def __init__(self, pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> None:
         self._pods = pods
-        self._room = room
+        self._free_during = capacity
         self._variables: list[Choice | None] = []
         self._values: list[float] = []
         """What each variable adds to the sum that is to be largest."""
@@ -43,39 +43,39 @@ class Programme:
         self._opened: dict[tuple[int, int], int] = {}
         """Row and number of a wholly free GPU -> the variable that opens it to shares."""
         for i, pod in enumerate(pods):
-            rows = np.flatnonzero(fits[i] & room.takes(pod))
-            left = room.left(pod)[rows]
+            rows = np.flatnonzero(fits[i] & capacity.takes(pod))
+            left = capacity.left(pod)[rows]
             # The other pods use fewer nodes than there are pods, so one of so many cheapest nodes is always free.
             for place in np.argsort(left, kind="stable")[: len(pods)].tolist():
                 self._may_go(i, int(rows[place]), 1 - float(left[place]) / (2 * len(pods)))
 
     def _may_go(self, i: int, row: int, value: float) -> None:
         """Pod ``i`` may go to a node."""
-        room, gpu = self._room, self._pods[i].gpu
-        shares = gpu is not None and gpu.milli < WHOLE and room.has_devices
-        devices = np.flatnonzero(room.devices[row] >= gpu.milli).tolist() if gpu and shares else [NO_DEVICE]
+        capacity, gpu = self._free_during, self._pods[i].gpu
+        shares = gpu is not None and gpu.milli < WHOLE and capacity.has_devices
+        devices = np.flatnonzero(capacity.devices[row] >= gpu.milli).tolist() if gpu and shares else [NO_DEVICE]
         for device in devices:
             variable = self._variable(Choice(i, row, device), value)
             self._limit(("pod", i), 1, variable, 1)
-            for resource, amount in enumerate(room.wanted_by(self._pods[i])):
+            for resource, amount in enumerate(capacity.request_of(self._pods[i])):
                 if amount:
-                    self._limit((resource, row), 1, variable, amount / int(room.free[resource, row]))
-            if gpu is None or not room.has_devices:
+                    self._limit((resource, row), 1, variable, amount / int(capacity.free[resource, row]))
+            if gpu is None or not capacity.has_devices:
                 continue
             if not shares:
-                self._limit(("free GPUs", row), room.wholly_free(row), variable, gpu.count)
-            elif room.devices[row, device] == WHOLE:
+                self._limit(("free GPUs", row), capacity.wholly_free(row), variable, gpu.count)
+            elif capacity.devices[row, device] == WHOLE:
                 self._limit(("GPU", row, device), 0, variable, gpu.milli / WHOLE)
                 self._open(row, device)
             else:
-                self._limit(("GPU", row, device), 1, variable, gpu.milli / int(room.devices[row, device]))
+                self._limit(("GPU", row, device), 1, variable, gpu.milli / int(capacity.devices[row, device]))
 
     def _open(self, row: int, device: int) -> None:
         """A wholly free GPU has room for shares once it is opened to them, and is then not free for another pod."""
         if (row, device) not in self._opened:
             self._opened[row, device] = variable = self._variable(None, 0)
             self._limit(("GPU", row, device), 0, variable, -1)
-            self._limit(("free GPUs", row), self._room.wholly_free(row), variable, 1)
+            self._limit(("free GPUs", row), self._free_during.wholly_free(row), variable, 1)
 
     def _variable(self, placement: Choice | None, value: float) -> int:
         self._variables.append(placement)

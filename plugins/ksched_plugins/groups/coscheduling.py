@@ -26,8 +26,8 @@ from ksched.framework.events import NODE, POD, UNSCHEDULED_POD_DELETE
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
 from ksched.tables import PodView, SpecInfo
+from ksched_plugins.capacity import capacity_shortfall
 from ksched_plugins.groups.quorum import quorum
-from ksched_plugins.groups.room import too_little_room
 from ksched_plugins.plugin_args import PluginArgs
 
 # Unresolvable: no pod is to be evicted for one that could not start even so.
@@ -128,7 +128,7 @@ class Coscheduling:
             return _NOT_FIRST
         if not gang.held and not cycle.cluster.any_priority_below(pod.priority):
             alike = least - sum(info is not pod.info for info in gang.pods.values())
-            if why := too_little_room(pod, alike, cycle.cluster):
+            if why := capacity_shortfall(pod, alike, cycle.cluster):
                 self._try_first(gang, pod.uid)
                 return Status.unschedulable(why)
         return None

@@ -24,8 +24,8 @@ from ksched.framework.pod_groups import PLACEMENT, GroupName, GroupPods, Placeme
 from ksched.objects import Pod, PodGroup
 from ksched.tables import PodView
 from ksched.units import SECOND
+from ksched_plugins.capacity import capacity_shortfall
 from ksched_plugins.groups.quorum import group_policy, quorum
-from ksched_plugins.groups.room import too_little_room
 
 _TIMEOUT_S = 5 * 60
 """A group that is not complete this long after its first pod found a node gives all nodes back."""
@@ -152,7 +152,7 @@ def _no_room(cycle: Cycle, group: PodGroupInfo, least: int) -> str:
     alike = least - sum(pod.info is not first.info for pod in group.pods)
     if group.needs_post_filter or cycle.cluster.any_priority_below(first.priority):
         return ""
-    return too_little_room(first, alike, cycle.cluster, cycle.state.get(PLACEMENT))
+    return capacity_shortfall(first, alike, cycle.cluster, cycle.state.get(PLACEMENT))
 
 
 def _let_go(cycle: Cycle, group: GroupPods) -> None:

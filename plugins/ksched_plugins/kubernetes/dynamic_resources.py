@@ -2,6 +2,8 @@
 
 Upstream: pkg/scheduler/framework/plugins/dynamicresources, v1.36. Difference: binding conditions of devices are not
 waited for, as no driver sets them.
+
+Claim lookup follows staging/src/k8s.io/dynamic-resource-allocation/resourceclaim/resourceclaim.go.
 """
 
 from __future__ import annotations
@@ -32,6 +34,7 @@ from ksched.framework.served_resources import classes_by_resource
 from ksched.objects import Pod
 from ksched.objects.apis.device_selectors import SelectorError
 from ksched.objects.apis.devices import DeviceClass, DeviceRequest, ResourceClaim
+from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched_plugins.kubernetes.claim_reservations import Reservations, is_reserved_for
@@ -39,7 +42,6 @@ from ksched_plugins.kubernetes.device_allocations import DeviceAllocations, Offe
 from ksched_plugins.kubernetes.device_allocator import Allocated, Found
 from ksched_plugins.kubernetes.extended_resource_claims import may_be_served
 from ksched_plugins.kubernetes.node_selection import selector_matches
-from ksched_plugins.kubernetes.pod_claims import ClaimProblem, claims_of
 from ksched_plugins.plugin_args import PluginArgs
 
 _STATE = "DynamicResources"
@@ -331,3 +333,34 @@ def _points(claim: ResourceClaim, chosen: set[str | None]) -> int:
 
 def _deallocated(claim: ResourceClaim) -> ResourceClaim:
     return claim.replaced(status=type(claim.status)())
+
+
+class ClaimProblem(Exception):
+    """A claim of the pod is not there, or not the pod's; the message is what the scheduler says of it."""
+
+
+def claims_of(pod: Pod, objects: Listers) -> list[ResourceClaim]:
+    """The pod's claims in the order of its spec, without those that were deliberately not made."""
+    namespace = pod.namespace or DEFAULT_NAMESPACE
+    made = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
+    claims = []
+    for wanted in pod.spec.resource_claims:
+        name = wanted.resource_claim_name
+        if name is None:
+            if wanted.name not in made:
+                raise ClaimProblem(f'pod "{namespace}/{pod.name}": ResourceClaim not created yet')
+            name = made[wanted.name]
+            if name is None:
+                continue
+        claim = objects.get(ResourceClaim, namespace, name)
+        if claim is None:
+            raise ClaimProblem(f'could not find ResourceClaim "{namespace}/{name}"')
+        if claim.metadata.deletion_timestamp is not None:
+            raise ClaimProblem(f'resourceclaim "{name}" is being deleted')
+        owner = claim.metadata.controller
+        if wanted.resource_claim_name is None and (owner is None or owner.uid != pod.metadata.uid):
+            raise ClaimProblem(
+                f"ResourceClaim {claim.key} was not created for Pod {namespace}/{pod.name} (Pod is not owner)"
+            )
+        claims.append(claim)
+    return claims

@@ -22,7 +22,6 @@ from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.tables import Domains, NodeView, PodSelector, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 from ksched_plugins.kubernetes.node_selection import selected_by
-from ksched_plugins.kubernetes.owner_selector import owner_selector, versions
 from ksched_plugins.kubernetes.revisions import other_revisions
 from ksched_plugins.kubernetes.spread_constraints import (
     HARD,
@@ -32,6 +31,8 @@ from ksched_plugins.kubernetes.spread_constraints import (
     Constraints,
     compile_constraints,
     keys_read,
+    owner_selector,
+    versions,
 )
 from ksched_plugins.kubernetes.spread_hints import after_node_change, after_pod_change
 from ksched_plugins.plugin_args import PluginArgs

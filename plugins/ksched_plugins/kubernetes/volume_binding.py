@@ -1,6 +1,8 @@
 """VolumeBinding: the pod's volumes must be reachable from its node, and are bound or made for it before the pod is.
 
 Upstream: pkg/scheduler/framework/plugins/volumebinding (volume_binding.go, binder.go, v1.30). It scores since v1.37.
+
+Score follows v1.37 with the feature gate StorageCapacityScoring (KEP-4049) and the default shape.
 """
 
 from __future__ import annotations
@@ -26,6 +28,7 @@ from ksched.framework.listers import Listers
 from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
 from ksched.objects.core.volume_claims import (
     SELECTED_NODE,
+    STORAGE,
     WAIT_FOR_FIRST_CONSUMER,
     bound_to,
     fully_bound,
@@ -45,7 +48,6 @@ from ksched_plugins.kubernetes.csi_nodes import CSINodeColumns
 from ksched_plugins.kubernetes.csi_translation import IN_TREE, in_tree_source, translated_affinity
 from ksched_plugins.kubernetes.node_resources_fit import ShapePoint, curve_table
 from ksched_plugins.kubernetes.node_selection import wording
-from ksched_plugins.kubernetes.storage_score import storage_score
 from ksched_plugins.kubernetes.volume_assumptions import Assumptions
 from ksched_plugins.kubernetes.volume_binding_in_progress import BindingInProgress
 from ksched_plugins.kubernetes.volume_matching import (
@@ -424,3 +426,32 @@ def _waits_for_pod(claim: PersistentVolumeClaim, objects: Listers) -> bool:
     found = storage_class(objects, claim)
     waits = found is not None and found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
     return waits and not claim.spec.volume_name
+
+
+Provisions = Sequence[tuple[PersistentVolumeClaim, int | None]]
+"""Claims for which a volume would be made, each with the capacity of the pool, None where that is not tracked."""
+
+
+def storage_score(
+    bindings: Sequence[tuple[PersistentVolume, PersistentVolumeClaim]], provisions: Provisions, curve: Sequence[int]
+) -> int:
+    """Points 0..100: the mean over storage classes of what ``curve`` gives for the used share in percent.
+
+    If volumes that exist are to be bound, they alone count; otherwise the pools in which volumes would be made.
+    """
+    used: dict[str | None, list[int]] = {}
+    for volume, claim in bindings:
+        of_class = used.setdefault(volume.spec.storage_class_name, [0, 0])
+        of_class[0] += requested(claim).value()
+        of_class[1] += volume.spec.capacity[STORAGE].value()
+    for claim, capacity in () if bindings else provisions:
+        if capacity is not None:
+            of_class = used.setdefault(claim.spec.storage_class_name, [0, 0])
+            of_class[0] += requested(claim).value()
+            of_class[1] = capacity  # claims of one class share a pool
+    points = [curve[_used_percent(*of_class)] for of_class in used.values()]
+    return int(sum(points) / len(points) + 0.5) if points else 0  # halves go up, as with Go's math.Round
+
+
+def _used_percent(wanted: int, capacity: int) -> int:
+    return 100 if wanted > capacity or not capacity else wanted * 100 // capacity

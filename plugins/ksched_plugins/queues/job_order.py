@@ -19,7 +19,7 @@ from ksched.tables import PodView
 from ksched.units import SECOND
 from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.plugin_args import PluginArgs
-from ksched_plugins.queues.making_room import RunningJob, make_room
+from ksched_plugins.queues.job_preemption import RunningJob, select_victims
 from ksched_plugins.queues.waiting_line import WaitingLine
 
 Job = tuple[str | int, ...]
@@ -207,7 +207,7 @@ class JobOrder:
         placed = sum(not other.terminating for job in running if job.job == own for _, other in job.pods)
         leaving = [job for job in running if job.leaving and job.job != own]
         jobs = [RunningJob(job.pods) for job in (*leaving, *behind)]
-        eviction = make_room(pod, max(quorum(cycle.objects, pod) - placed, 1), jobs, cycle.cluster, helper)
+        eviction = select_victims(pod, max(quorum(cycle.objects, pod) - placed, 1), jobs, cycle.cluster, helper)
         victims = () if eviction is None else tuple(other for other in eviction.pods if not other.terminating)
         if eviction is None or not victims:
             return None

@@ -13,6 +13,7 @@ from ksched.objects import PODS
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.tables import WHOLE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+from ksched_plugins.capacity import count_fitting
 from ksched_plugins.kubernetes.node_selection import selected_by
 
 
@@ -29,7 +30,7 @@ class Eviction(NamedTuple):
     row: int
 
 
-def make_room(
+def select_victims(
     pod: PodView, count: int, jobs: Sequence[RunningJob], nodes: NodeView, helper: PreemptionHelper
 ) -> Eviction | None:
     """The first of ``jobs`` without which ``count`` pods like this one fit, less those that can stay all the same.
@@ -37,9 +38,9 @@ def make_room(
     None if it does not fit without any of them, or fits with all. What counts is free resources, on all ``nodes`` that
     no filter rejects for good. A dry run of the filters confirms each node that is needed.
     """
-    asked = {name: amount for name, amount in pod.requests.items() if amount and name not in GPU_RESOURCES}
-    names = list(asked)
-    wanted = np.array([1, *asked.values(), *([pod.gpu.total_milli] if pod.gpu else [])], dtype=np.int64)
+    requests = {name: amount for name, amount in pod.requests.items() if amount and name not in GPU_RESOURCES}
+    names = list(requests)
+    wanted = np.array([1, *requests.values(), *([pod.gpu.total_milli] if pod.gpu else [])], dtype=np.int64)
     free = np.array(
         [nodes.free(PODS), *(nodes.free(name) for name in names), *([_free_milli(pod, nodes)] if pod.gpu else [])]
     ).T
@@ -55,22 +56,22 @@ def make_room(
     allowed = selected_by(pod.spec, nodes) & np.isin(np.arange(len(nodes)), helper.rows)
     numbers = np.arange(len(jobs))
 
-    def room(gone: BoolArray) -> Int64Array:
+    def capacity_without(gone: BoolArray) -> Int64Array:
         """For how many pods each node has room without the jobs that are ``gone``, bool[jobs]."""
         left, free_again = free.copy(), gone[job_of]
         np.add.at(left, rows[free_again], held[free_again])
-        return np.where(allowed, (left // wanted).min(axis=1).clip(0), 0)
+        return np.where(allowed, count_fitting(left.T, wanted), 0)
 
-    while room(numbers < 0).sum() < count <= room(numbers >= 0).sum():
-        first = bisect_left(numbers, count, key=lambda number: room(numbers < number).sum())
+    while capacity_without(numbers < 0).sum() < count <= capacity_without(numbers >= 0).sum():
+        first = bisect_left(numbers, count, key=lambda number: capacity_without(numbers < number).sum())
         gone = numbers < first
         for number in reversed(range(first - 1)):
             gone[number] = False
-            gone[number] = room(gone).sum() < count
+            gone[number] = capacity_without(gone).sum() < count
         pods = [one for number in np.flatnonzero(gone).tolist() for one in jobs[number].pods]
-        capacity = room(gone)
-        roomiest = np.argsort(-capacity, kind="stable")
-        needed = roomiest[: np.searchsorted(capacity[roomiest].cumsum(), count) + 1]
+        capacity = capacity_without(gone)
+        largest_first = np.argsort(-capacity, kind="stable")
+        needed = largest_first[: np.searchsorted(capacity[largest_first].cumsum(), count) + 1]
         rejected = _rejected_without(pods, needed, helper)
         if not len(rejected):
             return Eviction(tuple(other for _, other in pods), int(needed[0]))

@@ -1,4 +1,4 @@
-"""What is left of the nodes while a plan puts one pod after another on them."""
+"""Free capacity of nodes: the number of pods that fit, for gangs, batch plans, backfilling and job preemption."""
 
 from __future__ import annotations
 
@@ -7,13 +7,56 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from ksched.objects import PODS
+from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
+from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import WHOLE, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched_plugins.gpu.gpu_share import choose_devices
+from ksched_plugins.kubernetes.node_selection import selected_by
 
 
-class Room:
+def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
+    """Return how many pods with the same request fit on each node, int64[nodes].
+
+    Args:
+        free: Free amounts, int64[resources, nodes]; negative where a node is overcommitted.
+        request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
+    """
+    requested = request > 0
+    counts: Int64Array = np.maximum((free[requested] // request[requested, None]).min(axis=0), 0)
+    return counts
+
+
+def capacity_shortfall(pod: PodView, count: int, nodes: NodeView, among: frozenset[str] | None = None) -> str:
+    """Why so many pods like this one cannot start together, by the free resources alone; "" if they may.
+
+    ``among`` are the names of the only nodes that count; None: all.
+    """
+    if count < 2:
+        return ""
+    capacity = _total_fitting(pod, nodes, among)
+    return "" if capacity >= count else f"room for {capacity} of {count} such pods that start together"
+
+
+def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) -> int:
+    """For how many such pods the nodes have room at most."""
+    names = [name for name in (CPU, MEMORY, EPHEMERAL_STORAGE, GPU_MILLI) if pod.requests.get(name)]
+    free = np.array([nodes.free(name) for name in (PODS, *names)])
+    fitting = count_fitting(free, np.array([1, *(pod.requests[name] for name in names)]))
+    if pod.gpu is not None:
+        # Without a plugin that chooses devices all of them stay free, and the sum above decides.
+        if pod.gpu.milli < WHOLE:
+            devices = (nodes.devices.free.clip(0) // pod.gpu.milli).sum(axis=1)
+        else:
+            devices = nodes.devices.wholly_free // pod.gpu.count
+        fitting = np.minimum(fitting, devices)
+    allowed = selected_by(pod.spec, nodes)
+    if among is not None:
+        allowed &= np.isin(nodes.names, list(among))
+    return int(fitting[allowed].clip(0).sum())
+
+
+class FreeCapacity:
     """Free resources and GPUs of ``nodes``, for a plan about ``pods``.
 
     ``free`` int64[resources, nodes] is of all that some pod requests, and of pods; ``devices`` int64[nodes, slots] is
@@ -29,13 +72,13 @@ class Room:
         self.has_devices = bool((self.devices >= 0).any())
         self._wanted: dict[SpecInfo, Int64Array] = {}
 
-    def copy(self) -> Room:
+    def copy(self) -> FreeCapacity:
         """The same room, to be filled in another way."""
         other = copy.copy(self)
         other.free, other.devices = self.free.copy(), self.devices.copy()
         return other
 
-    def wanted_by(self, pod: PodView) -> Int64Array:
+    def request_of(self, pod: PodView) -> Int64Array:
         """What a pod takes of each resource, int64[resources]."""
         wanted = self._wanted.get(pod.info)
         if wanted is None:
@@ -45,8 +88,7 @@ class Room:
 
     def takes(self, pod: PodView) -> BoolArray:
         """Which nodes have room for the pod, bool[nodes]."""
-        wanted = self.wanted_by(pod)[:, None]
-        enough: BoolArray = ((self.free >= wanted) | (wanted == 0)).all(axis=0)
+        enough: BoolArray = count_fitting(self.free, self.request_of(pod)) > 0
         if pod.gpu is not None and self.has_devices:
             enough &= (self.devices >= pod.gpu.milli).sum(axis=1) >= pod.gpu.count
         return enough
@@ -56,7 +98,7 @@ class Room:
 
         A share goes to ``device``, or to the fullest that has room.
         """
-        self.free[:, row] -= self.wanted_by(pod)
+        self.free[:, row] -= self.request_of(pod)
         if pod.gpu is None or not self.has_devices:
             return ()
         free = self.devices[row].tolist()
@@ -70,14 +112,14 @@ class Room:
 
     def size(self, pod: PodView) -> float:
         """The largest share of the largest node that the pod requests of any resource."""
-        return float((self.wanted_by(pod) / self._largest).max())
+        return float((self.request_of(pod) / self._largest).max())
 
     def left(self, pod: PodView) -> FloatArray:
         """What would remain free on each node with the pod there, float64[nodes].
 
         The mean over the resources the pod requests, as fractions of the largest node.
         """
-        wanted = self.wanted_by(pod)
+        wanted = self.request_of(pod)
         asked = wanted > 0
         remaining = (self.free[asked] - wanted[asked, None]) / self._largest[asked, None]
         left: FloatArray = remaining.mean(axis=0)
