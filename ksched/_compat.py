@@ -181,7 +181,7 @@ MOVED_MODULES = {
     "cluster.scheduler.ended_pods": "cluster.scheduler.event_handlers",
     "cluster.scheduler.group_pods": "cluster.scheduler.event_handlers",
     "cluster.scheduler.other_pods": "cluster.scheduler.held_pods",
-    "cluster.scheduler.plugin_api": "cluster.scheduler.binding",
+    "cluster.scheduler.plugin_api": "cluster.scheduler.api_port",
     "cluster.wellknown": "objects.wellknown",
     "experiments.checkpoint_rules": "features.faults.feature",
     "experiments.cluster_options": "runs.cluster_options",

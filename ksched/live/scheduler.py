@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ksched.cluster.clock import Clock
-from ksched.cluster.scheduler.scheduler import NOT_FINISHED, Scheduler
+from ksched.cluster.scheduler.api_port import NOT_FINISHED
+from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.common.times import format_timestamp
 from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration

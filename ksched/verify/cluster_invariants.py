@@ -126,7 +126,7 @@ def _version(obj: KubeObject) -> tuple[str | None, str | None]:
 
 def schedulers_count_right(record: Record) -> Broken:
     """What a scheduler believes of nodes and the pods on them is what it would find if it began anew."""
-    for scheduler in record.cluster.schedulers:
+    for number, scheduler in enumerate(record.cluster.schedulers):
         fresh = SchedulerCache()
         for node in record.now(Node):
             fresh.add_node(node)
@@ -136,7 +136,7 @@ def schedulers_count_right(record: Record) -> Broken:
         believed, true = _counted(scheduler.cache.table), _counted(fresh.table)
         for name in believed.keys() | true.keys():
             if believed.get(name) != true.get(name):
-                yield f"{scheduler.client.user} believes {believed.get(name)} of {name}, not {true.get(name)}"
+                yield f"scheduler {number} believes {believed.get(name)} of {name}, not {true.get(name)}"
 
 
 def _counted(table: NodeTable) -> dict[str, tuple[dict[str, int], list[str]]]:

@@ -2,63 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING
 
-from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.framework import Code, Status
 from ksched.framework.kubernetes.version import Features
-from ksched.objects import KubeObject, Pod
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.sim.kernel import SECOND, Kernel
 
 if TYPE_CHECKING:
     from ksched.cluster.scheduler.scheduler import Scheduler
-
-
-# What plugins may ask of the api-server (:class:`ksched.framework.Api`).
-K = TypeVar("K", bound=KubeObject)
-Then = Callable[[Any, str | None], object]
-
-
-class PluginApi:
-    """Calls for one pod; ``answered()`` is called after each answer."""
-
-    __slots__ = ("_answered", "_client")
-
-    def __init__(self, client: Client, answered: Callable[[], object] = lambda: None) -> None:
-        self._client = client
-        self._answered = answered
-
-    def update(self, obj: KubeObject, then: Then) -> None:
-        """Replace an object, all but its status."""
-        self._client.update(obj, self._in_words(then))
-
-    def create(self, obj: KubeObject, then: Then) -> None:
-        """Create an object."""
-        self._client.create(obj, self._in_words(then))
-
-    def patch_status(self, obj: K, change: Callable[[K], K], then: Then) -> None:
-        """Apply ``change`` to the status as stored when the request arrives."""
-        meta, answered = obj.metadata, self._in_words(then)
-        self._client.patch(type(obj), meta.namespace, obj.name, change, answered, subresource="status", uid=meta.uid)
-
-    def delete(self, obj: KubeObject) -> None:
-        """Delete an object."""
-        self._client.delete(type(obj), obj.metadata.namespace, obj.name, uid=obj.metadata.uid)
-
-    def _in_words(self, then: Then) -> Callable[[Any, ApiError | None], None]:
-        """``then`` for an answer whose error is an ApiError."""
-
-        def answer(result: Any, error: ApiError | None) -> None:
-            then(result, None if error is None else str(error))
-            self._answered()
-
-        return answer
 
 
 class BindingCycles:
@@ -92,7 +47,7 @@ class BindingCycles:
     def _run(self, attempt: Attempt) -> None:
         framework, cycle, pod, node = attempt.framework, attempt.cycle, attempt.queued.pod, attempt.node
         if cycle.api is None:
-            cycle.api = PluginApi(self._scheduler.client, partial(self._answered, attempt))
+            cycle.api = self._scheduler.cluster.plugin_api(partial(self._answered, attempt))
         status = framework.pre_bind(cycle, pod, node)
         if status is None:
             status = framework.bind(cycle, pod, node, attempt)
@@ -114,12 +69,7 @@ class BindingCycles:
         if attempt.announced or not self._features.nominated_node_name_for_expectation:
             return
         attempt.announced = True
-
-        def change(current: Pod) -> Pod:
-            return current.replaced(status=current.status.replaced(nominated_node_name=attempt.node))
-
-        pod = attempt.pod
-        self._scheduler.client.patch(Pod, pod.namespace, pod.name, change, subresource="status", uid=pod.uid)
+        self._scheduler.cluster.nominate(attempt.pod, attempt.node)
 
     def _answered(self, attempt: Attempt) -> None:
         """The api-server answered a call that a PreBind plugin may wait for."""
@@ -140,10 +90,9 @@ class BindingCycles:
         pod, devices = attempt.queued.pod, attempt.cycle.devices
         annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else {}
         attempt.posted = True
-        posted = partial(self._posted, attempt)
-        self._scheduler.client.bind(pod.namespace, pod.name, attempt.node, posted, uid=pod.uid, annotations=annotations)
+        self._scheduler.cluster.bind(pod, attempt.node, annotations, partial(self._posted, attempt))
 
-    def _posted(self, attempt: Attempt, result: object, error: ApiError | None) -> None:
+    def _posted(self, attempt: Attempt, result: object, error: Exception | None) -> None:
         """The api-server has bound the pod or refused to: the binding cycle is over."""
         scheduler = self._scheduler
         if error is not None:

@@ -8,8 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from ksched.cluster.apiserver.client import Client
-from ksched.cluster.scheduler.gang_members import GangMembers
+from ksched.cluster.scheduler.port import ClusterPort, Handlers, Subscription
 from ksched.framework import Action, ClusterEvent
 from ksched.framework.admission import admits
 from ksched.framework.decide.invoke import call_plugin
@@ -24,6 +23,7 @@ from ksched.framework.events import (
     UNSCHEDULED_POD_DELETE,
 )
 from ksched.framework.framework import Framework
+from ksched.framework.gangs import is_leaving
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.protocols import has_method
 from ksched.objects import Node, Pod, pod_requests
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from ksched.cluster.scheduler.scheduler import Scheduler
 
 
-# What changed between two versions of a pod or node, as far as scheduling is concerned.
 def changed(old: Pod, new: Pod) -> bool:
     """Whether anything but a pending pod's status changed (upstream: isPodUpdated), or its claims have been made."""
     before, after = old.metadata, new.metadata
@@ -102,6 +101,42 @@ def node_change(old: Node, new: Node) -> Action:
 
 
 _NODE_UPDATES: dict[Action, ClusterEvent] = {}
+
+
+class GangMembers:
+    """Follows the pods that have the gang annotation.
+
+    The scheduler's own watch does not show how a pod ended, so the first gang starts a watch of succeeded pods.
+    """
+
+    def __init__(self, scheduler: Scheduler) -> None:
+        self._scheduler = scheduler
+        self._gangs = scheduler.objects.gangs
+        self._successes: Subscription | None = None
+
+    def put(self, pod: Pod) -> None:
+        """Record a member that was added or updated."""
+        self._gangs.put(PodView(pod))
+        if self._successes is None:
+            self._successes = self._scheduler.cluster.watch_succeeded_pods(Handlers(self._succeeded))
+
+    def remove(self, pod: Pod) -> None:
+        """Record a member that has ended or was deleted."""
+        self._gangs.remove(PodView(pod))
+        interrupted = self._successes is not None and self._successes.is_lost
+        if (interrupted or self._scheduler.pods.is_lost) and pod.spec.node_name and not is_leaving(pod):
+            # The pod may be deleted before the watch resumes. If it did fail, its replacement corrects this.
+            self._succeeded(pod)
+
+    def _succeeded(self, pod: Pod) -> None:
+        if GANG not in pod.metadata.annotations:
+            return
+        member = PodView(pod)
+        self._gangs.record_success(member)
+        if pending := self._gangs.pending(member):
+            self._scheduler.progress.version += 1
+            self._scheduler.queue.activate(pending)
+            self._scheduler.wake()
 
 
 class EventHandlers:
@@ -238,8 +273,7 @@ class EventHandlers:
         return crc32(unit.encode()) % self._instances == self._instance
 
 
-# Telling plugins which pods are over, on which node and how: for policies that learn from what became of pods.
-def tell_of_ended_pods(client: Client, frameworks: Iterable[Framework]) -> None:
+def tell_of_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) -> None:
     """Call ``pod_ended`` of those plugins that have it. Without any, nothing is watched.
 
     The scheduler's own watch leaves out finished pods, as upstream's does, and so never learns how they ended.
@@ -261,33 +295,29 @@ def tell_of_ended_pods(client: Client, frameworks: Iterable[Framework]) -> None:
             tell(pod)
 
     if asking:
-        client.informer(Pod, on_update=updated, on_delete=deleted)
+        cluster.watch_all_pods(Handlers(on_update=updated, on_delete=deleted))
 
 
-# Which pods there are of each group, for schedulers with a plugin that asks for them.
-Told = Callable[[Pod], None]
-Changed = Callable[[Pod, Pod], None]
-PodHandlers = tuple[Told, Changed, Told]
-
-
-def following(groups: PodGroups, moved: Callable[..., None], added: Told, updated: Changed, gone: Told) -> PodHandlers:
+def pod_handlers(events: EventHandlers, groups: PodGroups | None) -> Handlers:
     """The scheduler's event handlers for pods, after which ``groups`` is up to date.
 
     A pod without a node that comes is an event for those that wait for it (upstream: addPodToSchedulingQueue).
     """
+    if groups is None:
+        return Handlers(events.pod_added, events.pod_updated, events.pod_gone)
 
     def on_add(pod: Pod) -> None:
         groups.put(pod)
-        added(pod)
+        events.pod_added(pod)
         if not pod.spec.node_name and GroupName.of(pod) is not None:
-            moved(UNSCHEDULED_POD_ADD, None, pod)
+            events.moved(UNSCHEDULED_POD_ADD, None, pod)
 
     def on_update(old: Pod, new: Pod) -> None:
         groups.put(new)
-        updated(old, new)
+        events.pod_updated(old, new)
 
     def on_delete(pod: Pod) -> None:
         groups.remove(pod)
-        gone(pod)
+        events.pod_gone(pod)
 
-    return on_add, on_update, on_delete
+    return Handlers(on_add, on_update, on_delete)

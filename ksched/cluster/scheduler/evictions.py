@@ -8,12 +8,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.scheduler.event_recorder import EventRecorder
+from ksched.cluster.scheduler.port import ClusterPort
 from ksched.framework.preempt.nominator import Nominator
-from ksched.objects import Condition, Pod
-from ksched.objects.machinery.meta import with_condition
+from ksched.objects import Condition
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER
 from ksched.tables import PodView
 
@@ -23,12 +21,11 @@ class _Round:
     """The victims of one preemption: how many answers are outstanding and what went wrong."""
 
     outstanding: int
-    done: Callable[[list[ApiError]], None]
-    errors: list[ApiError] = field(default_factory=list)
+    done: Callable[[list[Exception]], None]
+    errors: list[Exception] = field(default_factory=list)
 
-    def answered(self, error: ApiError | None) -> None:
-        # A conflict is a failed uid precondition: the victim is gone, and its replacement has the name.
-        if error is not None and not error.is_not_found and not error.is_conflict:
+    def answered(self, error: Exception | None) -> None:
+        if error is not None:
             self.errors.append(error)
         self.outstanding -= 1
         if not self.outstanding:
@@ -51,13 +48,13 @@ class Evictions:
 
     def __init__(
         self,
-        client: Client,
+        cluster: ClusterPort,
         nominator: Nominator,
         reject_waiting: Callable[[str], bool],
         still_there: Callable[[PodView], bool],
         recorders: Sequence[EventRecorder] = (),
     ) -> None:
-        self._client = client
+        self._cluster = cluster
         self._nominator = nominator
         self._reject_waiting = reject_waiting
         self._still_there = still_there
@@ -70,7 +67,7 @@ class Evictions:
         preemptor: PodView,
         node_name: str,
         victims: Sequence[PodView],
-        done: Callable[[list[ApiError]], None],
+        done: Callable[[list[Exception]], None],
     ) -> None:
         """Evict ``victims`` and call ``done(errors)`` when all is answered; a victim already gone is no error.
 
@@ -78,7 +75,7 @@ class Evictions:
         priority nominated to the node lose their nomination: the room is taken.
         """
 
-        def finish(errors: list[ApiError]) -> None:
+        def finish(errors: list[Exception]) -> None:
             if not errors:
                 self._withdraw_below(preemptor, node_name)
             done(errors)
@@ -91,7 +88,7 @@ class Evictions:
         node_name: str,
         victims: Sequence[PodView],
         requeue: Callable[[], object],
-        done: Callable[[list[ApiError]], None],
+        done: Callable[[list[Exception]], None],
     ) -> None:
         """Evict ``victims`` while the scheduler goes on, and call ``done(errors)`` when all is answered.
 
@@ -104,14 +101,14 @@ class Evictions:
         self._withdraw_below(preemptor, node_name)
         deleting = [pod for pod in victims if not self._reject_waiting(pod.uid) and not pod.terminating]
 
-        def evict_last(errors: list[ApiError]) -> None:
+        def evict_last(errors: list[Exception]) -> None:
             if errors or not deleting:
                 end(errors)
                 return
             preemption.last = deleting[-1]
             self._evict_all(preemptor, deleting[-1:], end)
 
-        def end(errors: list[ApiError]) -> None:
+        def end(errors: list[Exception]) -> None:
             # The watch may show the last deletion before it is answered, and the pod may have preempted again since.
             if self._running.get(preemptor.uid) is preemption:
                 del self._running[preemptor.uid]
@@ -127,7 +124,7 @@ class Evictions:
         return last is None or self._still_there(last)
 
     def _evict_all(
-        self, preemptor: PodView, victims: Sequence[PodView], done: Callable[[list[ApiError]], None]
+        self, preemptor: PodView, victims: Sequence[PodView], done: Callable[[list[Exception]], None]
     ) -> None:
         """Evict ``victims`` at once; ``done(errors)`` is called when all is answered, without victims immediately."""
         if not victims:
@@ -144,29 +141,16 @@ class Evictions:
             message=f"{preemptor.scheduler_name}: preempting to accommodate a higher priority pod",
         )
 
-        def mark(pod: Pod) -> Pod:
-            return pod.replaced(status=pod.status.replaced(conditions=with_condition(pod.status.conditions, condition)))
-
-        def marked(result: object, error: ApiError | None) -> None:
-            if error is not None:
-                running.answered(error)
-                return
-            self._client.delete(Pod, victim.namespace, victim.name, deleted, uid=victim.uid)
-
-        def deleted(result: object, error: ApiError | None) -> None:
-            if error is None:
+        def finish(deleted: bool, error: Exception | None) -> None:
+            if deleted:
                 for recorder in self._recorders:
                     recorder.preempted(victim, preemptor)
             running.answered(error)
 
-        self._client.patch(Pod, victim.namespace, victim.name, mark, marked, subresource="status", uid=victim.uid)
+        self._cluster.evict(victim, condition, finish)
 
     def _withdraw_below(self, preemptor: PodView, node_name: str) -> None:
         """Clear the nominations of less important pods to the node; the scheduler learns of it through its watch."""
         for pod in self._nominator.pods_on(node_name):
             if pod.priority < preemptor.priority and pod.pod.status.nominated_node_name:
-                self._client.patch(Pod, pod.namespace, pod.name, _not_nominated, subresource="status", uid=pod.uid)
-
-
-def _not_nominated(pod: Pod) -> Pod:
-    return pod.replaced(status=pod.status.replaced(nominated_node_name=None))
+                self._cluster.nominate(pod, None)

@@ -31,7 +31,7 @@ from ksched.framework.protocols import has_method
 from ksched.framework.signing import sign_pod
 from ksched.framework.status import Code
 from ksched.objects import Condition, PodGroup
-from ksched.objects.machinery.meta import condition_of, with_condition
+from ksched.objects.machinery.meta import condition_of
 from ksched.sim.delays import Sampler
 from ksched.sim.kernel import Kernel
 from ksched.tables import NodeView
@@ -350,14 +350,7 @@ class GroupCycles:
         if known is not None and (known.status == "True" or (known.reason, known.message) == (reason, message)):
             return
         new = Condition(type=self._condition, status=status, reason=reason, message=message)
-
-        def change(current: PodGroup) -> PodGroup:
-            return current.replaced(
-                status=current.status.replaced(conditions=with_condition(current.status.conditions, new))
-            )
-
-        uid = group.metadata.uid
-        self._scheduler.client.patch(PodGroup, name.namespace, name.name, change, subresource="status", uid=uid)
+        self._scheduler.cluster.report_group(group, new)
 
     def _tell(self, decision: Decision) -> None:
         for observe in self._scheduler.on_decision:

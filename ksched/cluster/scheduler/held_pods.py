@@ -100,7 +100,6 @@ class HeldPods:
             told(held.attempt, self._kernel.now - held.since, allowed)
 
 
-# What a plugin may do about other pods than the one it is asked about (:class:`ksched.framework.cycle.OtherPods`).
 @dataclass(frozen=True, slots=True)
 class WaitingPod:
     """A pod that Permit holds, as the plugin sees it that is asked."""

@@ -12,18 +12,17 @@ from typing import NamedTuple
 
 from pydantic import Field
 
-from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.apiserver.framework_objects import start_informers
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import SCHEDULE
+from ksched.cluster.scheduler.api_port import PortOrClient, as_port
 from ksched.cluster.scheduler.attempt import Attempt
-from ksched.cluster.scheduler.binding import BindingCycles, PluginApi
-from ksched.cluster.scheduler.event_handlers import EventHandlers, PodHandlers, following, tell_of_ended_pods
+from ksched.cluster.scheduler.binding import BindingCycles
+from ksched.cluster.scheduler.event_handlers import EventHandlers, pod_handlers, tell_of_ended_pods
 from ksched.cluster.scheduler.event_recorder import EventRecorder
 from ksched.cluster.scheduler.evictions import Evictions
 from ksched.cluster.scheduler.group_cycle import GroupCycles, Steps, judges_of
 from ksched.cluster.scheduler.held_pods import HeldPods, OtherPods
+from ksched.cluster.scheduler.port import Handlers
 from ksched.cluster.scheduler.progress import Progress, StallDetector
 from ksched.common.options import Options
 from ksched.framework import (
@@ -53,17 +52,13 @@ from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.queue import Place
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.requirements import check_scheduler_count
-from ksched.objects import Condition, Node, Pod
-from ksched.objects.machinery.meta import condition_of, with_condition
+from ksched.objects import Pod
+from ksched.objects.machinery.meta import condition_of
 from ksched.sim.delays import Constant, Delay, Sampler
 from ksched.sim.kernel import Kernel, Timer
 from ksched.sim.streams import Streams
 from ksched.tables import PodView
 
-# Copies of a validated object cost a tenth of making one.
-_NOT_SCHEDULED = Condition(type="PodScheduled", status="False")
-NOT_FINISHED = "status.phase!=Succeeded,status.phase!=Failed"
-"""Which pods are watched: as with kube-scheduler's own informer, one that finishes is as good as deleted."""
 _NO_NOMINATION = PostFilterResult(Status.unschedulable(), nominated_node="")
 # A preemptor waits outside the queue like a gated pod. The deletion of a victim lets it in if that helps it with the
 # plugins that rejected it.
@@ -117,7 +112,7 @@ class Scheduler:
     def __init__(
         self,
         kernel: Kernel,
-        client: Client,
+        client: PortOrClient,
         configuration: SchedulerConfiguration,
         *,
         seed: int,
@@ -180,7 +175,7 @@ class Scheduler:
         self.cycle_began = 0
         """When the pod that is being decided about was taken from the queue (ns); known where that takes time."""
         self._kernel = kernel
-        self.client = client
+        self.cluster = cluster = as_port(client)
         self._candidates = self.config.candidates
         self._decision_time = Sampler(self.config.decision, streams, "scheduler/decision")
         self._busy = False
@@ -190,25 +185,19 @@ class Scheduler:
         self.on_release = self._held.on_release
         self._others = OtherPods(self, kernel)
         self._evictions = Evictions(
-            client, self.nominator, self._reject_victim, self.still_wanted, recorders=self.recorders
+            cluster, self.nominator, self._reject_victim, self.still_wanted, recorders=self.recorders
         )
         self._is_blind = False
         """Whether the connection to the api-server is lost: nothing is decided until the cache is up to date again."""
         self._groups = self._group_cycles()
         awaited = {interest.event.resource for interests in events.values() for interest in interests}
-        self._events = told = EventHandlers(self, kernel, instance=instance, has_hints=hints)
-        start_informers(client, self.objects, self.cache.table.namespaces, told.moved, awaited)
-        self.nodes = client.informer(
-            Node, on_add=told.node_added, on_update=told.node_updated, on_delete=told.node_deleted
-        )
-        handlers: PodHandlers = told.pod_added, told.pod_updated, told.pod_gone
-        if self.objects.pod_groups is not None:
-            handlers = following(self.objects.pod_groups, told.moved, *handlers)
-        added, updated, gone = handlers
-        self.pods = client.informer(Pod, field_selector=NOT_FINISHED, on_add=added, on_update=updated, on_delete=gone)
-        for informer in (self.nodes, self.pods):
-            informer.on_connection += (self._connection_changed,)
-        tell_of_ended_pods(client, self.frameworks.values())
+        self._events = handlers = EventHandlers(self, kernel, instance=instance, has_hints=hints)
+        cluster.watch_objects(self.objects, self.cache.table.namespaces, handlers.moved, awaited)
+        self.nodes = cluster.watch_nodes(Handlers(handlers.node_added, handlers.node_updated, handlers.node_deleted))
+        self.pods = cluster.watch_pods(pod_handlers(handlers, self.objects.pod_groups))
+        for subscription in (self.nodes, self.pods):
+            subscription.on_connection += (self._connection_changed,)
+        tell_of_ended_pods(cluster, self.frameworks.values())
 
     def _group_cycles(self) -> GroupCycles | None:
         """What decides about pod groups, where a profile has them decided about as a whole."""
@@ -220,9 +209,8 @@ class Scheduler:
 
     def close(self) -> None:
         """Let go of everything (:meth:`ksched.cluster.cluster.Cluster.close`)."""
-        self.nodes.stop()
-        self.pods.stop()
-        parts = (*self.frameworks.values(), self.cache.table, self.queue, self.client, self.bindings, self._held)
+        self.cluster.close()
+        parts = (*self.frameworks.values(), self.cache.table, self.queue, self.bindings, self._held)
         for part in (*parts, self._events, self):
             vars(part).clear()
 
@@ -423,7 +411,7 @@ class Scheduler:
         """Run PostFilter for an attempt that found no node, unless there are no nodes or Filter failed."""
         decision = attempt.decision
         if decision.outcome is Outcome.UNSCHEDULABLE and decision.nodes:
-            attempt.cycle.api = PluginApi(self.client)
+            attempt.cycle.api = self.cluster.plugin_api()
             result = attempt.framework.post_filter(attempt.cycle, attempt.pod, decision)
             attempt.post_filter_plugin = attempt.cycle.plugin
             return result
@@ -441,7 +429,7 @@ class Scheduler:
             self._evictions.start_beside(attempt.pod, node_name, tried.victims, requeue, done)
             return False
 
-        def evicted(errors: list[ApiError]) -> None:
+        def evicted(errors: list[Exception]) -> None:
             self._unschedulable(attempt, None if errors else node_name)
             self._busy = False
             self.wake()
@@ -449,7 +437,7 @@ class Scheduler:
         self._evictions.start(attempt.pod, node_name, tried.victims, evicted)
         return True
 
-    def _evicted(self, queued: QueuedPod, errors: list[ApiError]) -> None:
+    def _evicted(self, queued: QueuedPod, errors: list[Exception]) -> None:
         """Retry a preemptor whose evictions failed, or that they kept from following an event."""
         if errors or (queued.place is Place.GATED and queued.gate == _PREEMPTION):
             self._others.activate([queued.pod.uid])
@@ -556,22 +544,7 @@ class Scheduler:
         if attempt.cycle.awaits_admission:
             reason = "SchedulingGated"
         if attempt.announced or not _says(current, reason, message, nominated):
-            self._report_unschedulable(current, reason, message, nominated)
-
-    def _report_unschedulable(self, pod: Pod, reason: str, message: str, nominated: str | None) -> None:
-
-        def change(current: Pod) -> Pod:
-            if current.spec.node_name:
-                return current
-            condition = _NOT_SCHEDULED.replaced(reason=reason, message=message)
-            status = current.status.replaced(conditions=with_condition(current.status.conditions, condition))
-            if nominated is not None:
-                status = status.replaced(nominated_node_name=nominated or None)
-            return current.replaced(status=status)
-
-        self.client.patch(
-            Pod, pod.metadata.namespace, pod.metadata.name or "", change, subresource="status", uid=pod.metadata.uid
-        )
+            self.cluster.report_unschedulable(attempt.pod, reason, message, nominated)
 
 
 def _says(pod: Pod, reason: str, message: str, nominated: str | None) -> bool:
