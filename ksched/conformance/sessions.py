@@ -149,10 +149,26 @@ async def _compared(handler: RequestHandler, holes: Placeholders, step: Mapping[
         message = got.get("message") if isinstance(got, dict) else ""
         return [f"status {response.status}, not {expected['status']}: {message or ''}".rstrip(": ")]
     warnings = [_warning_text(text) for text in expected.get("headers", {}).get("warning", ())]
-    differences = list(holes.differences(expected.get("events", expected.get("body")), got))
+    differences = list(
+        holes.differences(
+            _without_descriptions(expected.get("events", expected.get("body"))), _without_descriptions(got)
+        )
+    )
     if sorted(warnings) != sorted(response.warnings):
         differences.append(f"warnings {response.warnings}, not {warnings}")
     return differences
+
+
+def _without_descriptions(body: Any) -> Any:
+    """Blank the column descriptions of a Table or of watch events: ksched does not ship upstream's."""
+    match body:
+        case list():
+            return [_without_descriptions(event) for event in body]
+        case {"object": table}:
+            return {**body, "object": _without_descriptions(table)}
+        case {"columnDefinitions": list(columns)}:
+            return {**body, "columnDefinitions": [column | {"description": ""} for column in columns]}
+    return body
 
 
 def _request(holes: Placeholders, step: Mapping[str, Any]) -> Request:

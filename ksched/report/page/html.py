@@ -141,7 +141,10 @@ def _bundle() -> str:
     if "</script" in script.lower():
         # Would end the inline script early; inside JavaScript strings a backslash before the slash means nothing.
         script = script.replace("</", "<\\/")
-    return script
+    return (
+        "/* Vega, Vega-Lite, Vega-Embed: Copyright (c) 2015-2023, University of Washington Interactive Data Lab, "
+        f"BSD-3-Clause. D3: Copyright Mike Bostock, ISC. Licence texts: ksched's NOTICE. */\n{script}"
+    )
 
 
 def _script_json(value: Any) -> str:

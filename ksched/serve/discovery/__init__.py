@@ -52,20 +52,6 @@ def shipped(file: str) -> bytes:
 
 
 @cache
-def _schemas(api_version: str) -> dict[str, Any]:
-    """The types of an API version's OpenAPI document by name, without their packages."""
-    path = f"apis_{api_version.replace('/', '_')}" if "/" in api_version else f"api_{api_version}"
-    schemas = json.loads(shipped(f"openapi_v3_{path}.json.gz"))["components"]["schemas"]
-    return {name.rpartition(".")[2]: schema for name, schema in schemas.items()}
-
-
-def documentation(api_version: str, type_name: str, field: str) -> str:
-    """What the API says of a field of one of its types, possible values apart."""
-    text: str = _schemas(api_version)[type_name]["properties"][field].get("description", "")
-    return text.partition("\n\nPossible enum values:")[0]
-
-
-@cache
 def built_in() -> tuple[ApiResource, ...]:
     """Every resource that an api-server has from the start."""
     return tuple(

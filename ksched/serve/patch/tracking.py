@@ -16,7 +16,7 @@ from ksched.serve.patch.typed_values import Undivided, compare
 from ksched.serve.registry.resources import Served
 from ksched.serve.schema import Type, type_of
 from ksched.serve.schema.shapes import shape_of_object
-from ksched.serve.tables.texts import at, selector
+from ksched.serve.tables.printers import at, selector
 
 # The replicas of an object in the form that all kinds with replicas share: a Scale.
 SCALE = type_of("autoscaling/v1.Scale")

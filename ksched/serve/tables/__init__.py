@@ -8,29 +8,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from ksched.serve.registry.conversions import to_stored
-from ksched.serve.tables import (
-    admissionregistration,
-    apiregistration,
-    apps,
-    autoscaling,
-    batch,
-    certificates,
-    coordination,
-    core,
-    discovery,
-    flowcontrol,
-    networking,
-    node,
-    pods,
-    policy,
-    rbac,
-    resource,
-    scheduling,
-    storage,
-)
-from ksched.serve.tables.ages import Ages
+from ksched.serve.tables import control_plane, core, infrastructure, pods, workloads
 from ksched.serve.tables.custom import custom_printer
-from ksched.serve.tables.printers import BY_NAME_ALONE, Cells, Object, Printer
+from ksched.serve.tables.printers import BY_NAME_ALONE, Ages, Cells, Object, Printer
 
 if TYPE_CHECKING:
     from ksched.serve.registry.resources import Served
@@ -38,29 +18,29 @@ if TYPE_CHECKING:
 _PRINTERS = {
     (group.api_version.rpartition("/")[0], kind): printer
     for group in (
-        admissionregistration.PRINTERS,
-        apiregistration.PRINTERS,
-        apps.PRINTERS,
-        autoscaling.PRINTERS,
-        batch.PRINTERS,
-        certificates.PRINTERS,
-        coordination.PRINTERS,
+        control_plane.ADMISSIONREGISTRATION,
+        control_plane.APIREGISTRATION,
+        workloads.APPS,
+        workloads.AUTOSCALING,
+        workloads.BATCH,
+        control_plane.CERTIFICATES,
+        control_plane.COORDINATION,
         core.PRINTERS,
-        discovery.PRINTERS,
-        flowcontrol.PRINTERS,
-        networking.PRINTERS,
-        node.PRINTERS,
+        infrastructure.DISCOVERY,
+        control_plane.FLOWCONTROL,
+        infrastructure.NETWORKING,
+        infrastructure.NODE,
         pods.PRINTERS,
-        policy.PRINTERS,
-        rbac.PRINTERS,
-        resource.PRINTERS,
-        scheduling.PRINTERS,
-        storage.PRINTERS,
+        workloads.POLICY,
+        control_plane.RBAC,
+        infrastructure.RESOURCE,
+        workloads.SCHEDULING,
+        infrastructure.STORAGE,
     )
     for kind, printer in group.items()
 }
 _PRINTERS["events.k8s.io", "Event"] = core.PRINTERS["Event"]
-_LISTS = {"FlowSchema": flowcontrol.by_precedence, "StorageClass": storage.mark_default}
+_LISTS = {"FlowSchema": control_plane.by_precedence, "StorageClass": infrastructure.mark_default}
 """What the rows of a list of these kinds need besides."""
 
 

@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 from ksched.objects.core.volume_claims import BETA_CLASS
-from ksched.serve.tables.ages import Ages
-from ksched.serve.tables.printers import AGE, CONTAINERS, IMAGES, NAME, Cells, Column, Object, Printers
-from ksched.serve.tables.texts import (
+from ksched.serve.tables.printers import (
+    AGE,
+    CONTAINERS,
+    IMAGES,
+    NAME,
     NONE,
     UNSET,
+    Ages,
+    Cells,
+    Column,
+    Object,
+    Printers,
     at,
     condition,
     containers,
@@ -31,11 +38,7 @@ _MOST_ENDPOINTS = 3
 
 
 @PRINTERS.prints(
-    "PodTemplate",
-    NAME,
-    CONTAINERS._replace(priority=0),
-    IMAGES._replace(priority=0),
-    Column("Pod Labels", "The labels for the pod template."),
+    "PodTemplate", NAME, CONTAINERS._replace(priority=0), IMAGES._replace(priority=0), Column("Pod Labels")
 )
 def _pod_template(obj: Object, ages: Ages) -> Cells:
     return [name_of(obj), *containers(at(obj, "template.spec")), labels(at(obj, "template.metadata.labels"))]
@@ -44,13 +47,13 @@ def _pod_template(obj: Object, ages: Ages) -> Cells:
 @PRINTERS.prints(
     "ReplicationController",
     NAME,
-    Column("Desired", ".ReplicationControllerSpec.replicas", "integer"),
-    Column("Current", ".ReplicationControllerStatus.replicas", "integer"),
-    Column("Ready", ".ReplicationControllerStatus.readyReplicas", "integer"),
+    Column("Desired", "integer"),
+    Column("Current", "integer"),
+    Column("Ready", "integer"),
     AGE,
     CONTAINERS,
     IMAGES,
-    Column("Selector", ".ReplicationControllerSpec.selector", priority=1),
+    Column("Selector", priority=1),
 )
 def _replication_controller(obj: Object, ages: Ages) -> Cells:
     return [
@@ -70,12 +73,12 @@ def _replication_controller(obj: Object, ages: Ages) -> Cells:
 @PRINTERS.prints(
     "Service",
     NAME,
-    Column("Type", ".ServiceSpec.type"),
-    Column("Cluster-IP", ".ServiceSpec.clusterIP"),
-    Column("External-IP", ".ServiceSpec.externalIPs"),
-    Column("Port(s)", ".ServiceSpec.ports"),
+    Column("Type"),
+    Column("Cluster-IP"),
+    Column("External-IP"),
+    Column("Port(s)"),
     AGE,
-    Column("Selector", ".ServiceSpec.selector", priority=1),
+    Column("Selector", priority=1),
 )
 def _service(obj: Object, ages: Ages) -> Cells:
     spec = obj["spec"]
@@ -111,7 +114,7 @@ def load_balancer(obj: Object) -> list[str]:
     return sorted({entry.get("ip") or entry.get("hostname") or "" for entry in found} - {""})
 
 
-@PRINTERS.prints("Endpoints", NAME, Column("Endpoints", ".Endpoints.subsets"), AGE)
+@PRINTERS.prints("Endpoints", NAME, Column("Endpoints"), AGE)
 def _endpoints(obj: Object, ages: Ages) -> Cells:
     subsets = obj.get("subsets") or ()
     found = [
@@ -135,15 +138,15 @@ def _endpoint(address: str, port: Object | None) -> str:
 @PRINTERS.prints(
     "Node",
     NAME,
-    Column("Status", "The status of the node"),
-    Column("Roles", "The roles of the node"),
+    Column("Status"),
+    Column("Roles"),
     AGE,
-    Column("Version", ".NodeSystemInfo.kubeletVersion"),
-    Column("Internal-IP", ".NodeStatus.addresses", priority=1),
-    Column("External-IP", ".NodeStatus.addresses", priority=1),
-    Column("OS-Image", ".NodeSystemInfo.osImage", priority=1),
-    Column("Kernel-Version", ".NodeSystemInfo.kernelVersion", priority=1),
-    Column("Container-Runtime", ".NodeSystemInfo.containerRuntimeVersion", priority=1),
+    Column("Version"),
+    Column("Internal-IP", priority=1),
+    Column("External-IP", priority=1),
+    Column("OS-Image", priority=1),
+    Column("Kernel-Version", priority=1),
+    Column("Container-Runtime", priority=1),
 )
 def _node(obj: Object, ages: Ages) -> Cells:
     status = "Unknown"
@@ -177,7 +180,7 @@ def _address(node: Object, kind: str) -> str:
     return next((str(address["address"]) for address in found if address["type"] == kind), NONE)
 
 
-@PRINTERS.prints("Namespace", NAME, Column("Status", "The status of the namespace"), AGE)
+@PRINTERS.prints("Namespace", NAME, Column("Status"), AGE)
 def _namespace(obj: Object, ages: Ages) -> Cells:
     return [name_of(obj), at(obj, "status.phase") or "", ages.of(obj)]
 
@@ -188,16 +191,16 @@ def _namespace(obj: Object, ages: Ages) -> Cells:
 @PRINTERS.prints(
     "PersistentVolume",
     NAME,
-    Column("Capacity", ".PersistentVolumeSpec.capacity"),
-    Column("Access Modes", ".PersistentVolumeSpec.accessModes"),
-    Column("Reclaim Policy", ".PersistentVolumeSpec.persistentVolumeReclaimPolicy"),
-    Column("Status", ".PersistentVolumeStatus.phase"),
-    Column("Claim", ".PersistentVolumeSpec.claimRef"),
-    Column("StorageClass", "StorageClass of the pv"),
-    Column("VolumeAttributesClass", "VolumeAttributesClass of the pv"),
-    Column("Reason", ".PersistentVolumeStatus.reason"),
+    Column("Capacity"),
+    Column("Access Modes"),
+    Column("Reclaim Policy"),
+    Column("Status"),
+    Column("Claim"),
+    Column("StorageClass"),
+    Column("VolumeAttributesClass"),
+    Column("Reason"),
     AGE,
-    Column("VolumeMode", ".PersistentVolumeSpec.volumeMode", priority=1),
+    Column("VolumeMode", priority=1),
 )
 def _persistent_volume(obj: Object, ages: Ages) -> Cells:
     spec, claim = obj["spec"], at(obj, "spec.claimRef")
@@ -219,14 +222,14 @@ def _persistent_volume(obj: Object, ages: Ages) -> Cells:
 @PRINTERS.prints(
     "PersistentVolumeClaim",
     NAME,
-    Column("Status", ".PersistentVolumeClaimStatus.phase"),
-    Column("Volume", ".PersistentVolumeClaimSpec.volumeName"),
-    Column("Capacity", ".PersistentVolumeClaimStatus.capacity"),
-    Column("Access Modes", ".PersistentVolumeClaimStatus.accessModes"),
-    Column("StorageClass", "StorageClass of the pvc"),
-    Column("VolumeAttributesClass", "VolumeAttributesClass of the pvc"),
+    Column("Status"),
+    Column("Volume"),
+    Column("Capacity"),
+    Column("Access Modes"),
+    Column("StorageClass"),
+    Column("VolumeAttributesClass"),
     AGE,
-    Column("VolumeMode", ".PersistentVolumeClaimSpec.volumeMode", priority=1),
+    Column("VolumeMode", priority=1),
 )
 def _persistent_volume_claim(obj: Object, ages: Ages) -> Cells:
     spec, status = obj["spec"], obj.get("status") or {}
@@ -264,12 +267,12 @@ def _or_unset(value: str | None) -> str:
 # -- the rest ---------------------------------------------------------------------------------------------------
 
 
-@PRINTERS.prints("ConfigMap", NAME, Column("Data", ".ConfigMap.data"), AGE)
+@PRINTERS.prints("ConfigMap", NAME, Column("Data"), AGE)
 def _config_map(obj: Object, ages: Ages) -> Cells:
     return [name_of(obj), len(obj.get("data") or ()) + len(obj.get("binaryData") or ()), ages.of(obj)]
 
 
-@PRINTERS.prints("Secret", NAME, Column("Type", ".Secret.type"), Column("Data", ".Secret.data"), AGE)
+@PRINTERS.prints("Secret", NAME, Column("Type"), Column("Data"), AGE)
 def _secret(obj: Object, ages: Ages) -> Cells:
     return [name_of(obj), obj.get("type") or "", len(obj.get("data") or ()), ages.of(obj)]
 
@@ -279,17 +282,7 @@ def _service_account(obj: Object, ages: Ages) -> Cells:
     return [name_of(obj), ages.of(obj)]
 
 
-@PRINTERS.prints(
-    "ResourceQuota",
-    NAME,
-    Column("Request", "Request represents a minimum amount of cpu/memory that a container may consume."),
-    Column(
-        "Limit",
-        "Limits control the maximum amount of cpu/memory that a container may use independent of contention on the "
-        "node.",
-    ),
-    AGE,
-)
+@PRINTERS.prints("ResourceQuota", NAME, Column("Request"), Column("Limit"), AGE)
 def _resource_quota(obj: Object, ages: Ages) -> Cells:
     hard, used = at(obj, "status.hard") or {}, at(obj, "status.used") or {}
     texts = {name: f"{name}: {used.get(name, '0')}/{limit}" for name, limit in sorted(hard.items())}
@@ -300,15 +293,15 @@ def _resource_quota(obj: Object, ages: Ages) -> Cells:
 
 @PRINTERS.prints(
     "Event",
-    Column("Last Seen", ".Event.lastTimestamp"),
-    Column("Type", ".Event.type"),
-    Column("Reason", ".Event.reason"),
-    Column("Object", ".Event.involvedObject"),
-    Column("Subobject", ".ObjectReference.fieldPath", priority=1),
-    Column("Source", ".Event.source", priority=1),
-    Column("Message", ".Event.message"),
-    Column("First Seen", ".Event.firstTimestamp", priority=1),
-    Column("Count", ".Event.count", priority=1),
+    Column("Last Seen"),
+    Column("Type"),
+    Column("Reason"),
+    Column("Object"),
+    Column("Subobject", priority=1),
+    Column("Source", priority=1),
+    Column("Message"),
+    Column("First Seen", priority=1),
+    Column("Count", priority=1),
     NAME._replace(priority=1),
 )
 def _event(obj: Object, ages: Ages) -> Cells:
@@ -334,13 +327,7 @@ def _event(obj: Object, ages: Ages) -> Cells:
     ]
 
 
-@PRINTERS.prints(
-    "ComponentStatus",
-    NAME,
-    Column("Status", "Status of the component conditions"),
-    Column("Message", "Message of the component conditions"),
-    Column("Error", "Error of the component conditions"),
-)
+@PRINTERS.prints("ComponentStatus", NAME, Column("Status"), Column("Message"), Column("Error"))
 def _component_status(obj: Object, ages: Ages) -> Cells:
     for found in obj.get("conditions") or ():
         if found["type"] == "Healthy":

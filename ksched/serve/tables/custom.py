@@ -1,14 +1,94 @@
-"""Tables of custom resources, whose definitions say what is printed."""
+"""Table printers for custom resources, and the subset of client-go's JSONPath that their columns use.
+
+``.spec.hosts[0]``, ``.metadata.labels['a.b/c']``, ``.status.conditions[?(@.type=="Ready")].status``, ``.items[*]``.
+"""
 
 from __future__ import annotations
 
 import json
+import operator
+import re
+from collections.abc import Callable, Iterable
 from typing import Any
 
-from ksched.serve.tables.ages import Ages
-from ksched.serve.tables.json_paths import Step, find, parse_path
-from ksched.serve.tables.printers import AGE, NAME, Cells, Column, Object, Printer
-from ksched.serve.tables.texts import name_of
+from ksched.serve.tables.printers import AGE, NAME, Ages, Cells, Column, Object, Printer, name_of
+
+Step = Callable[[Any], Iterable[Any]]
+
+_STEP = re.compile(
+    r"""\.?\[\?\(\s*@(?P<tested>[^=!<>()]*?)\s*(?:(?P<operator>==|!=|<=|>=|<|>)\s*(?P<operand>[^)]*?)\s*)?\)\]
+      |\.?\[(?P<quote>['"])(?P<key>.*?)(?P=quote)\]
+      |\.?\[(?P<start>-?\d*)(?P<colon>:)?(?P<end>-?\d*)\]
+      |\.?\[\*\] | \.\*
+      |\.(?P<name>(?:\\.|[^.\[\\])+)""",
+    re.VERBOSE,
+)
+_OPERATORS: dict[str, Callable[[Any, Any], Any]] = {
+    "==": operator.eq,
+    "!=": operator.ne,
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+
+
+def parse_path(text: str) -> list[Step]:
+    """The steps of a path. ValueError if it is none."""
+    steps: list[Step] = []
+    position = 0
+    while position < len(text):
+        match = _STEP.match(text, position)
+        if match is None or match.end() == position:
+            raise ValueError(f"unrecognized column definition {json.dumps(text)}")
+        steps.append(_step(match))
+        position = match.end()
+    return steps
+
+
+def find(document: Any, path: list[Step]) -> list[Any]:
+    """Everything that the path leads to."""
+    found = [document]
+    for step in path:
+        found = [value for parent in found for value in step(parent)]
+    return found
+
+
+def _step(match: re.Match[str]) -> Step:
+    if match["tested"] is not None:
+        return _filter(match["tested"], match["operator"], match["operand"])
+    name = match["key"] if match["key"] is not None else match["name"]
+    if name is not None:
+        plain = re.sub(r"\\(.)", r"\1", name)
+        return lambda value: [value[plain]] if isinstance(value, dict) and plain in value else []
+    if match["start"] or match["end"] or match["colon"]:
+        start, end = (int(match[side]) if match[side] else None for side in ("start", "end"))
+        if not match["colon"]:
+            assert start is not None
+            end = start + 1 or None
+        return lambda value: value[start:end] if isinstance(value, list) else []
+    return lambda value: list(value.values()) if isinstance(value, dict) else value if isinstance(value, list) else []
+
+
+def _filter(tested: str, comparison: str | None, operand: str | None) -> Step:
+    path = parse_path(tested)
+
+    def holds(entry: Any) -> bool:
+        found = find(entry, path)
+        if comparison is None or not found:
+            return bool(found)
+        try:
+            return bool(_OPERATORS[comparison](found[0], wanted))
+        except TypeError:
+            return False
+
+    wanted = None if operand is None else _literal(operand)
+    return lambda value: [entry for entry in value if holds(entry)] if isinstance(value, list) else []
+
+
+def _literal(text: str) -> Any:
+    return text[1:-1] if text[:1] == "'" else json.loads(text)
+
 
 _TYPES: dict[str | None, Any] = {
     "integer": (int, float),
@@ -32,12 +112,11 @@ def custom_printer(columns: tuple[dict[str, Any], ...]) -> Printer:
 
 
 def _column(column: dict[str, Any]) -> Column:
-    path = f"Custom resource definition column (in JSONPath format): {column.get('jsonPath')}"
     return Column(
         column.get("name") or "",
-        column.get("description") or path,
         column.get("type") or "",
         column.get("format") or "",
+        column.get("description") or "",
         column.get("priority") or 0,
     )
 

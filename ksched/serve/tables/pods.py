@@ -4,9 +4,20 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from ksched.serve.tables.ages import Ages
-from ksched.serve.tables.printers import AGE, NAME, Cells, Column, Object, Printers
-from ksched.serve.tables.texts import NONE, at, condition, holds, name_of
+from ksched.serve.tables.printers import (
+    AGE,
+    NAME,
+    NONE,
+    Ages,
+    Cells,
+    Column,
+    Object,
+    Printers,
+    at,
+    condition,
+    holds,
+    name_of,
+)
 
 PRINTERS = Printers("v1")
 _ENDED = {"Succeeded": "The pod has completed successfully.", "Failed": "The pod failed."}
@@ -24,18 +35,14 @@ class _Summary(NamedTuple):
 @PRINTERS.prints(
     "Pod",
     NAME,
-    Column("Ready", "The aggregate readiness state of this pod for accepting traffic."),
-    Column("Status", "The aggregate status of the containers in this pod."),
-    Column(
-        "Restarts",
-        "The number of times the containers in this pod have been restarted and when the last container in this pod "
-        "has restarted.",
-    ),
+    Column("Ready"),
+    Column("Status"),
+    Column("Restarts"),
     AGE,
-    Column("IP", ".PodStatus.podIP", priority=1),
-    Column("Node", ".PodSpec.nodeName", priority=1),
-    Column("Nominated Node", ".PodStatus.nominatedNodeName", priority=1),
-    Column("Readiness Gates", ".PodSpec.readinessGates", priority=1),
+    Column("IP", priority=1),
+    Column("Node", priority=1),
+    Column("Nominated Node", priority=1),
+    Column("Readiness Gates", priority=1),
 )
 def _pod(obj: Object, ages: Ages) -> Cells:
     summary = _summary(obj)

@@ -1,14 +1,139 @@
-"""How a kind is printed: its columns, and a function that makes an object's cells."""
+"""Column definitions, printer registration and cell formatting."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from ksched.serve.discovery import documentation
-from ksched.serve.tables.ages import Ages
-from ksched.serve.tables.texts import name_of
+_MINUTE = 60
+_HOUR = 60 * _MINUTE
+_DAY = 24 * _HOUR
+_YEAR = 365 * _DAY
+
+
+def human_duration(seconds: int) -> str:
+    """A duration as apimachinery's duration.HumanDuration writes it."""
+    if seconds < -1:
+        return "<invalid>"
+    if seconds < 2 * _MINUTE:
+        return f"{max(seconds, 0)}s"
+    if seconds < 10 * _MINUTE:
+        return _in_two(seconds, _MINUTE, "m", 1, "s")
+    if seconds < 3 * _HOUR:
+        return f"{seconds // _MINUTE}m"
+    if seconds < 8 * _HOUR:
+        return _in_two(seconds, _HOUR, "h", _MINUTE, "m")
+    if seconds < 2 * _DAY:
+        return f"{seconds // _HOUR}h"
+    if seconds < 8 * _DAY:
+        return _in_two(seconds, _DAY, "d", _HOUR, "h")
+    if seconds < 2 * _YEAR:
+        return f"{seconds // _DAY}d"
+    if seconds < 8 * _YEAR:
+        return _in_two(seconds, _YEAR, "y", _DAY, "d")
+    return f"{seconds // _YEAR}y"
+
+
+def _in_two(seconds: int, large: int, large_name: str, small: int, small_name: str) -> str:
+    rest = seconds % large // small
+    return f"{seconds // large}{large_name}" + (f"{rest}{small_name}" if rest else "")
+
+
+class Ages:
+    """Tells ages at one instant, given as a timestamp."""
+
+    def __init__(self, now: str) -> None:
+        self._now = datetime.fromisoformat(now)
+
+    def since(self, timestamp: str | None) -> str:
+        """How long ago this was."""
+        if not timestamp:
+            return "<unknown>"
+        return human_duration(int((self._now - datetime.fromisoformat(timestamp)).total_seconds()))
+
+    def of(self, obj: dict[str, object]) -> str:
+        """The age of an object."""
+        metadata = obj["metadata"]
+        assert isinstance(metadata, dict)
+        return self.since(metadata.get("creationTimestamp"))
+
+
+def between(start: str, end: str) -> str:
+    """How long it was from one timestamp to another."""
+    return human_duration(int((datetime.fromisoformat(end) - datetime.fromisoformat(start)).total_seconds()))
+
+
+NONE = "<none>"
+UNSET = "<unset>"
+
+
+def at(obj: Any, path: str) -> Any:
+    """What stands at ``spec.template.metadata``, None if there is nothing."""
+    for name in path.split("."):
+        if not isinstance(obj, Mapping):
+            return None
+        obj = obj.get(name)
+    return obj
+
+
+def count(obj: Any, path: str) -> int:
+    """The number at a path, 0 if there is none."""
+    return at(obj, path) or 0
+
+
+def name_of(obj: Mapping[str, Any]) -> str:
+    """The object's name; the object of a bookmark has none."""
+    return obj["metadata"].get("name") or ""
+
+
+def labels(given: Mapping[str, str] | None) -> str:
+    """``app=web,tier=front``."""
+    return ",".join(f"{key}={value}" for key, value in sorted((given or {}).items())) or NONE
+
+
+def selector(given: Mapping[str, Any] | None) -> str:
+    """A label selector as text, "" if it selects everything or nothing."""
+    if given is None:
+        return ""
+    rules = [(key, f"{key}={value}") for key, value in (given.get("matchLabels") or {}).items()]
+    rules += [(rule["key"], _rule(rule)) for rule in given.get("matchExpressions") or ()]
+    return ",".join(text for _, text in sorted(rules, key=lambda rule: rule[0]))
+
+
+def _rule(rule: Mapping[str, Any]) -> str:
+    key, operator = rule["key"], rule["operator"]
+    if operator == "Exists":
+        return str(key)
+    if operator == "DoesNotExist":
+        return f"!{key}"
+    return f"{key} {operator.lower()} ({','.join(sorted(rule.get('values') or ()))})"
+
+
+def containers(pod_spec: Mapping[str, Any] | None) -> list[str]:
+    """The cells Containers and Images."""
+    found = (pod_spec or {}).get("containers") or ()
+    return [",".join(container.get(part) or "" for container in found) for part in ("name", "image")]
+
+
+def first(texts: Sequence[str], most: int, separator: str = ",") -> str:
+    """The first of these texts, and how many more there are."""
+    more = len(texts) - most
+    shown = separator.join(texts[:most])
+    return f"{shown} + {more} more..." if more > 0 else shown
+
+
+def condition(obj: Mapping[str, Any], kind: str) -> Mapping[str, Any] | None:
+    """The condition of this type in an object's status."""
+    return next((found for found in at(obj, "status.conditions") or () if found.get("type") == kind), None)
+
+
+def holds(obj: Mapping[str, Any], kind: str) -> bool:
+    """Whether this condition is true."""
+    found = condition(obj, kind)
+    return found is not None and found.get("status") == "True"
+
 
 Object = dict[str, Any]
 Cells = list[Any]
@@ -17,24 +142,20 @@ Printed = list[tuple[Object, Cells]]
 
 
 class Column(NamedTuple):
-    """A column of a table. ``priority`` 1: only wide tables show it.
-
-    ``about`` is its description, or names the field of an API type which is described in the same words:
-    ``.PodStatus.podIP``.
-    """
+    """A table column. Columns with ``priority`` 1 appear only in wide output."""
 
     name: str
-    about: str = ""
     type: str = "string"
     format: str = ""
+    description: str = ""
     priority: int = 0
 
 
-NAME = Column("Name", ".ObjectMeta.name", format="name")
-AGE = Column("Age", ".ObjectMeta.creationTimestamp")
-CREATED_AT = Column("Created At", ".ObjectMeta.creationTimestamp", "date")
-CONTAINERS = Column("Containers", "Names of each container in the template.", priority=1)
-IMAGES = Column("Images", "Images referenced by each container in the template.", priority=1)
+NAME = Column("Name", format="name")
+AGE = Column("Age")
+CREATED_AT = Column("Created At", "date")
+CONTAINERS = Column("Containers", priority=1)
+IMAGES = Column("Images", priority=1)
 
 
 class Printer:
@@ -49,20 +170,7 @@ class Printer:
     @cached_property
     def definitions(self) -> list[dict[str, Any]]:
         """The columns as a Table says them."""
-        return [_definition(column, self.api_version) for column in self._columns]
-
-
-def _definition(column: Column, api_version: str) -> dict[str, Any]:
-    about = column.about
-    if about.startswith("."):
-        about = documentation(api_version, *about[1:].split("."))
-    return {
-        "name": column.name,
-        "type": column.type,
-        "format": column.format,
-        "description": about,
-        "priority": column.priority,
-    }
+        return [column._asdict() for column in self._columns]
 
 
 class Printers(dict[str, Printer]):

@@ -12,7 +12,7 @@ from ksched.serve.discovery import ApiResource, built_in
 from ksched.serve.registry.resources import Catalogue, Served
 from ksched.serve.schema import type_of
 from ksched.serve.tables import table
-from ksched.serve.tables.ages import human_duration
+from ksched.serve.tables.printers import human_duration
 
 MADE = "2025-01-01T00:00:00Z"
 NOW = "2025-01-01T00:05:00Z"
