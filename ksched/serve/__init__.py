@@ -1,1 +1,1 @@
-"""The modelled api-server over HTTP: what clients of Kubernetes say and hear."""
+"""The Kubernetes HTTP API of a simulated cluster."""

@@ -1,4 +1,4 @@
-"""The api-server as an ASGI application: what of HTTP the rest of this package does not need to know."""
+"""The ASGI application that connects HTTP to the request handler."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _OPEN = ("/healthz", "/livez", "/readyz", "/version")
 
 
 def application(handler: RequestHandler, pace: RealTime | WhileWaiting, token: str | None) -> Starlette:
-    """The application; ``token`` is what every client must present, None lets everybody in."""
+    """Build the application. Clients must present ``token`` unless it is None."""
 
     @asynccontextmanager
     async def running(app: Starlette) -> AsyncIterator[None]:
@@ -54,7 +54,7 @@ def _is_allowed(http: HttpRequest, token: str) -> bool:
 
 
 async def _body(http: HttpRequest) -> bytes:
-    """The body, unless it is too large: then it is not read to its end."""
+    """Read the body, stopping as soon as it exceeds the size limit."""
     parts, size = [], 0
     try:
         async for part in http.stream():

@@ -1,4 +1,4 @@
-"""The modelled api-server for callers that wait: its callbacks as awaitables, its clock as fast as told."""
+"""An asyncio interface to the simulated API server, and the pacing of virtual time."""
 
 from __future__ import annotations
 
@@ -12,33 +12,32 @@ from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.cluster import Cluster
 from ksched.sim.kernel import SECOND, Kernel
 
-# How fast virtual time passes for clients from outside: as real time does, faster, or only while a client waits.
 _STEPS_AT_ONCE = 2_000
-"""So many events are handled before other requests get their turn."""
+"""Number of events processed before yielding to other requests."""
 _SHORTEST_SLEEP = 0.001
 
 
 class Pace(Protocol):
-    """Moves a kernel's time."""
+    """A strategy for advancing virtual time."""
 
     def settle(self) -> None:
-        """Let everything happen that is due by now."""
+        """Process all events that are due."""
 
     def now(self) -> float:
-        """Seconds by the clock that a client's timeouts follow."""
+        """Return the time in seconds on the clock used for client timeouts."""
 
     async def wait(self, seconds: float) -> None:
-        """Let so much time pass."""
+        """Wait for ``seconds``."""
 
     async def wait_for_change(self, seconds: float) -> None:
-        """Wait for :meth:`changed`, at most so long."""
+        """Wait for :meth:`changed`, at most ``seconds``."""
 
     def changed(self) -> None:
-        """Something has come that a client waits for."""
+        """Wake the clients that wait for a change."""
 
 
 class InProcess:
-    """For a single caller in the same process: time passes while the caller waits, and then at once."""
+    """Pacing for a single in-process caller: time jumps ahead whenever the caller waits."""
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
@@ -66,7 +65,7 @@ class InProcess:
 
 
 class _Served:
-    """What the paces of a server share: clients' timeouts run by the wall clock, and many wait at once."""
+    """Base of server pacing, with wall-clock timeouts and concurrent waiters."""
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
@@ -102,13 +101,13 @@ class RealTime(_Served):
         self._asked = asyncio.Event()
 
     def settle(self) -> None:
-        """What is due now happens at once; what this makes due later wakes :meth:`run`."""
+        """Process due events and wake :meth:`run` for those that they schedule."""
         self._kernel.now = max(self._kernel.now, min(self._target(), self._next_time()))
         self._kernel.drain(until=self._kernel.now)
         self._asked.set()
 
     async def run(self) -> None:
-        """Let time pass, for as long as the server runs."""
+        """Advance time until the server stops."""
         while True:
             while self._kernel.drain(until=self._target(), most=_STEPS_AT_ONCE) == _STEPS_AT_ONCE:
                 await asyncio.sleep(0)
@@ -130,7 +129,7 @@ class RealTime(_Served):
 
 
 class WhileWaiting(_Served):
-    """Time passes only while a client waits for an answer or a change, and then until nothing is left to happen."""
+    """Pacing that advances time only while a client waits, until no event is pending."""
 
     def __init__(self, kernel: Kernel) -> None:
         super().__init__(kernel)
@@ -150,7 +149,7 @@ class WhileWaiting(_Served):
             self._waiting -= 1
 
     async def run(self) -> None:
-        """Let time pass while a client waits."""
+        """Advance time while a client waits."""
         while True:
             while self._waiting and self._kernel.pending:
                 self._kernel.drain(most=1)
@@ -160,7 +159,7 @@ class WhileWaiting(_Served):
 
 
 class Backend:
-    """Asks the api-server of ``cluster``."""
+    """Awaitable access to the API server of ``cluster``."""
 
     def __init__(self, cluster: Cluster, pace: Pace | None = None) -> None:
         self.cluster = cluster
@@ -168,11 +167,11 @@ class Backend:
         self.pace = pace or InProcess(cluster.kernel)
 
     def writing(self, *, dry_run: bool) -> ApiServer:
-        """The api-server for a request that changes something, or that is answered as if it did."""
+        """Return the API server for a write, or its dry-run view."""
         return self.api.dry_run() if dry_run else self.api
 
     async def ask(self, verb: Callable[..., object], *args: Any) -> Any:
-        """The result of ``verb(*args, then)``. Raises ApiError."""
+        """Call ``verb(*args, callback)`` and return its result, or raise its ApiError."""
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
         def then(result: Any, error: ApiError | None) -> None:

@@ -1,4 +1,4 @@
-"""What a client needs to come in: a certificate for this server, a token, and the kubeconfig that has both."""
+"""The server certificate, the bearer token and the kubeconfig that holds both."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from ksched.errors import InputError
 from ksched.objects.manifests import written_whole
 
 NAME = "ksched"
-"""Of the cluster, the user and the context in the kubeconfig."""
+"""Name of the cluster, user and context in the kubeconfig."""
 _VALID = timedelta(days=30)
 
 
@@ -31,12 +31,12 @@ class Certificate(NamedTuple):
 
 
 def new_token() -> str:
-    """A token that cannot be guessed."""
+    """Generate a cryptographically random token."""
     return secrets.token_urlsafe(32)
 
 
 def new_certificate(host: str) -> Certificate:
-    """A certificate for a server at ``host`` and on loopback."""
+    """Generate a certificate for ``host`` and loopback."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, NAME)])
     names: list[x509.GeneralName] = [x509.DNSName("localhost")]
@@ -65,7 +65,7 @@ def new_certificate(host: str) -> Certificate:
 
 
 def write_kubeconfig(path: Path, url: str, certificate: Certificate | None, token: str | None) -> None:
-    """A kubeconfig for this server alone. InputError instead of replacing one for other clusters."""
+    """Write a kubeconfig for this server. Raise InputError rather than overwrite one for other clusters."""
     if path.exists() and not _is_ours(path):
         raise InputError(
             "there is a file already that is not a kubeconfig written by ksched",

@@ -1,4 +1,4 @@
-"""Requests and responses, apart from how they travel."""
+"""Transport-independent requests and responses."""
 
 from __future__ import annotations
 
@@ -22,27 +22,27 @@ class Request(NamedTuple):
     headers: Mapping[str, str] = {}
     body: bytes = b""
     clock: Clock | None = None
-    """The cluster's, by which tables tell ages."""
+    """The cluster clock, used for ages in tables."""
 
     def option(self, name: str) -> str | None:
-        """The first value of a query parameter, None if it is not there."""
+        """Return the first value of a query parameter, None if it is not there."""
         values = self.query.get(name)
         return values[0] if values else None
 
     @property
     def accept(self) -> str:
-        """The forms of answer the client takes, best first."""
+        """The accepted media types, in order of preference."""
         return self.headers.get("accept") or JSON
 
     @property
     def manager(self) -> str:
-        """Who manages the fields this request sets: the option, or the program's name."""
+        """The field manager: the ``fieldManager`` option, or the client program's name."""
         return self.option("fieldManager") or self.headers.get("user-agent", "").partition("/")[0] or "unknown"
 
 
 @dataclass
 class Response:
-    """The answer: ``body`` is JSON unless it is text or bytes; a watch has a ``stream`` instead."""
+    """An HTTP response. ``body`` is JSON unless it is text or bytes; a watch has a ``stream`` instead."""
 
     status: int
     body: Any = None
@@ -51,7 +51,7 @@ class Response:
     stream: AsyncIterator[dict[str, Any]] | None = None
 
     def encoded(self) -> bytes:
-        """The body as it is sent."""
+        """Serialize the body."""
         if isinstance(self.body, bytes):
             return self.body
         if isinstance(self.body, str):
@@ -60,18 +60,18 @@ class Response:
 
 
 def json_line(document: Any) -> bytes:
-    """A document as api-servers send it."""
+    """Serialize a document as one line of compact JSON."""
     return json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
 
 
 def status(http_status: int, /, **fields: Any) -> dict[str, Any]:
-    """A Status object."""
+    """Build a Status object."""
     outcome = "Success" if http_status < 400 else "Failure"
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": outcome, **fields}
 
 
 def failure(error: ApiError) -> Response:
-    """The response to a request that was refused."""
+    """Build the response for a rejected request."""
     fields: dict[str, Any] = {"message": error.message}
     if error.reason:
         fields["reason"] = error.reason
@@ -86,15 +86,15 @@ def failure(error: ApiError) -> Response:
 
 
 def too_large(why: str) -> ApiError:
-    """The body holds more than the api-server takes."""
+    """Build the error for an oversized body."""
     return ApiError(413, "RequestEntityTooLarge", f"Request entity too large: {why}")
 
 
 def not_served() -> ApiError:
-    """There is nothing at this path."""
+    """Build the error for an unknown path."""
     return ApiError(404, "NotFound", "the server could not find the requested resource", {})
 
 
 def wrong_method() -> ApiError:
-    """The path exists, but not for this method."""
+    """Build the error for an unsupported method."""
     return ApiError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource", {})

@@ -1,4 +1,4 @@
-"""What a served cluster begins with: nothing, the objects of an export, or a trace whose workloads are yet to come."""
+"""The initial state of a served cluster: empty, restored from a snapshot, or replaying a trace."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ OFF = "off"
 
 
 def follow_annotations(cluster: Cluster) -> None:
-    """Let the machine of a node fail while its annotation says so."""
+    """Keep a machine off while its node has the annotation."""
 
     def changed(old: Node, new: Node) -> None:
         was, is_off = _is_off(old), _is_off(new)
@@ -49,9 +49,8 @@ def _is_off(node: Node) -> bool:
     return node.metadata.annotations.get(MACHINE) == OFF
 
 
-# The kubelets' events in a served cluster: what ``kubectl describe pod`` shows of a pod on its node.
 def write_kubelet_events(cluster: Cluster) -> None:
-    """Let the kubelets of ``cluster`` write events from now on."""
+    """Record the kubelets' events, for ``kubectl describe pod``."""
     recorder = Recorder(cluster.api.client("kubelets"), cluster.clock, enabled=True)
 
     def write(pod: Pod, kind: str, reason: str, message: str) -> None:
@@ -60,9 +59,8 @@ def write_kubelet_events(cluster: Cluster) -> None:
     cluster.kubelets.on_event.append(write)
 
 
-# The scheduler's events in a served cluster: those below ``kubectl describe pod``.
 def write_events(cluster: Cluster) -> None:
-    """Let the schedulers of ``cluster`` write events from now on."""
+    """Record the schedulers' events, for ``kubectl describe pod``."""
     for scheduler in cluster.schedulers:
         scheduler.recorders.append(_Events(cluster))
 
@@ -76,12 +74,12 @@ class _Events(EventWriter):
 
 
 SERVED_VERSION = "v1.36.2"
-"""Of Kubernetes, as ``/version`` has it."""
+"""The Kubernetes version reported by ``/version``."""
 _STRICT = ApiServerConfig(admission="strict")
 
 
 def new_cluster(scheduler: SchedulerConfiguration, *, nodes: int = 0) -> Cluster:
-    """A cluster whose time begins now, with so many nodes."""
+    """Build a cluster with ``nodes`` nodes whose clock starts now."""
     initial = [_as_reported(make_node(f"n{number}"), number) for number in range(nodes)]
     cluster = build_cluster(ClusterOptions(epoch=_now(), apiserver=_STRICT), scheduler, initial)
     _connect_clients(cluster)
@@ -96,7 +94,7 @@ def _connect_clients(cluster: Cluster) -> None:
 
 
 def _as_reported(node: Node, number: int) -> Node:
-    """The node with what its kubelet says of itself. Clients ask for the address before they ask for logs."""
+    """Add the address and system info that a kubelet reports. Log requests need the address."""
     address = {"type": "InternalIP", "address": f"192.168.{number // 250}.{number % 250 + 1}"}
     system = {
         "kubeletVersion": SERVED_VERSION,
@@ -108,7 +106,7 @@ def _as_reported(node: Node, number: int) -> Node:
 
 
 def api_server_alone() -> Cluster:
-    """An api-server and nothing behind it: no controller, scheduler or kubelet acts on what is stored."""
+    """Build an API server without controllers, scheduler or kubelets."""
     options = ClusterOptions(
         epoch=_now(),
         apiserver=_STRICT,
@@ -119,7 +117,7 @@ def api_server_alone() -> Cluster:
 
 
 def from_trace(trace: str, profile: Path | None, data: Path | None) -> Simulation:
-    """A cluster with the nodes of a trace, to which its workloads come at the trace's own times, beginning now."""
+    """Build a simulation that replays a trace at its recorded times, starting now."""
     fragments = {
         "trace": {"path" if Path(trace).is_dir() else "name": trace},
         "policy": {} if profile is None else {"profile": str(profile)},
@@ -136,7 +134,7 @@ def _now() -> str:
 
 
 def load_snapshot(cluster: Cluster, path: Path) -> int:
-    """Store the objects of an export as they are, status and uids included; how many."""
+    """Store a snapshot's objects unchanged, including status and UIDs, and return their number."""
     objects = read_manifests(path, also=[kind.model for kind in UNSIMULATED])
     _restore(cluster, objects)
     cluster.run(cluster.kernel.now)

@@ -1,4 +1,4 @@
-"""The object in a request's body: of which type it says it is, and whether the resource takes that."""
+"""Parsing of request bodies, and checks of their declared type against the resource."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ _SHOWN_BYTES = 30
 _SCHEME = "pkg/api/legacyscheme/scheme.go:30"
 _HEADER = 'struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }'
 _OPTIONS = "DeleteOptions"
-"""The one kind of body that is no resource. Upstream reads it with a scheme of its own and says less of its errors."""
+"""The only body that is not a resource. Upstream decodes it with a separate scheme and shorter errors."""
 _OPTIONS_SCHEME = "k8s.io/apimachinery/pkg/apis/meta/internalversion/scheme/register.go:27"
 
 
 def parse(body: bytes, wanted: str) -> dict[str, Any]:
-    """The document in a body of JSON that should be an object of kind ``wanted``."""
+    """Parse a JSON body that should hold an object of kind ``wanted``."""
     try:
         found = parse_json(body)
     except json.JSONDecodeError as error:
@@ -39,7 +39,7 @@ def parse(body: bytes, wanted: str) -> dict[str, Any]:
 
 
 def _checked(found: Any, wanted: str, body: bytes) -> dict[str, Any]:
-    """What a body holds, if it can be an object."""
+    """Check that a parsed body can be an object, and return it."""
     if found is None:
         return {}
     if not isinstance(found, dict):
@@ -55,7 +55,7 @@ def _checked(found: Any, wanted: str, body: bytes) -> dict[str, Any]:
 
 
 def read_body(request: Request, wanted: str) -> dict[str, Any]:
-    """The document in a request's body, JSON, YAML or protobuf."""
+    """Parse a JSON, YAML or protobuf request body."""
     content_type = request.headers.get("content-type", JSON).partition(";")[0]
     if content_type in (JSON, ""):
         return parse(request.body, wanted)
@@ -77,14 +77,14 @@ def read_body(request: Request, wanted: str) -> dict[str, Any]:
 def read_as(
     request: Request, kind: str, api_version: str, go_type: Type, validation: str
 ) -> tuple[dict[str, Any], list[str]]:
-    """(the object in a request's body as it will be stored, warnings); see :func:`decode_as`."""
+    """Parse a request body and decode it with :func:`decode_as`."""
     return decode_as(read_body(request, kind), kind, api_version, go_type, validation)
 
 
 def decode_as(
     document: dict[str, Any], kind: str, api_version: str, go_type: Type, validation: str
 ) -> tuple[dict[str, Any], list[str]]:
-    """(the document as it will be stored, warnings). ``validation``: Ignore, Warn or Strict, of unknown fields."""
+    """Return the stored form of a document and warnings. ``validation`` of unknown fields: Ignore, Warn or Strict."""
     said_kind, said_version = _said(document, "kind", kind), _said(document, "apiVersion", api_version)
     refused = f'{said_kind} in version "{said_version.rpartition("/")[2]}" cannot be handled as a {kind}: '
     if (said_kind, said_version) != (kind, api_version):
@@ -104,7 +104,7 @@ def decode_as(
 
 
 def _said(document: dict[str, Any], name: str, default: str) -> str:
-    """What a body says of its type. A value that is no text is an error of decoding, as any other."""
+    """Return the declared kind or apiVersion. A non-string value is left for decoding to reject."""
     said = document.get(name)
     return said if said and isinstance(said, str) else default
 
@@ -124,19 +124,19 @@ def _refuse_type(said_kind: str, said_version: str, kind: str, api_version: str,
 
 
 def unregistered(kind: str, api_version: str, scheme: str = _SCHEME) -> str:
-    """What upstream says of a type that a scheme does not have."""
+    """Return upstream's message for a type that is missing from a scheme."""
     return f'no kind "{kind}" is registered for version "{api_version}" in scheme "{scheme}"'
 
 
 def _is_registered(kind: str, api_version: str) -> bool:
-    """Whether there is a Go type for objects of this kind."""
+    """Return whether there is a Go type for objects of this kind."""
     group, _, version = api_version.rpartition("/")
     go_type = type_of(f"{package_of(group)}/{version}.{kind}")
     return go_type.nature == STRUCT and "metadata" in go_type.fields
 
 
 def _yaml_complaint(error: Exception) -> str:
-    """Where and why the YAML is none, as go-yaml says it: scanner errors count lines from 1, others from 0."""
+    """Format a YAML error like go-yaml: scanner errors count lines from 1, others from 0."""
     if not isinstance(error, yaml.MarkedYAMLError):
         return str(error)
     marks = [mark.line for mark in (error.context_mark, error.problem_mark) if mark is not None and mark.line]
@@ -160,9 +160,8 @@ def _unrecognized(wanted: str, why: str, body: bytes) -> ApiError:
     )
 
 
-# Whole objects as they will be stored, custom resources among them, of which only the metadata have a type.
 def read_object(document: dict[str, Any], served: Served) -> Decoded:
-    """``document`` read as an object of this resource. Raises GoError."""
+    """Decode an object of this resource, or raise GoError. Only the metadata of a custom resource is typed."""
     if served.go_type.nature != ANY:
         return decode(document, served.go_type)
     resource = served.resource

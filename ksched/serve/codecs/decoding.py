@@ -1,7 +1,7 @@
-"""A request's body as the api-server reads it: what it drops, what it warns of, what it refuses in Go's words.
+"""Typed decoding of request bodies, with the warnings and errors of Go's decoder.
 
-Upstream: sigs.k8s.io/json and the Go types' own readers. The result is the object with every field in the form it will
-be stored in: unknown fields and nulls are gone, quantities and times are canonical.
+Upstream: sigs.k8s.io/json and the Go types' unmarshalers. The result is in stored form: unknown fields and nulls are
+dropped, quantities and times are canonical.
 """
 
 from __future__ import annotations
@@ -37,31 +37,31 @@ _INT_LIMITS = {"int32": 2**31, "int64": 2**63}
 _ESCAPES = re.compile(
     r"(?P<fine>\\[^u]|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2})|\\u[dD][89a-fA-F][0-9a-fA-F]{2}"
 )
-"""Escapes of JSON among which may be half a surrogate pair."""
+"""JSON escapes that may include an unpaired surrogate."""
 _BAD_QUANTITY = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 
 
 class GoError(Exception):
-    """A body that cannot be read, in the words of Go's libraries."""
+    """A decoding error, worded as by Go's libraries."""
 
 
 class Decoded(NamedTuple):
-    """An object, and what it says that no field takes: ``unknown field "spec.x"``, ``duplicate field "data.a"``."""
+    """A decoded object with its strict errors: ``unknown field "spec.x"``, ``duplicate field "data.a"``."""
 
     value: Any
     strict_errors: list[str]
 
 
 class Duplicates(dict[str, Any]):
-    """A JSON object in which some keys stood more than once."""
+    """A JSON object with repeated keys."""
 
     twice: tuple[str, ...] = ()
 
 
 def parse_json(text: bytes | str) -> Any:
-    """JSON with :class:`Duplicates` where keys are repeated. ValueError if it is none.
+    """Parse JSON, using :class:`Duplicates` for objects with repeated keys. Raise ValueError if malformed.
 
-    What is no character becomes U+FFFD, as in Go: bytes that are not UTF-8, and halves of surrogate pairs.
+    As in Go, invalid UTF-8 and unpaired surrogates become U+FFFD.
     """
     if isinstance(text, bytes):
         text = text.decode(errors="replace")
@@ -80,7 +80,7 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def decode(document: Any, go_type: Type) -> Decoded:
-    """``document`` read as this type. Raises GoError."""
+    """Decode ``document`` as ``go_type``, or raise GoError."""
     reading = _Reading()
     value = reading.read(document, go_type)
     if reading.mismatch is not None:
@@ -89,7 +89,7 @@ def decode(document: Any, go_type: Type) -> Decoded:
 
 
 class _Reading:
-    """Go reads on after a value of the wrong type and reports the first; other errors end it at once."""
+    """Decoder state. Go continues after a type mismatch and reports the first one; other errors abort."""
 
     def __init__(self) -> None:
         self.mismatch: str | None = None
@@ -168,7 +168,7 @@ class _Reading:
         return found
 
     def _read_item(self, item: Any, go_type: Type) -> Any:
-        """An entry of a list or map: null is a zero value there."""
+        """Decode a list or map entry, where null means the zero value."""
         read = self.read(item, go_type)
         if read is None and not go_type.is_pointer:
             return {} if go_type.nature == STRUCT else ZERO.get(go_type.nature)
@@ -243,7 +243,7 @@ _MICROSECONDS = "2006-01-02T15:04:05.000000Z07:00"
 
 
 def _time(text: str, *, micro: bool) -> str:
-    """The time in UTC, in the form Go writes it."""
+    """Normalize a timestamp to UTC in Go's format."""
     layout = _MICROSECONDS if micro else _SECONDS
     try:
         moment = datetime.fromisoformat(text)
@@ -259,7 +259,7 @@ def _time(text: str, *, micro: bool) -> str:
 
 
 def _unparsed(text: str, layout: str) -> tuple[str, str]:
-    """Where Go's time.Parse stops: the rest of the text, and the part of the layout it does not fit."""
+    """Return the remaining text and the layout element at which Go's time.Parse fails."""
     parts = ["2006", "-", "01", "-", "02", "T", "15", ":", "04", ":", "05"]
     if layout == _MICROSECONDS:
         parts.append(".000000")
@@ -280,9 +280,8 @@ def _unparsed(text: str, layout: str) -> tuple[str, str]:
     return rest, ""
 
 
-# Why a document is no value of a type, in the words of apimachinery's converter of unstructured objects.
 def conversion_error(value: Any, go_type: Type) -> str | None:
-    """Why ``value`` cannot be made a ``go_type``, None if it can."""
+    """Return the error of apimachinery's unstructured converter for ``value`` as ``go_type``, or None."""
     nature, found = go_type.nature, _kind(value)
     if value is None or nature == ANY:
         return None

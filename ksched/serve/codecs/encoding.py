@@ -1,4 +1,4 @@
-"""An object as Go's JSON encoder writes it: fields in the order of the struct, the empty ones that a client expects."""
+"""Encoding with the field order and zero values of Go's JSON encoder, and YAML in the style of sigs.k8s.io/yaml."""
 
 from __future__ import annotations
 
@@ -25,10 +25,7 @@ from ksched.serve.schema import (
 
 
 def encode(document: dict[str, Any], go_type: Type) -> dict[str, Any]:
-    """``document``, which holds what was set, as a whole value of this struct.
-
-    A custom resource has no struct: only its metadata has.
-    """
+    """Expand a sparse document to a complete value of ``go_type``. For a custom resource, expand only the metadata."""
     if go_type.nature == ANY:
         metadata = encode(document.get("metadata") or {}, type_of("meta/v1.ObjectMeta"))
         return {name: value for name, value in document.items() if value is not None} | {"metadata": metadata}
@@ -66,7 +63,7 @@ def _zero(go_type: Type) -> Any:
 
 
 def _is_written(value: Any, field: Field) -> bool:
-    """Whether the encoder writes this value of the field: omitempty and omitzero, as encoding/json has them."""
+    """Return whether encoding/json writes this value, given the field's omitempty and omitzero."""
     if not (field.omit_empty or field.omit_zero):
         return True
     go_type = field.type
@@ -82,14 +79,13 @@ def _is_written(value: Any, field: Field) -> bool:
     return bool(value)
 
 
-# Documents as YAML in the style of sigs.k8s.io/yaml, which api-servers and kubectl write.
 _OTHER_TYPES = re.compile(r"[yYnN]|[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
-"""Texts that Go's YAML reads as a truth value or a number, and PyYAML as text."""
+"""Scalars that go-yaml reads as a boolean or number but PyYAML reads as a string."""
 _TEXT_TAG = "tag:yaml.org,2002:str"
 
 
 def yaml_text(document: Any) -> str:
-    """The document as YAML, keys sorted."""
+    """Serialize a document as YAML with sorted keys."""
     return yaml.dump(document, Dumper=_Dumper, default_flow_style=False, allow_unicode=True, width=float("inf"))
 
 
@@ -99,7 +95,7 @@ class _Dumper(yaml.SafeDumper):
 
 
 def _text(dumper: _Dumper, text: str) -> yaml.Node:
-    """Several lines are a block; what would be read as something else than text stands in double quotes."""
+    """Represent a multi-line string as a block, and double-quote one that would parse as another type."""
     style = None
     if "\n" in text:
         style = "|"
@@ -109,7 +105,7 @@ def _text(dumper: _Dumper, text: str) -> yaml.Node:
 
 
 def _resolved(dumper: _Dumper, text: str) -> Any:
-    """As what a reader takes the text without quotes."""
+    """Return the tag that the unquoted text resolves to."""
     return dumper.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
 
 
@@ -118,7 +114,7 @@ def _map(dumper: _Dumper, value: dict[str, Any]) -> yaml.Node:
 
 
 def _compare(one: str, other: str) -> int:
-    """Letters come after other characters, numbers are compared by value."""
+    """Compare keys: letters sort after other characters, and numbers by value."""
     at = next((i for i, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), None)
     if at is None:
         return len(one) - len(other)

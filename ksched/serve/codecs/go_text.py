@@ -1,4 +1,4 @@
-"""What Go's libraries say: values as fmt prints them, and complaints about JSON."""
+"""Go's formatting of values and JSON errors."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 
 def shown(value: Any) -> str:
-    """A value as ``%v`` prints it: ``map[a:1 b:[x y]]``."""
+    """Format a value like ``%v``: ``map[a:1 b:[x y]]``."""
     if isinstance(value, dict):
         return f"map[{' '.join(f'{key}:{shown(value[key])}' for key in sorted(value))}]"
     if isinstance(value, list):
@@ -19,7 +19,7 @@ def shown(value: Any) -> str:
 
 
 def literal(value: Any) -> str:
-    """A value as ``%#v`` prints it: ``map[string]interface {}{"a":1}``."""
+    """Format a value like ``%#v``: ``map[string]interface {}{"a":1}``."""
     if isinstance(value, dict):
         entries = (f"{json.dumps(key)}:{literal(value[key])}" for key in sorted(value))
         return f"map[string]interface {{}}{{{', '.join(entries)}}}"
@@ -29,7 +29,7 @@ def literal(value: Any) -> str:
 
 
 def go_json(value: Any) -> str:
-    """JSON as Go writes it: maps in order, and safe to stand in HTML."""
+    """Serialize JSON like Go, with sorted keys and HTML escaping."""
     text = json.dumps(value, sort_keys=True, ensure_ascii=False, separators=(",", ":"))
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 
@@ -44,7 +44,7 @@ _COMPLAINTS = {
 
 
 def syntax_error(error: json.JSONDecodeError) -> str:
-    """Python's complaint about a JSON text in the words of encoding/json."""
+    """Translate a Python JSON error to the message of encoding/json."""
     rest = error.doc[error.pos :].lstrip()
     if not rest or error.msg.startswith("Unterminated"):
         return "unexpected end of JSON input"

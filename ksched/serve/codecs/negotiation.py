@@ -1,4 +1,4 @@
-"""In which form a client wants its answer: the object, a table for people, or metadata alone; JSON or YAML."""
+"""Content negotiation: full object, Table or metadata only, as JSON or YAML."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _INCLUDED = ("Metadata", "Object", "None")
 
 
 class _Choice(NamedTuple):
-    """A form that the client takes. ``transform``: what the answer is made into, "" for nothing."""
+    """An accepted media type. ``transform`` is the kind that the response is converted to, or ""."""
 
     content_type: str
     transform: str
@@ -34,7 +34,7 @@ class _Choice(NamedTuple):
 
 
 class Form:
-    """The first of the forms which a request accepts that can be given. Raises ApiError 406 if there is none."""
+    """The first supported format that a request accepts. Raises ApiError 406 if there is none."""
 
     def __init__(self, request: Request) -> None:
         choice = next(_choices(request.accept), None)
@@ -51,14 +51,14 @@ class Form:
         self._with_columns = True
 
     def response(self, status: int, served: Served, documents: list[Any], metadata: dict[str, Any] | None) -> Response:
-        """The answer with these documents; ``metadata`` is a list's, None for a single object."""
+        """Build the response. ``metadata`` is the list metadata, or None for a single object."""
         document = self.present(served, documents, metadata)
         if self.content_type == JSON:
             return Response(status, document)
         return Response(status, yaml_text(document), {"Content-Type": YAML})
 
     def present(self, served: Served, documents: list[Any], metadata: dict[str, Any] | None) -> dict[str, Any]:
-        """The documents in the form that was asked for."""
+        """Convert the documents to the negotiated format."""
         if self.transform:
             documents = [_without_internal_annotations(document) for document in documents]
             make = self._table if self.transform == _TABLE else self._metadata
@@ -80,7 +80,7 @@ class Form:
         shown = table(served, documents, metadata, self._include_object, self._clock.timestamp())
         if not self._with_columns:
             shown["columnDefinitions"] = None
-        # A watch says them with its first event only.
+        # A watch sends the column definitions only with its first event.
         self._with_columns = False
         return shown | {"apiVersion": self._api_version}
 
@@ -98,7 +98,7 @@ class Form:
 
 
 def _without_internal_annotations(document: dict[str, Any]) -> dict[str, Any]:
-    """What is a field to upstream's server becomes an annotation only where the whole object is written."""
+    """Drop annotations for internal fields, which upstream adds only when it encodes the full object."""
     metadata = document["metadata"]
     annotations = metadata.get("annotations") or {}
     if TEMPLATE_GENERATION not in annotations:
@@ -109,7 +109,7 @@ def _without_internal_annotations(document: dict[str, Any]) -> dict[str, Any]:
 
 
 def _choices(accept: str) -> Iterator[_Choice]:
-    """What an Accept header names, as far as it can be given."""
+    """Yield the supported entries of an Accept header."""
     for clause in accept.split(","):
         media_type, *parameters = (part.strip() for part in clause.split(";"))
         given = dict(part.split("=", 1) for part in parameters if "=" in part)

@@ -1,7 +1,7 @@
-"""Bodies in protobuf, which Go clients such as kubectl send: read into the document that JSON would have given.
+"""Decoding of protobuf request bodies, which Go clients such as kubectl send.
 
-The envelope and the rules are those of apimachinery's pkg/runtime/serializer/protobuf. Answers are JSON: every client
-that sends protobuf takes that, too.
+The envelope and rules follow apimachinery's pkg/runtime/serializer/protobuf. Responses are JSON, which all these
+clients accept.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def read(body: bytes) -> dict[str, Any]:
-    """The object in a protobuf body, as a JSON document. ValueError if it is none."""
+    """Decode a protobuf body to a JSON document. Raise ValueError if malformed."""
     if not body.startswith(_MAGIC):
         raise ValueError("the body does not begin as a protobuf message of Kubernetes")
     envelope = dict(_fields(body[len(_MAGIC) :]))
@@ -40,7 +40,7 @@ def read(body: bytes) -> dict[str, Any]:
 
 
 def _struct(api_version: str, kind: str) -> str:
-    """The Go struct of a kind."""
+    """Return the Go struct of a kind."""
     group, _, version = api_version.rpartition("/")
     name = f"{schema.package_of(group)}/{version}.{kind}"
     return name if name in _messages() else f"meta/v1.{kind}"
@@ -54,7 +54,7 @@ def _messages() -> dict[str, dict[str, list[str]]]:
 
 
 def _fields(data: bytes) -> Iterator[tuple[int, Any]]:
-    """(field number, number or bytes) of each field of a message."""
+    """Yield (field number, integer or bytes) for each field of a message."""
     at = 0
     while at < len(data):
         tag, at = _varint(data, at)

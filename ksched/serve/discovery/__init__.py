@@ -1,4 +1,4 @@
-"""What the api-server serves: resources by group and version, and the documents from which clients learn of them."""
+"""API discovery: the served resources by group and version."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from importlib.resources import files
 from typing import Any, NamedTuple
 
 Entry = dict[str, Any]
-"""A resource as the aggregated discovery documents say it."""
+"""A resource entry of an aggregated discovery document."""
 
 
 class ApiResource(NamedTuple):
@@ -22,11 +22,10 @@ class ApiResource(NamedTuple):
     namespaced: bool
     verbs: tuple[str, ...]
     subresources: tuple[str, ...]
-    """The parts of its objects that have a path of their own."""
     printer_columns: tuple[dict[str, Any], ...] | None = None
-    """What a table shows of a custom resource; None for built-in ones."""
+    """Table columns of a custom resource; None for built-in ones."""
     scale: dict[str, str] | None = None
-    """Where a custom resource has its replicas, if it has any: ``specReplicasPath`` and others."""
+    """Paths for the scale subresource of a custom resource, such as ``specReplicasPath``."""
 
     @property
     def api_version(self) -> str:
@@ -35,7 +34,7 @@ class ApiResource(NamedTuple):
 
     @property
     def name(self) -> str:
-        """What errors call it: ``deployments.apps``."""
+        """The name used in errors: ``deployments.apps``."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
@@ -46,14 +45,14 @@ class ApiResource(NamedTuple):
 
 @cache
 def shipped(file: str) -> bytes:
-    """A document as a real api-server gave it."""
+    """Read a packaged discovery document."""
     body = files(__name__).joinpath(file).read_bytes()
     return gzip.decompress(body) if file.endswith(".gz") else body
 
 
 @cache
 def built_in() -> tuple[ApiResource, ...]:
-    """Every resource that an api-server has from the start."""
+    """Return all built-in resources."""
     return tuple(
         api_resource(group["metadata"].get("name", ""), version["version"], entry)
         for file in ("api.aggregated.json.gz", "apis.aggregated.json.gz")
@@ -64,7 +63,7 @@ def built_in() -> tuple[ApiResource, ...]:
 
 
 def api_resource(group: str, version: str, entry: Entry) -> ApiResource:
-    """The resource that an entry of a discovery document describes."""
+    """Return the resource that an entry of a discovery document describes."""
     return ApiResource(
         group,
         version,

@@ -1,4 +1,4 @@
-"""What CustomResourceDefinitions add to the resources of an api-server and to its discovery documents."""
+"""Resources and discovery documents derived from CustomResourceDefinitions."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 from ksched.serve.discovery import ApiResource, Entry, api_resource
 
 Spec = dict[str, Any]
-"""Of a CustomResourceDefinition."""
+"""The spec of a CustomResourceDefinition."""
 
 _VERBS = ["delete", "deletecollection", "get", "list", "patch", "create", "update", "watch"]
 _PART_VERBS = ["get", "patch", "update"]
@@ -17,7 +17,7 @@ _SCALE = {"group": "autoscaling", "version": "v1", "kind": "Scale"}
 
 
 def resources(spec: Spec) -> list[ApiResource]:
-    """The resources of a definition, one for each version that is served; that which is stored comes first."""
+    """Return one resource per served version, the storage version first."""
     return [
         api_resource(spec["group"], version["name"], _entry(spec, version))._replace(
             printer_columns=tuple(version.get("additionalPrinterColumns") or ()),
@@ -28,7 +28,7 @@ def resources(spec: Spec) -> list[ApiResource]:
 
 
 def groups(specs: Iterable[Spec]) -> list[dict[str, Any]]:
-    """The groups of these definitions as the aggregated discovery document says them, newest version first."""
+    """Return the definitions' groups in aggregated discovery format, newest version first."""
     found: dict[str, dict[str, list[Entry]]] = {}
     for spec in specs:
         for version in _served(spec):
@@ -46,7 +46,7 @@ def groups(specs: Iterable[Spec]) -> list[dict[str, Any]]:
 
 
 def openapi(group: str, version: str, specs: Iterable[Spec]) -> dict[str, Any] | None:
-    """The OpenAPI document of one version of a custom group: as much of it as kubectl reads."""
+    """Build the parts of a custom group version's OpenAPI document that kubectl reads."""
     paths: dict[str, Any] = {}
     schemas: dict[str, Any] = {}
     for spec in specs:
@@ -92,7 +92,7 @@ def _entry(spec: Spec, version: dict[str, Any]) -> Entry:
 
 
 def _age(version: str) -> tuple[int, int, int, str]:
-    """Sorts versions as clients prefer them: v2, v1, v2beta1, v1alpha3, and then what has no such name."""
+    """Return the sort key for version priority: v2, v1, v2beta1, v1alpha3, then other names."""
     match = re.fullmatch(r"v(\d+)(?:(alpha|beta)(\d+))?", version)
     if match is None:
         return 3, 0, 0, version

@@ -1,4 +1,4 @@
-"""The documents that an api-server answers with as they are: discovery, OpenAPI, version and health."""
+"""The discovery, OpenAPI, version and health endpoints."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _HEALTH = ("healthz", "livez", "readyz")
 
 
 class Document(NamedTuple):
-    """A document that is served as it is."""
+    """A document that is served verbatim."""
 
     content_type: str
     cache_control: str
@@ -35,7 +35,7 @@ class Documents:
         self._written: dict[tuple[str, str], Document] = {}
 
     def find(self, path: str, accept: str, options: Mapping[str, Any]) -> Document | None:
-        """The document at this path in the form that the client prefers, if there is one."""
+        """Return the document at ``path`` in the client's preferred format, or None."""
         if path[1:].partition("/")[0] in _HEALTH:
             return _health(path, verbose="verbose" in options)
         found = _shipped(path, accept)
@@ -81,7 +81,7 @@ class Documents:
         return _written(listed, found.content_type, found.cache_control)
 
     def _custom(self, path: str) -> Document | None:
-        """What there is of a custom group: ``/apis/GROUP``, ``/apis/GROUP/VERSION`` and its OpenAPI document."""
+        """Build ``/apis/GROUP``, ``/apis/GROUP/VERSION`` or the OpenAPI document of a custom group."""
         parts = path.removeprefix("/openapi/v3").strip("/").split("/")
         if parts[0] != "apis" or len(parts) not in (2, 3):
             return None
@@ -98,7 +98,7 @@ class Documents:
 
 
 def _add(groups: list[dict[str, Any]], more: Iterable[dict[str, Any]], name_of: Callable[[Any], str | None]) -> None:
-    """Add groups, or more versions of groups that are there."""
+    """Add groups, merging the versions of existing ones."""
     known = {name_of(group): group for group in groups}
     for group in more:
         same = known.get(name_of(group))
@@ -117,7 +117,7 @@ def _written(
 
 
 def _group(group: dict[str, Any]) -> dict[str, Any]:
-    """An APIGroup of a group as aggregated discovery says it."""
+    """Convert an aggregated discovery group to an APIGroup."""
     name = group["metadata"]["name"]
     versions = [
         {"groupVersion": f"{name}/{version['version']}", "version": version["version"]} for version in group["versions"]
@@ -126,7 +126,7 @@ def _group(group: dict[str, Any]) -> dict[str, Any]:
 
 
 def _resources(api_version: str, entries: list[dict[str, Any]]) -> dict[str, Any]:
-    """An APIResourceList of resources as aggregated discovery says them."""
+    """Convert aggregated discovery entries to an APIResourceList."""
     listed = []
     for entry in entries:
         common = {"namespaced": entry["scope"] == "Namespaced", "kind": entry["responseKind"]["kind"]}
@@ -164,7 +164,7 @@ def _shipped(path: str, accept: str) -> Document | None:
 
 
 def _health(path: str, *, verbose: bool) -> Document | None:
-    """``/livez``, or one of its checks: ``/livez/ping``. All is well."""
+    """Report success for a health endpoint (``/livez``) or one of its checks (``/livez/ping``)."""
     kind, _, check = path.lstrip("/").partition("/")
     report = shipped("livez-verbose.txt.gz").decode().replace("livez", kind)
     if check and f"[+]{check} ok\n" not in report:

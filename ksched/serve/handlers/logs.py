@@ -1,4 +1,4 @@
-"""What a pod has printed: nothing, as its processes are modelled by their length alone. The errors are upstream's."""
+"""Pod logs, with upstream's errors. Logs are empty because simulated processes have no output."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from ksched.serve.messages import Request, Response
 
 
 async def read(backend: Backend, namespace: str | None, name: str, request: Request) -> Response:
-    """GET of a container's log (pkg/registry/core/pod/strategy.go, LogLocation)."""
+    """Handle a GET of a container's log (pkg/registry/core/pod/strategy.go, LogLocation)."""
     pod = await backend.ask(backend.api.get, Pod, namespace, name)
     _check_container(pod, request.option("container") or "")
     if not pod.spec.node_name:
         raise bad_request(f"pod {name} does not have a host assigned")
     node = await backend.ask(backend.api.get, Node, None, pod.spec.node_name)
     if not node.status.addresses:
-        # Upstream asks the kubelet, and does not know where it is.
+        # Upstream fails to find the kubelet's address.
         raise ApiError(500, "", "no preferred addresses found; known addresses: []")
     return Response(200, "", {"Content-Type": "text/plain"})
 

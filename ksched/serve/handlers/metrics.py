@@ -1,4 +1,4 @@
-"""What nodes and pods use, as metrics-server says it (``metrics.k8s.io``): for ``kubectl top``.
+"""The metrics-server API (``metrics.k8s.io``), used by ``kubectl top``.
 
 A pod uses what its node's kubelet measures, or what it requests where nothing says how much that is. A workload's load
 (:mod:`ksched.cluster.controllers.apps.scaling`) goes before both.
@@ -51,20 +51,20 @@ GROUP: Final = {
         }
     ],
 }
-"""How discovery describes this."""
+"""The group's discovery entry."""
 
 Usage = dict[str, dict[str, int]]
-"""What each container of a pod uses of each resource, in thousandths."""
+"""Usage by container and resource, in milli-units."""
 
 
 class Metrics:
-    """Answers below ``PREFIX``."""
+    """Handler of the paths under ``PREFIX``."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
 
     async def answer(self, request: Request) -> Response:
-        """The metrics of one node or pod, or a list of them."""
+        """Return the metrics of one node or pod, or a list of them."""
         if request.method != "GET":
             raise wrong_method()
         parts = request.path.removeprefix(PREFIX).strip("/").split("/")
@@ -115,7 +115,7 @@ class Metrics:
         return {"metadata": described, "timestamp": now, "window": "15s"}
 
     async def _usages(self, pods: Sequence[Pod]) -> Iterable[tuple[Pod, Usage]]:
-        """Those of these pods that run, and what they use."""
+        """Return the running pods with their usage."""
         running = [pod for pod in pods if is_active(pod) and ready_since(pod) is not None]
         found = {pod.metadata.uid or "": (pod, self._used(pod)) for pod in running}
         loaded = [
@@ -131,7 +131,7 @@ class Metrics:
         return found.values()
 
     def _used(self, pod: Pod) -> Usage:
-        """By its kubelet, else by its requests."""
+        """Return the usage measured by the kubelet, falling back to the requests."""
         kubelet = self._backend.cluster.kubelets.by_node.get(pod.spec.node_name or "")
         measured = {} if kubelet is None else kubelet.used(pod)
         return _requested(pod) | {
@@ -151,7 +151,7 @@ def _requested(pod: Pod) -> Usage:
 
 
 def _put_load(workload: Any, pods: Sequence[Pod], found: Mapping[str, tuple[Pod, Usage]]) -> None:
-    """Let those found of a workload's pods use what its load says, each container the same."""
+    """Spread a workload's load evenly over the containers of its pods in ``found``."""
     selects = LabelSelectorMatcher(workload.spec.selector).matches
     mine = [pod for pod in pods if pod.namespace == workload.namespace and selects(pod.metadata.labels)]
     for resource in _RESOURCES:

@@ -1,4 +1,4 @@
-"""get, list and watch."""
+"""Handlers of get, list and watch."""
 
 from __future__ import annotations
 
@@ -23,12 +23,8 @@ from ksched.serve.handlers.selectors import parse_labels
 from ksched.serve.messages import Request, Response, failure
 from ksched.serve.registry.resources import Served
 
-# Lists that clients read in pages.
-#
-# All pages show the list as it was at the first. What a client has yet to see is kept here for a while, so that etcd may
-# compact that revision meanwhile.
 _MOST = 64
-"""So many lists may be under way; the one that was read longest ago goes first."""
+"""Maximum number of cached paginated lists. The least recently read is evicted first."""
 _EXPIRED = (
     "The provided continue parameter is too old to display a consistent list result. You must start a new list without "
     "the continue parameter."
@@ -36,7 +32,7 @@ _EXPIRED = (
 
 
 class Page(NamedTuple):
-    """A part of a list; ``token`` leads to the next one, "" at the end, and ``remaining`` is how many are left."""
+    """A page of a list, with the continue ``token`` ("" at the end) and the number of ``remaining`` items."""
 
     items: list[Any]
     resource_version: str
@@ -51,19 +47,19 @@ class _UnderWay(NamedTuple):
 
 
 class Pages:
-    """The lists under way of all clients."""
+    """Snapshots of paginated lists, which keep later pages consistent with the first even after etcd compacts."""
 
     def __init__(self) -> None:
         self._under_way: OrderedDict[str, _UnderWay] = OrderedDict()
 
     def first(self, items: Sequence[Any], resource_version: str, selection: Selection, limit: int) -> Page:
-        """The first page of a list that was read whole."""
+        """Return the first page of a list that was read whole."""
         return self._cut(_UnderWay(items, resource_version), 0, selection, limit)
 
     async def following(
         self, token: str, selection: Selection, limit: int, read: Callable[[int], Awaitable[Any]]
     ) -> Page:
-        """The page that ``token`` leads to; ``read(revision)`` reads the whole list again if it is no longer here."""
+        """Return the page for a continue token. ``read(revision)`` reloads an evicted list."""
         revision, start = _read(token)
         under_way = self._under_way.pop(token, None)
         if under_way is None:
@@ -98,7 +94,7 @@ class Pages:
 
 
 def _place(obj: Any) -> str:
-    """Where an object stands in a list."""
+    """Return an object's sort key in a list."""
     meta = obj.metadata
     return f"{meta.namespace}/{meta.name}" if meta.namespace else str(meta.name)
 
@@ -109,7 +105,7 @@ def _write(version: str, after: str) -> str:
 
 
 def _read(text: str) -> tuple[int, str]:
-    """(revision, the last object seen)."""
+    """Decode a continue token to (revision, key of the last object)."""
     try:
         content = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
     except ValueError as error:
@@ -127,35 +123,35 @@ def _read(text: str) -> tuple[int, str]:
 
 
 MOST_WAITING = 10_000
-"""Events that may wait for a slow client. With more its watch ends, as upstream's does; the client begins again."""
+"""Maximum event backlog of a watch. Beyond it the watch is closed, as upstream, and the client restarts it."""
 _LONGEST_WATCH_S = 3600
 _PATIENCE_S = 3
-"""How long the api-server waits for a revision that it has not seen."""
+"""Timeout for a revision that the API server has not reached."""
 _BOOKMARK_PERIOD_S = 60
 
 
 class Reader:
-    """Answers what changes nothing."""
+    """Handler of read-only requests."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._pages = Pages()
 
     async def get(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """One object."""
+        """Get one object."""
         form = Form(request)
         await self._await_revision(_revision(request.option("resourceVersion")))
         found = await self._backend.ask(self._backend.api.get, served.model, namespace, name)
         return form.response(200, served, [served.encode(found)], None)
 
     async def list(self, served: Served, namespace: str | None, request: Request) -> Response:
-        """Many objects, in pages if the client wants that."""
+        """List objects, with pagination if requested."""
         form = Form(request)
         selection = selection_of(served.model, namespace, request)
         return listed(form, served, selection, await self.page(served, selection, request))
 
     async def page(self, served: Served, selection: Selection, request: Request) -> Page:
-        """The objects that the options of a list ask for."""
+        """Return the page that the list options select."""
         _check_list_options(request)
         limit = max(int(request.option("limit") or 0), 0)
         token, version = request.option("continue"), request.option("resourceVersion")
@@ -174,7 +170,7 @@ class Reader:
         return self._pages.first(found.items, found.resource_version, selection, limit)
 
     async def _read(self, served: Served, namespace: str | None, revision: int) -> Any:
-        """All objects of a resource and namespace as of a revision, 0 for now."""
+        """Read all objects of a resource and namespace at a revision; 0 means the latest."""
         api = self._backend.api
         everything = Selection(served.model, namespace)
         return await self._backend.ask(api.page, served.model, everything, Revision(revision=revision))
@@ -191,7 +187,7 @@ class Reader:
             raise ApiError(504, "Timeout", message, {"causes": [cause]}, retry_after=1)
 
     def watch(self, served: Served, namespace: str | None, request: Request) -> Response:
-        """Changes as they come."""
+        """Stream changes."""
         form = Form(request)
         selection = selection_of(served.model, namespace, request)
         _check_list_options(request, watch=True)
@@ -261,13 +257,13 @@ def _event(kind: str, document: Any) -> dict[str, Any]:
 
 
 def _bookmark(served: Served, revision: int) -> dict[str, Any]:
-    """An object that says nothing but how far the watch has come."""
+    """Build a bookmark object, which carries only the revision."""
     resource, metadata = served.resource, {"resourceVersion": str(revision)}
     return encode({"kind": resource.kind, "apiVersion": resource.api_version, "metadata": metadata}, served.go_type)
 
 
 def listed(form: Form, served: Served, selection: Selection, found: Page) -> Response:
-    """The answer with a page of what is selected."""
+    """Return the answer with a page of what is selected."""
     metadata: dict[str, Any] = {"resourceVersion": found.resource_version}
     if found.token:
         metadata["continue"] = found.token
@@ -277,7 +273,7 @@ def listed(form: Form, served: Served, selection: Selection, found: Page) -> Res
 
 
 def selection_of(model: type[KubeObject], namespace: str | None, request: Request) -> Selection:
-    """What the selectors of a request select."""
+    """Parse the label and field selectors of a request."""
     labels = request.option("labelSelector")
     fields = request.option("fieldSelector")
     return Selection(model, namespace, parse_labels(labels) if labels else None, fields)
@@ -307,7 +303,7 @@ def _check_list_options(request: Request, *, watch: bool = False) -> None:
 
 
 def _revision(text: str | None, *, watch: bool = False) -> int:
-    """The revision that a request names, 0 if it names none."""
+    """Parse a resourceVersion; return 0 if it is absent."""
     if text and not text.isdecimal():
         message = f'resourceVersion: Invalid value: "{text}": strconv.ParseUint: parsing "{text}": invalid syntax'
         raise errors.internal(message) if watch else bad_request(f"invalid resource version: {message}")

@@ -1,7 +1,4 @@
-"""Questions to the api-server that are asked by creating an object: who am I, and may I. Nothing is stored of them.
-
-There is one user, who may do everything.
-"""
+"""Authentication and authorization reviews. They are not stored, and the only user is allowed everything."""
 
 from __future__ import annotations
 
@@ -29,11 +26,11 @@ ANSWERS: dict[str, dict[str, Any]] = {
     },
     "TokenReview": {"user": {}, "error": "invalid bearer token"},
 }
-"""The status of each kind's answer."""
+"""The response status by kind."""
 
 
 def answer(served: Served, request: Request) -> Response:
-    """POST of one of these kinds."""
+    """Handle a POST of one of these kinds."""
     form, options = Form(request), write_options(request, "CreateOptions")
     resource = served.resource
     question, warnings = read_as(request, resource.kind, resource.api_version, served.go_type, options.validation)

@@ -1,4 +1,4 @@
-"""The api-server's HTTP interface without HTTP: from a request's path and method to its response."""
+"""Routing of requests by path and method, independent of the transport."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _MOST_BYTES = 3 * 1024 * 1024
 
 
 class Target(NamedTuple):
-    """What a path leads to."""
+    """The target of a request path."""
 
     served: Served
     namespace: str | None
@@ -33,7 +33,7 @@ class Target(NamedTuple):
 
 
 class RequestHandler:
-    """Answers requests to the api-server behind ``backend``, and for ``usage`` to a metrics-server, too."""
+    """Handler of all requests to the API server of ``backend``, and to the metrics API if ``usage`` is set."""
 
     def __init__(self, backend: Backend, *, usage: bool = False) -> None:
         self.backend = backend
@@ -49,7 +49,7 @@ class RequestHandler:
         self.subresources = Subresources(backend)
 
     async def answer(self, request: Request) -> Response:
-        """The response; errors are responses, too."""
+        """Handle a request, converting errors to responses."""
         request = request._replace(clock=self.backend.cluster.clock)
         try:
             check_size(len(request.body))
@@ -129,7 +129,7 @@ class RequestHandler:
         raise wrong_method()
 
     def _target(self, path: str) -> Target | None:
-        """Where a path leads. None: nowhere; ApiError 404: nothing of that name is served."""
+        """Resolve a path. Return None if it is not a resource path; raise ApiError 404 for an unknown resource."""
         parts = path.strip("/").split("/")
         if parts[0] == "api" and len(parts) >= 2:
             group, version, rest = "", parts[1], parts[2:]
@@ -155,13 +155,13 @@ class RequestHandler:
 
 
 def check_size(body: int) -> None:
-    """Raise ApiError 413 for a body of more bytes than are taken."""
+    """Raise ApiError 413 if a body exceeds the size limit."""
     if body > _MOST_BYTES:
         raise too_large(f"limit is {_MOST_BYTES}")
 
 
 def _published(document: Document, request: Request) -> Response:
-    """The answer with a document, without it if the client has it already."""
+    """Respond with a document, omitting the body if the client's ETag matches."""
     headers = {"Content-Type": document.content_type, "Cache-Control": document.cache_control}
     if document.etag is not None:
         headers["ETag"] = document.etag
@@ -171,9 +171,9 @@ def _published(document: Document, request: Request) -> Response:
 
 
 _WHOLE = ("status", "finalize", "approval", "ephemeralcontainers", "resize")
-"""Subresources that take and give the whole object."""
+"""Subresources that accept and return the whole object."""
 _PARTS_OF_STATUS = {"approval": "status"}
-"""Subresources for conditions that only some may set. Here everybody may."""
+"""Subresources for conditions that upstream restricts to some users. They are unrestricted here."""
 
 
 def _is_part_of_namespace(rest: list[str]) -> bool:

@@ -16,7 +16,7 @@ _END = ""
 
 
 def parse_labels(text: str) -> LabelTest:
-    """A test for the labels of an object. Raises ApiError 400."""
+    """Parse a label selector into a predicate, or raise ApiError 400."""
     tests = _Parser(text).requirements()
     return lambda labels: all(test(labels) for test in tests)
 
@@ -72,7 +72,7 @@ class _Parser:
         return lambda labels: labels.get(key) not in chosen
 
     def _value(self) -> str:
-        """A value, which may be left out: that is the empty one."""
+        """Parse a value, which may be empty."""
         return self._next() if self._peek() not in (_END, ",") else ""
 
     def _values(self) -> list[str]:

@@ -1,4 +1,4 @@
-"""``services/NAME/proxy``: a request to a Service through the api-server. What answers is the name of the pod."""
+"""The ``services/NAME/proxy`` subresource, which responds with the name of the backend pod."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ksched.serve.messages import Request, Response
 
 
 async def call(backend: Backend, namespace: str | None, target: str, request: Request) -> Response:
-    """GET of ``web``, ``web:80`` or ``http:web:80``.
+    """Proxy a GET to ``web``, ``web:80`` or ``http:web:80``.
 
     The api-server takes any ready pod. With the option ``node`` the request comes from that node instead, and goes
     where kube-proxy sends it.

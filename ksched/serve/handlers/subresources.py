@@ -1,4 +1,4 @@
-"""Parts of objects with a path and a form of their own: scale, binding, eviction, finalize, token, log."""
+"""Subresources with their own format: scale, binding, eviction, finalize, token, log."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ Handler = Callable[["Subresources", Served, "str | None", str, Request], Awaitab
 
 
 class Subresources:
-    """Answers requests for them."""
+    """Handler of subresource requests."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
 
     def handler(self, method: str, name: str) -> Handler | None:
-        """What answers this method, if it is one of these subresources."""
+        """Return the handler for a method and subresource, or None."""
         return _HANDLERS.get((method, name))
 
     async def get_scale(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
@@ -74,7 +74,7 @@ class Subresources:
         return _scale(served, stored, request)
 
     async def bind(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """POST of a Binding, to a pod's own path or to the collection of bindings."""
+        """Handle a POST of a Binding, to a pod's own path or to the collection of bindings."""
         options = write_options(request, "CreateOptions")
         binding, _ = read_as(request, "Binding", "v1", type_of("core/v1.Binding"), options.validation)
         meta, target = binding.get("metadata") or {}, binding.get("target") or {}
@@ -93,7 +93,7 @@ class Subresources:
         return Response(201, status(201, code=201))
 
     async def evict(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """POST of an Eviction."""
+        """Handle a POST of an Eviction."""
         options = write_options(request, "CreateOptions")
         eviction, _ = read_as(request, "Eviction", "policy/v1", type_of("policy/v1.Eviction"), options.validation)
         if (eviction.get("metadata") or {}).get("name") != name:
@@ -104,15 +104,15 @@ class Subresources:
         return Response(201, status(201, code=201))
 
     async def token(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """POST of a TokenRequest."""
+        """Handle a POST of a TokenRequest."""
         return await tokens.issue(self._backend, namespace, name, request)
 
     async def log(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """GET of what a pod has printed."""
+        """Get a pod's log."""
         return await logs.read(self._backend, namespace, name, request)
 
     async def proxy(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """GET of what a Service answers."""
+        """Proxy a GET to a Service."""
         if served.resource.kind != "Service":
             raise wrong_method()
         return await service_proxy.call(self._backend, namespace, name, request)

@@ -1,6 +1,6 @@
-"""Tokens of service accounts (pkg/registry/core/serviceaccount/storage/token.go).
+"""Service account tokens (pkg/registry/core/serviceaccount/storage/token.go).
 
-They say whose they are, but they are not signed, and the served cluster accepts none.
+They identify the account but are unsigned, and the served cluster does not accept them.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _USUAL_S = 3600
 
 
 async def issue(backend: Backend, namespace: str | None, name: str, request: Request) -> Response:
-    """POST of a TokenRequest to a service account."""
+    """Handle a POST of a TokenRequest to a service account."""
     options = write_options(request, "CreateOptions")
     wanted, warnings = read_as(request, "TokenRequest", _VERSION, _REQUEST, options.validation)
     await backend.ask(backend.api.get, ServiceAccount, namespace, name)

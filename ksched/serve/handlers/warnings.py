@@ -1,4 +1,4 @@
-"""What an accepted object is warned of: fields that do nothing, are going away or probably mean something else.
+"""Warnings about ineffective, deprecated or probably mistaken fields of accepted objects.
 
 Upstream: the strategies' WarningsOnCreate and WarningsOnUpdate, pkg/api/{pod,node,service,persistentvolume}.
 """
@@ -19,7 +19,7 @@ from ksched.objects.validation.containers import all_containers
 DEPRECATED_RESOURCES: Final = {
     ("", "v1", "endpoints"): "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
 }
-"""Resources of which every answer warns, by group, version and plural."""
+"""Resources whose responses always carry a warning, by group, version and plural."""
 
 _NODE_LABELS: Final = {
     "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',
@@ -49,7 +49,7 @@ _NO_SELECTOR: Final = "a null labelSelector results in matching no pod"
 
 
 def warnings_of(obj: KubeObject) -> list[str]:
-    """All warnings about an object that was just created or updated."""
+    """Return all warnings about an object that was just created or updated."""
     if isinstance(obj, Pod):
         return list(_of_pod(obj.spec, obj.metadata.annotations, ""))
     if isinstance(obj, Service):

@@ -1,4 +1,4 @@
-"""create, update, patch, delete and deletecollection, of objects and of their status."""
+"""Handlers of create, update, patch, delete and deletecollection, for objects and their status."""
 
 from __future__ import annotations
 
@@ -25,19 +25,18 @@ from ksched.serve.patch.tracking import applied, managed, tracked
 from ksched.serve.registry.resources import Served
 from ksched.serve.schema import type_of
 
-# What may be said along with a write: dry run, field validation, how to delete.
 _VALIDATIONS = ("", "Ignore", "Strict", "Warn")
 
 
 class WriteOptions(NamedTuple):
-    """``validation``: what becomes of unknown fields, Ignore, Warn or Strict."""
+    """Options of a write. ``validation`` sets the handling of unknown fields: Ignore, Warn or Strict."""
 
     dry_run: bool
     validation: str
 
 
 def write_options(request: Request, kind: str) -> WriteOptions:
-    """The options of a create, update or patch; ``kind`` is what errors call them: CreateOptions."""
+    """Parse the options of a create, update or patch. ``kind`` names them in errors, as in CreateOptions."""
     violated = FieldErrors()
     dry_run = _check_dry_run(violated, request.query.get("dryRun", []))
     validation = request.option("fieldValidation") or ""
@@ -49,7 +48,7 @@ def write_options(request: Request, kind: str) -> WriteOptions:
 
 
 def delete_options(request: Request) -> tuple[DeleteOptions, bool]:
-    """(how to delete, whether it is a dry run), from the body or else the query."""
+    """Read (delete options, dry run) from the body, or else from the query."""
     given: dict[str, Any] = {}
     if request.body.strip():
         document = read_body(request, "DeleteOptions")
@@ -71,7 +70,7 @@ def delete_options(request: Request) -> tuple[DeleteOptions, bool]:
 
 
 def read_delete_options(given: dict[str, Any]) -> tuple[DeleteOptions, bool]:
-    """(how to delete, whether it is a dry run). Raises ApiError 422."""
+    """Parse (delete options, dry run), or raise ApiError 422."""
     violated = FieldErrors()
     dry_run = _check_dry_run(violated, given.get("dryRun") or [])
     propagation, orphan = given.get("propagationPolicy"), given.get("orphanDependents")
@@ -107,11 +106,11 @@ _RETURNED = frozenset(
         "resourcequotas", "storageclasses", "volumeattachments", "csidrivers", "csinodes", "volumeattributesclasses",
     }
 )  # fmt: skip
-"""Resources of which a deletion answers with the object, not with a Status (ReturnDeletedObject)."""
+"""Resources whose deletion returns the object instead of a Status (ReturnDeletedObject)."""
 
 
 class Place(NamedTuple):
-    """What a request writes to: an object, or a subresource that takes the whole object."""
+    """The target of a write: an object, or a subresource that accepts the whole object."""
 
     served: Served
     namespace: str | None
@@ -120,7 +119,7 @@ class Place(NamedTuple):
 
 
 class Writer:
-    """Answers what changes objects."""
+    """Handler of mutating requests."""
 
     def __init__(self, backend: Backend, reader: Reader) -> None:
         self._backend = backend
@@ -132,7 +131,7 @@ class Writer:
     # -- create and update --------------------------------------------------------------------------------------
 
     async def create(self, served: Served, namespace: str | None, request: Request) -> Response:
-        """POST to a collection."""
+        """Handle a POST to a collection."""
         form, options = Form(request), write_options(request, "CreateOptions")
         document, warnings = self.read(served, request, options)
         _put_into(document, served, namespace)
@@ -145,7 +144,7 @@ class Writer:
     async def update(
         self, served: Served, namespace: str | None, name: str, subresource: str | None, request: Request
     ) -> Response:
-        """PUT of an object or its status."""
+        """Handle a PUT of an object or its status."""
         form, options = Form(request), write_options(request, "UpdateOptions")
         document, warnings = self.read(served, request, options)
         place = Place(served, namespace, name, subresource)
@@ -157,7 +156,7 @@ class Writer:
         return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
 
     def read(self, served: Served, request: Request, options: WriteOptions) -> tuple[dict[str, Any], list[str]]:
-        """(the object in the body, warnings)."""
+        """Decode the request body to (object, warnings)."""
         resource = served.resource
         document, warnings = read_as(request, resource.kind, resource.api_version, served.go_type, options.validation)
         if resource.is_custom:
@@ -166,7 +165,7 @@ class Writer:
         return document, warnings
 
     async def _change(self, place: Place, options: WriteOptions, change: Callable[[Any], Any]) -> Any:
-        """What is stored after ``change`` of the newest revision."""
+        """Apply ``change`` to the latest revision and return the stored object."""
         api = self._backend.writing(dry_run=options.dry_run)
         version = None
 
@@ -181,11 +180,11 @@ class Writer:
         stored = await self._backend.ask(api.patch, served.model, namespace, name, checked, subresource, None)
         if not ready_to_remove(stored):
             return stored
-        # The change has ended a deletion: it is answered with the object as it was left, not as it was removed.
+        # The change completed a deletion: return the object as updated, not as removed.
         return stored.replaced(metadata=stored.metadata.replaced(resource_version=version))
 
     def answered(self, form: Form, served: Served, code: int, obj: Any, warnings: list[str]) -> Response:
-        """The answer with one object."""
+        """Build the response for one object."""
         response = form.response(code, served, [served.encode(obj)], None)
         response.warnings += warnings
         return response
@@ -195,7 +194,7 @@ class Writer:
     async def patch(
         self, served: Served, namespace: str | None, name: str, subresource: str | None, request: Request
     ) -> Response:
-        """PATCH in one of its four forms."""
+        """Handle a PATCH of any of the four types."""
         kind = form_of(request, served.go_type)
         place = Place(served, namespace, name, subresource)
         if kind == APPLY_PATCH:
@@ -216,7 +215,7 @@ class Writer:
         return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
 
     async def _apply(self, place: Place, request: Request) -> Response:
-        """Server-side apply, which creates the object if there is none."""
+        """Handle server-side apply, creating the object if necessary."""
         form, options = Form(request), _patch_options(request, is_apply=True)
         served, force = place.served, request.option("force") == "true"
         author = self._author(request, place.subresource)
@@ -242,7 +241,7 @@ class Writer:
     # -- delete -------------------------------------------------------------------------------------------------
 
     async def delete(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """DELETE of one object."""
+        """Handle a DELETE of one object."""
         form = Form(request)
         options, dry_run = delete_options(request)
         api = self._backend.writing(dry_run=dry_run)
@@ -256,7 +255,7 @@ class Writer:
         return Response(200, status(200, details=details), warnings=warnings)
 
     async def delete_many(self, served: Served, namespace: str | None, request: Request) -> Response:
-        """DELETE of a collection: answers with what is deleted."""
+        """Delete a collection and return the deleted objects."""
         options, dry_run = delete_options(request)
         api = self._backend.writing(dry_run=dry_run)
         form, selection = Form(request), selection_of(served.model, namespace, request)
@@ -294,7 +293,7 @@ def _put_into(document: dict[str, Any], served: Served, namespace: str | None) -
 
 
 def _check_place(document: dict[str, Any], place: Place) -> None:
-    """Refuse an object that is not the one on the path."""
+    """Reject an object whose name or namespace differs from the request path."""
     _put_into(document, place.served, place.namespace)
     name = place.name
     given = document["metadata"].get("name")
@@ -306,7 +305,7 @@ def _check_place(document: dict[str, Any], place: Place) -> None:
 
 
 def _join_owners(document: dict[str, Any], when: str = "") -> list[str]:
-    """Keep one of owner references that are the same, and warn of it."""
+    """Remove duplicate owner references and return warnings about them."""
     given = document["metadata"].get("ownerReferences") or []
     kept = [owner for index, owner in enumerate(given) if owner not in given[:index]]
     if len(kept) == len(given):
@@ -321,7 +320,7 @@ def _join_owners(document: dict[str, Any], when: str = "") -> list[str]:
 
 @contextmanager
 def _told(warnings: list[str]) -> Iterator[None]:
-    """The client hears of these, also if its request is refused in here."""
+    """Attach the warnings to any ApiError raised."""
     try:
         yield
     except ApiError as error:

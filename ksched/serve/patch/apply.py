@@ -1,4 +1,4 @@
-"""Server-side apply: a configuration is merged into an object by who manages which field."""
+"""Server-side apply: merging a configuration into an object according to field ownership."""
 
 from __future__ import annotations
 
@@ -36,21 +36,21 @@ Document = dict[str, Any]
 
 
 class Applied(NamedTuple):
-    """The result: the object, None if it is as it was, and its managers."""
+    """The resulting object (None if unchanged) and its managers."""
 
     document: Document | None
     managers: Managers
 
 
 class Conflict(NamedTuple):
-    """A field that another manager owns and has another value in."""
+    """A field that another manager owns with a different value."""
 
     manager: Manager
     path: tuple[str, ...]
 
 
 def read_configuration(body: bytes) -> Document:
-    """The configuration in a request's body, YAML or JSON."""
+    """Parse an apply configuration from YAML or JSON."""
     try:
         found = parse_json(body)
     except ValueError:
@@ -69,7 +69,7 @@ class Application:
     """One configuration, ready to be applied to any revision of an object."""
 
     def __init__(self, config: Document, served: Served, author: Author, *, force: bool) -> None:
-        """Raises ApiError if the configuration is not one of this resource."""
+        """Raise ApiError if the configuration does not match the resource."""
         self._config = config
         self._served = served
         self._shape: Shape = shape_of_object(served.go_type)
@@ -89,17 +89,17 @@ class Application:
         if isinstance(metadata, dict) and metadata.get("managedFields") is not None:
             raise bad_request("metadata.managedFields must be nil")
         metadata = metadata if isinstance(metadata, dict) else {}
-        # What errors call it.
+        # The name used in errors.
         self._described = f"{metadata.get('namespace') or ''}/{metadata.get('name') or ''}; {given}"
         wrong = mistakes(self._config, self._shape)
         if wrong:
             raise internal(f"failed to create typed patch object ({self._described}): {wrong}")
 
     def apply(self, live: Document, managers: Managers, nothing: Document | None) -> Applied:
-        """The configuration applied to ``live``.
+        """Apply the configuration to ``live``.
 
-        ``nothing`` is what an object without managers is compared with to find who owned it before: None when there is
-        no object yet.
+        An object without managers is compared with the empty object ``nothing`` to infer earlier ownership. Pass None
+        if the object does not exist yet.
         """
         version = self._served.resource.api_version
         if not managers and nothing is not None:
@@ -118,7 +118,7 @@ class Application:
         return applied
 
     def decoded(self, document: Document) -> Document:
-        """The resulting document as it will be stored."""
+        """Decode the result to its stored form."""
         try:
             found: Document = read_object(document, self._served).value
         except GoError as error:
@@ -131,7 +131,7 @@ class Application:
         return found
 
     def _merge(self, live: Document, managers: Managers) -> tuple[Applied, list[Conflict]]:
-        """What comes of it if all conflicts are decided for this manager, and the conflicts."""
+        """Return the result of a forced apply, and the conflicts that it overrides."""
         version = self._served.resource.api_version
         last = managers.get(self._who)
         mine = fields_set_by(fields_of(self._config, self._shape), self._served, self._subresource)
@@ -153,10 +153,10 @@ class Application:
         left = {who: owned for who, owned in found.items() if owned.fields}
         return Applied(None if is_same else document, left), conflicts
 
-    # -- what kubectl applied before it left that to the server ---------------------------------------------------
+    # -- migration from client-side apply --
 
     def _last_applied_fields(self, live: Document) -> set[tuple[str, ...]]:
-        """Fields that still are as kubectl applied them on the client's side: it may take these."""
+        """Return the fields unchanged since kubectl's last client-side apply, which it may take over."""
         text = (live["metadata"].get("annotations") or {}).get(_LAST_APPLIED)
         try:
             last = json.loads(text or "null")
@@ -170,7 +170,7 @@ class Application:
         return set(paths(difference(difference(fields_of(last, self._shape), changed), removed)))
 
     def _with_last_applied(self, document: Document) -> Document:
-        """Keep the annotation true of an object that has it, for a kubectl that applies on the client's side again."""
+        """Update an existing last-applied annotation, so that client-side apply still works."""
         metadata = document["metadata"]
         annotations = metadata.get("annotations") or {}
         if not annotations.get(_LAST_APPLIED):
@@ -185,7 +185,7 @@ class Application:
 
 
 def _pruned(document: Document, last: FieldSet, managers: Managers, shape: Shape) -> Document:
-    """Without what the manager applied last time, but not now, and no other manager owns."""
+    """Remove fields that the manager no longer applies and no other manager owns."""
     last = with_structs(last, shape)
     there = with_structs(fields_of(document, shape), shape)
     owned: FieldSet = {}
@@ -193,7 +193,7 @@ def _pruned(document: Document, last: FieldSet, managers: Managers, shape: Shape
         owned = union(owned, manager.fields)
     kept = with_structs(fields_of(without(document, last, shape), shape), shape)
     without_owned: Document = without(document, difference(there, union(kept, with_structs(owned, shape))), shape)
-    # What went along with a struct or an object of a list, but was never this manager's, comes back.
+    # Restore fields that were removed with their parent but never belonged to this manager.
     kept = with_structs(fields_of(without_owned, shape), shape)
     found: Document = without(document, intersection(difference(there, kept), last), shape)
     return found

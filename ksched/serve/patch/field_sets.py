@@ -1,8 +1,8 @@
-"""Sets of fields, in the form in which ``fieldsV1`` writes them (sigs.k8s.io/structured-merge-diff, fieldpath).
+"""Field sets in ``fieldsV1`` format (sigs.k8s.io/structured-merge-diff, fieldpath).
 
-A set is a tree of dicts. A key says what it is a step into: ``f:name`` a field, ``k:{"name":"a"}`` the object of a list
-with this key, ``v:"a"`` this value of a set. An entry without anything in it is a member; one with something in it only
-if there is a ``.`` among that. The empty set is an empty dict. No function changes a set that it was given.
+A set is a tree of dicts whose keys are path elements: ``f:name`` is a field, ``k:{"name":"a"}`` a keyed list item,
+``v:"a"`` a set value. An entry is a member if it is empty or contains ``.``. The empty set is an empty dict. No
+function mutates its arguments.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _SELF: FieldSet = {}
 
 
 def check(fields: Any) -> None:
-    """ValueError if this is no set."""
+    """Raise ValueError unless ``fields`` is a valid field set."""
     if not isinstance(fields, dict):
         raise ValueError(f"error decoding a set of fields: expected an object, found {json.dumps(fields)}")
     for step, inner in fields.items():
@@ -31,7 +31,7 @@ def check(fields: Any) -> None:
 
 
 def union(one: FieldSet, other: FieldSet) -> FieldSet:
-    """What is in either."""
+    """Return the members of either set."""
     return _united(one, other) if one and other else one or other
 
 
@@ -48,7 +48,7 @@ def _united(one: FieldSet, other: FieldSet) -> FieldSet:
 
 
 def difference(one: FieldSet, other: FieldSet) -> FieldSet:
-    """What is in ``one`` alone. A member of ``other`` takes nothing away that is below it."""
+    """Return the members of ``one`` that are not in ``other``, keeping the descendants of removed members."""
     return (_without(one, other) or {}) if one and other else one
 
 
@@ -68,7 +68,7 @@ def _without(one: FieldSet, other: FieldSet) -> FieldSet | None:
 
 
 def without_trees(one: FieldSet, other: FieldSet) -> FieldSet:
-    """What is in ``one`` and neither in ``other`` nor below a member of it."""
+    """Remove the members of ``other`` and their descendants from ``one``."""
     found = {}
     for step, there in one.items():
         taken = other.get(step)
@@ -82,7 +82,7 @@ def without_trees(one: FieldSet, other: FieldSet) -> FieldSet:
 
 
 def intersection(one: FieldSet, other: FieldSet) -> FieldSet:
-    """What is in both."""
+    """Return the members of both sets."""
     return (_common(one, other) or {}) if one and other else {}
 
 
@@ -99,14 +99,14 @@ def _common(one: FieldSet, other: FieldSet) -> FieldSet | None:
 
 
 def _compact(found: FieldSet) -> FieldSet | None:
-    """None for nothing, and a member alone in its short form."""
+    """Normalize a subtree: None if empty, the short form for a member without children."""
     if not found:
         return None
     return _SELF if len(found) == 1 and "." in found else found
 
 
 def paths(fields: FieldSet) -> Iterator[tuple[str, ...]]:
-    """The way to every member, a level's own members first."""
+    """Yield the path of every member, direct members first."""
     steps = sorted((step for step in fields if step != "."), key=order)
     yield from ((step,) for step in steps if not fields[step] or "." in fields[step])
     for step in steps:
@@ -114,7 +114,7 @@ def paths(fields: FieldSet) -> Iterator[tuple[str, ...]]:
 
 
 def ordered(fields: FieldSet) -> FieldSet:
-    """The set with its steps in the order they are written."""
+    """Sort a set into serialization order."""
     steps = sorted(fields)
     if len(steps) > 1 and steps[-1][0] in "kv":
         steps.sort(key=order)
@@ -122,7 +122,7 @@ def ordered(fields: FieldSet) -> FieldSet:
 
 
 def order(step: str) -> tuple[Any, ...]:
-    """By what a step stands in line: fields by name, objects by their keys, values by themselves."""
+    """Return a step's sort key: fields sort by name, items by key, values by value."""
     return ("f", step) if step[0] in "f." else _order_of_item(step)
 
 
@@ -135,14 +135,14 @@ def _order_of_item(step: str) -> tuple[Any, ...]:
 
 
 def _order_of_value(value: Any) -> tuple[int, Any]:
-    """Numbers come first, then texts, then the rest."""
+    """Return a sort key that orders numbers, then strings, then the rest."""
     if isinstance(value, int | float) and not isinstance(value, bool):
         return 0, value
     return (1, value) if isinstance(value, str) else (2, json.dumps(value))
 
 
 def shown(path: tuple[str, ...]) -> str:
-    """``.spec.ports[port=80,protocol="TCP"]``, as errors name it."""
+    """Format a path for errors: ``.spec.ports[port=80,protocol="TCP"]``."""
     return "".join(_shown_step(step) for step in path)
 
 
@@ -156,7 +156,7 @@ def _shown_step(step: str) -> str:
 
 
 def matching(fields: FieldSet, pattern: FieldSet) -> FieldSet:
-    """What lies on the ways of ``pattern`` or below their ends; ``*`` in a pattern is any step."""
+    """Return the members on or below the paths of ``pattern``, where ``*`` matches any step."""
     if not pattern:
         return fields
     found = {}

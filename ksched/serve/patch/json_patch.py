@@ -21,7 +21,7 @@ class PatchFailed(Exception):
 
 
 def apply(document: Any, operations: list[dict[str, Any]]) -> Any:
-    """``document`` after these operations. It is left as it is; the result shares what has not changed."""
+    """Return a patched copy of ``document`` that shares its unchanged parts."""
     for operation in operations:
         work = _OPERATIONS.get(operation.get("op"))
         if work is None:
@@ -67,7 +67,7 @@ def _copy(document: Any, operation: dict[str, Any]) -> Any:
 def _test(document: Any, operation: dict[str, Any]) -> Any:
     path = _path(operation, "path")
     found = _found(document, path) if path else document
-    # 1, 1.0 and true are different values, which Python's == would not say.
+    # 1, 1.0 and true are different JSON values, but equal in Python.
     if json.dumps(found, sort_keys=True) != json.dumps(operation.get("value"), sort_keys=True):
         raise PatchFailed
     return document
@@ -84,7 +84,7 @@ _OPERATIONS: dict[Any, Callable[[Any, dict[str, Any]], Any]] = {
 
 
 def _path(operation: dict[str, Any], field: str) -> list[str]:
-    """The keys of a JSON pointer; none for the whole document."""
+    """Split a JSON pointer into keys; the root has none."""
     pointer = operation.get(field)
     if not isinstance(pointer, str):
         raise PatchFailed
@@ -92,7 +92,7 @@ def _path(operation: dict[str, Any], field: str) -> list[str]:
 
 
 def _edited(node: Any, path: list[str], edit: Callable[[Any, str], None]) -> Any:
-    """``node`` in which the container at the end of ``path`` has been edited; what lies on the way is copied."""
+    """Apply ``edit`` to the container at ``path``, copying its ancestors."""
     if not path or not isinstance(node, dict | list):
         raise PatchFailed
     key, *rest = path
@@ -129,7 +129,7 @@ def _delete(container: Container, key: str) -> None:
 
 
 def _found(node: Any, path: list[str]) -> Any:
-    """What is at ``path``; None for a missing key of an object that is there."""
+    """Return the value at ``path``, or None for a missing key of an existing object."""
     if not path:
         raise PatchFailed
     for key in path:

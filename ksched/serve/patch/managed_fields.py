@@ -1,4 +1,4 @@
-"""Who manages which field of an object: ``metadata.managedFields`` (apimachinery pkg/util/managedfields)."""
+"""Field ownership: ``metadata.managedFields`` (apimachinery pkg/util/managedfields)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _OLD_UPDATERS = "ancient-changes"
 
 
 class Author(NamedTuple):
-    """Who makes a request, to which subresource, and when."""
+    """The manager, subresource and time of a request."""
 
     manager: str
     subresource: str | None
@@ -25,7 +25,7 @@ class Author(NamedTuple):
 
 
 class Manager(NamedTuple):
-    """What tells managers apart. A manager that applies is one in all versions, and has none here."""
+    """The identity of a manager. Appliers have no version, because they are the same in all versions."""
 
     name: str
     operation: str
@@ -34,7 +34,7 @@ class Manager(NamedTuple):
 
 
 class Owned(NamedTuple):
-    """The fields that one manager owns, as of ``api_version``, and when it last took some."""
+    """The fields that a manager owns in ``api_version``, and the time it last acquired any."""
 
     fields: FieldSet
     api_version: str
@@ -61,7 +61,7 @@ def _timeless(entry: dict[str, Any]) -> dict[str, Any]:
 
 
 def read(entries: Iterable[dict[str, Any]]) -> Managers:
-    """The managers that entries name. ValueError for an entry that is none."""
+    """Parse ``managedFields``. Raise ValueError for a malformed entry."""
     found = {}
     for index, entry in enumerate(entries):
         operation, version = entry.get("operation"), entry.get("apiVersion")
@@ -84,7 +84,7 @@ def read(entries: Iterable[dict[str, Any]]) -> Managers:
 
 
 def write(managers: Managers) -> Entries | None:
-    """The entries for these managers; None if there are none."""
+    """Serialize managers as ``managedFields``, or return None if there are none."""
     return (
         Entries(_entry(who, managers[who]) for who in sorted(managers, key=lambda who: _order(who, managers[who])))
         or None
@@ -109,7 +109,7 @@ def _entry(who: Manager, owned: Owned) -> dict[str, Any]:
 
 
 def known(live: list[dict[str, Any]] | None, given: list[dict[str, Any]] | None) -> Managers:
-    """The managers that an update starts from: those the client sends, if it sends any that make sense."""
+    """Return the managers that an update starts from: the client's if valid, otherwise the stored ones."""
     if given is not None and (not given or given == [{}]):
         return {}
     for entries in (given, live):
@@ -122,7 +122,7 @@ def known(live: list[dict[str, Any]] | None, given: list[dict[str, Any]] | None)
 
 
 def after_update(managers: Managers, who: Manager, version: str, now: str, changes: Comparison) -> Managers:
-    """The managers after ``who`` has made ``changes``: it owns what it changed, and none owns what is gone."""
+    """Return the managers after an update: ``who`` owns the changed fields, and removed fields have no owner."""
     found = {}
     for other, owned in managers.items():
         left = difference(difference(owned.fields, changes.changed), changes.removed)
@@ -152,15 +152,15 @@ _NEVER_OWNED: FieldSet = {
 
 
 def without_system_fields(fields: FieldSet) -> FieldSet:
-    """``fields`` without those that no manager owns."""
+    """Remove the fields that no manager can own."""
     return difference(fields, _NEVER_OWNED)
 
 
 def after_scaling(managers: Managers, name: str, version: str, before: int, after: int) -> Managers:
-    """The managers of an object after a request to its scale, which has managers and a version of its own.
+    """Return the managers after a write to the scale subresource, which has its own managers and version.
 
-    Upstream translates them to and fro and loses some on the way: times, and who is an updater in the object's version.
-    No manager owns 0 replicas, which a scale does not say, nor any that follow them.
+    Upstream's round trip loses times and the updaters in the object's version. A Scale omits 0 replicas, so no manager
+    owns that value or the one that follows it.
     """
     owners = [who for who, owned in managers.items() if "f:replicas" in owned.fields.get("f:spec", {})]
     if not owners:
@@ -185,7 +185,7 @@ _SCALE_VERSION = "autoscaling/v1"
 
 
 def _without_old_updaters(managers: Managers) -> Managers:
-    """Join the oldest managers that update, version by version, until few enough are left."""
+    """Merge the oldest update managers, per version, until their number is within the limit."""
     updaters = [who for who in managers if who.operation == UPDATE]
     excess = len(updaters) - _MOST_UPDATERS
     if excess <= 0:
@@ -210,12 +210,12 @@ def _without_old_updaters(managers: Managers) -> Managers:
 
 
 def settable(changes: Comparison, served: Served, subresource: str | None) -> Comparison:
-    """Of these changes those that a request to this subresource can make; the rest will be undone."""
+    """Keep the changes that this subresource permits; the rest will be reset."""
     return Comparison(*(fields_set_by(fields, served, subresource) for fields in changes))
 
 
 def fields_set_by(fields: FieldSet, served: Served, subresource: str | None) -> FieldSet:
-    """Of these fields those that a request to this subresource can set (the strategies' GetResetFields)."""
+    """Keep the fields that this subresource can set (the strategies' GetResetFields)."""
     if subresource in _SET_ONLY:
         return matching(fields, _SET_ONLY[subresource])
     if subresource == "status":
@@ -232,7 +232,7 @@ _KEPT_BY_STATUS: dict[str, FieldSet] = {
     "volumeattachments": _METADATA,
     "resourceclaims": _METADATA,
 }
-"""What an update of the status leaves as it is beside the spec."""
+"""Fields besides the spec that a status update preserves."""
 
 _RESIZED: FieldSet = {"*": {"f:resources": {}, "f:resizePolicy": {}}}
 _SET_ONLY: dict[str | None, FieldSet] = {

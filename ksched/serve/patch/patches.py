@@ -31,7 +31,7 @@ _MOST_OPERATIONS = 10_000
 
 
 def form_of(request: Request, go_type: Type) -> str:
-    """In which of its forms a patch of this type comes. Raises ApiError 415."""
+    """Return the patch type of a request, or raise ApiError 415."""
     given = request.headers.get("content-type", "").partition(";")[0]
     # Strategic patches need to know the type, which custom resources do not have.
     known = [form for form in (*_FORMS, APPLY_PATCH) if form != STRATEGIC_PATCH or go_type.nature != ANY]
@@ -42,10 +42,10 @@ def form_of(request: Request, go_type: Type) -> str:
 
 
 class Patch:
-    """A patch in one of its forms, server-side apply excepted."""
+    """A JSON, merge or strategic merge patch."""
 
     def __init__(self, body: bytes, form: str) -> None:
-        """Raises ApiError 400 if it is none."""
+        """Parse the patch, or raise ApiError 400."""
         self._form = form
         try:
             given = parse_json(body)
@@ -67,7 +67,7 @@ class Patch:
         return bad_request(why if self._form == STRATEGIC_PATCH else f"error decoding patch: {why}")
 
     def apply(self, document: dict[str, Any], go_type: Type) -> Any:
-        """``document``, a value of ``go_type``, after the patch. It is left as it is."""
+        """Return a patched copy of a value of ``go_type``, without mutating the inputs."""
         if self._form == MERGE_PATCH:
             if self.value is None:
                 raise bad_request("Invalid JSON Patch")
@@ -81,7 +81,7 @@ class Patch:
             raise ApiError(422, "Invalid", why, {}) from None
 
     def applied(self, document: dict[str, Any], served: Served, validation: str) -> tuple[dict[str, Any], list[str]]:
-        """(the patched object as it will be stored, warnings)."""
+        """Return the patched object in stored form, and warnings."""
         found = self.apply(document, served.go_type)
         try:
             value, unknown = _read(found, served)
@@ -93,7 +93,7 @@ class Patch:
         return value, [] if validation == "Ignore" else strict_errors
 
     def _complaint(self, found: dict[str, Any], go_type: Type, error: GoError) -> str:
-        """What is wrong with a patched object: a strategic patch's is read without going through JSON."""
+        """Describe why a patched object is invalid. Strategic patches are converted without going through JSON."""
         return (self._form == STRATEGIC_PATCH and conversion_error(found, go_type)) or str(error)
 
     def _invalid(self, found: Any, why: str) -> ApiError:
@@ -104,7 +104,7 @@ class Patch:
 
 
 def _duplicates(value: Any, path: str) -> Iterator[str]:
-    """The paths of keys that stand more than once."""
+    """Yield the paths of repeated keys."""
     if isinstance(value, dict):
         for key, item in value.items():
             yield from _duplicates(item, f"{path}.{key}" if path else key)
@@ -126,7 +126,7 @@ def _read(document: Any, served: Served) -> Decoded:
 
 
 def merge(target: Any, patch: Any) -> Any:
-    """``target`` after a merge patch (RFC 7386)."""
+    """Apply a merge patch (RFC 7386)."""
     if not isinstance(patch, dict):
         return patch if isinstance(target, dict) else strategic_merge.without_nulls(patch)
     merged = dict(target) if isinstance(target, dict) else {}

@@ -1,8 +1,8 @@
-"""Kubernetes' strategic merge patch (apimachinery pkg/util/strategicpatch): how a list is merged depends on its field.
+"""Strategic merge patch (apimachinery pkg/util/strategicpatch), with a merge strategy per list field.
 
-Lists that are merged have a key by which their objects are told apart, or hold plain values. Directives in the patch
-say otherwise: ``$patch`` deletes or replaces, ``$retainKeys`` drops all other keys, ``$setElementOrder/LIST`` orders a
-list, and ``$deleteFromPrimitiveList/LIST`` takes plain values out of one.
+Merged lists hold scalars or objects with a merge key. Directives override the strategy: ``$patch`` deletes or replaces,
+``$retainKeys`` drops all other keys, ``$setElementOrder/LIST`` orders a list, and ``$deleteFromPrimitiveList/LIST``
+removes scalars.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ Object = dict[str, Any]
 
 
 def merge(original: Object, patch: Object, go_type: Type) -> Object:
-    """``original``, a value of ``go_type``, after ``patch``. Both are left as they are."""
+    """Return a patched copy of a value of ``go_type``, without mutating the inputs."""
     if PATCH in patch:
         return _directed(patch)
     merged = _retained(original, patch)
@@ -62,7 +62,7 @@ def _directed(patch: Object) -> Object:
 
 
 def _retained(original: Object, patch: Object) -> Object:
-    """A copy of ``original`` with the keys that the patch retains, all if it does not say."""
+    """Copy ``original``, applying ``$retainKeys`` if present."""
     if RETAIN_KEYS not in patch:
         return dict(original)
     retained = patch[RETAIN_KEYS]
@@ -73,7 +73,7 @@ def _retained(original: Object, patch: Object) -> Object:
 
 
 class _Member(NamedTuple):
-    """How a field is merged. ``type`` is that of the field, or of what its list holds."""
+    """The merge strategy of a field. ``type`` is the type of the field or of its list items."""
 
     type: Type
     strategy: str
@@ -128,7 +128,7 @@ def _merged_list(original: list[Any], patch: list[Any], member: _Member) -> _Mer
 
 
 def _after_directives(original: list[Any], patch: list[Any], merge_key: str) -> tuple[list[Any], list[Any]]:
-    """(the items that stay, the items of the patch that are merged into them)."""
+    """Apply list directives and return (remaining items, patch items to merge)."""
     changed = []
     replaced = False
     for item in patch:
@@ -147,7 +147,7 @@ def _after_directives(original: list[Any], patch: list[Any], merge_key: str) -> 
 
 
 def _merge_in_order(merged: Object, patch: Object, name: str, order: Any, go_type: Type) -> None:
-    """Merge a list of which the patch gives the order."""
+    """Merge a list that has a ``$setElementOrder`` directive."""
     for part in (order, merged.get(name, []), patch.get(name, [])):
         if not isinstance(part, list):
             raise internal(f"expected a []interface {{}}, but received a {_go_type(part)}")
@@ -169,7 +169,7 @@ def _merge_in_order(merged: Object, patch: Object, name: str, order: Any, go_typ
 
 
 def _check_order(patch: list[Any], order: list[Any], key: Callable[[Any], Any]) -> None:
-    """Refuse a patch whose items stand in another order than the one it gives."""
+    """Reject a patch whose items contradict its order directive."""
     left = [item for item in patch if not (_has_directive(item) and item[PATCH] == "delete")]
     if not left or not order:
         return
@@ -185,7 +185,7 @@ def _check_order(patch: list[Any], order: list[Any], key: Callable[[Any], Any]) 
 
 
 def _in_order(merged: list[Any], order: list[Any], server_order: list[Any], key: Callable[[Any], Any]) -> list[Any]:
-    """The items in the order of the patch; those only the server knows where they stood in relation to them."""
+    """Sort items into patch order, keeping the relative positions of server-only items."""
     wanted, there = [key(item) for item in order], [key(item) for item in server_order]
     ours = sorted((item for item in merged if key(item) in wanted), key=lambda item: wanted.index(key(item)))
     theirs = [item for item in merged if key(item) not in wanted]
@@ -217,7 +217,7 @@ def _place(items: list[Any], merge_key: str, value: Any) -> int | None:
 
 
 def _holds_objects(*lists: list[Any]) -> bool:
-    """Whether the items are objects; all must be of one type."""
+    """Return whether the items are objects; all must be of one type."""
     kinds = {_kind(item) for items in lists for item in items}
     if len(kinds) > 1:
         raise internal(f"list element types are not identical: {shown(list(lists))}")
@@ -232,7 +232,7 @@ def _delete_values(merged: Object, name: str, values: Any) -> None:
 
 
 def _put(merged: Object, key: str, value: Any) -> None:
-    """Set a value that takes the place of nothing alike, unless it is a directive to delete it."""
+    """Set a value that has nothing to merge with, or delete the key if the value is a directive."""
     if isinstance(value, dict) and PATCH in value:
         merged.pop(key, None)
     else:
@@ -240,14 +240,14 @@ def _put(merged: Object, key: str, value: Any) -> None:
 
 
 def without_nulls(value: Any) -> Any:
-    """``value`` with no null in any object; lists keep theirs."""
+    """Remove nulls from objects recursively, but not from lists."""
     if isinstance(value, dict):
         return {key: without_nulls(item) for key, item in value.items() if item is not None}
     return [without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
 def _without_directives(value: Any) -> Any:
-    """``value`` without the objects that hold a ``$patch``."""
+    """Remove the objects that contain ``$patch``."""
     if isinstance(value, dict):
         return {key: _without_directives(item) for key, item in value.items() if not _has_directive(item)}
     if isinstance(value, list):
@@ -264,7 +264,7 @@ def _unknown_directive(patch: Object) -> ApiError:
 
 
 def _kind(value: Any) -> type:
-    """The class that decides whether two values are alike."""
+    """Return the type that decides whether two values can be merged."""
     return dict if isinstance(value, dict) else type(value)
 
 

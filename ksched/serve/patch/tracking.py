@@ -1,4 +1,4 @@
-"""The object that a request wants to be stored, with the managers of its fields brought up to date."""
+"""Field manager tracking for writes, and conversion to and from Scale."""
 
 from __future__ import annotations
 
@@ -18,15 +18,14 @@ from ksched.serve.schema import Type, type_of
 from ksched.serve.schema.shapes import shape_of_object
 from ksched.serve.tables.printers import at, selector
 
-# The replicas of an object in the form that all kinds with replicas share: a Scale.
 SCALE = type_of("autoscaling/v1.Scale")
 _METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 _PATHS = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
-"""Where built-in kinds have what the definition of a custom resource gives the paths of."""
+"""The scale paths of built-in kinds, in CustomResourceDefinition format."""
 
 
 def scale_of(served: Served, obj: Any) -> dict[str, Any]:
-    """The Scale of an object."""
+    """Return the Scale of an object."""
     document = served.encode(obj)
     paths = served.resource.scale or _PATHS
     wanted, present = (at(document, paths[name][1:]) or 0 for name in ("specReplicasPath", "statusReplicasPath"))
@@ -39,7 +38,7 @@ def scale_of(served: Served, obj: Any) -> dict[str, Any]:
 
 
 def with_replicas(served: Served, obj: Any, replicas: int) -> Any:
-    """The object with so many replicas wanted."""
+    """Return a copy with the desired replica count set."""
     if served.resource.scale is None:
         return obj.replaced(spec=obj.spec.replaced(replicas=replicas))
     first, *rest = served.resource.scale["specReplicasPath"][1:].split(".")
@@ -47,7 +46,7 @@ def with_replicas(served: Served, obj: Any, replicas: int) -> Any:
 
 
 def _with(value: Any, path: list[str], new: Any) -> Any:
-    """``value`` with ``new`` at this path in it."""
+    """Return a copy of ``value`` with ``new`` at ``path``."""
     if not path:
         return new
     name, *rest = path
@@ -55,7 +54,7 @@ def _with(value: Any, path: list[str], new: Any) -> Any:
 
 
 def _selector(document: dict[str, Any], paths: dict[str, str]) -> str:
-    """Which pods the replicas are, as text."""
+    """Format the replicas' pod selector."""
     if paths is not _PATHS:
         return at(document, paths.get("labelSelectorPath", ".")[1:]) or ""
     found = document["spec"].get("selector")
@@ -68,7 +67,7 @@ Document = dict[str, Any]
 
 
 def tracked(served: Served, current: Any, document: Document, author: Author) -> Any:
-    """The object for ``document``, whose author owns what is not as in ``current``; that is None for a new object."""
+    """Build the object for ``document``. Its author owns all changes from ``current`` (None on creation)."""
     metadata = dict(document["metadata"])
     given = metadata.pop("managedFields", None)
     if author.subresource is not None:
@@ -86,7 +85,7 @@ def tracked(served: Served, current: Any, document: Document, author: Author) ->
 
 
 def _with_unchanged(wanted: Any, current: Any, before: Document, after: Document) -> Any:
-    """``wanted`` with the parts of ``current`` that a client sees alike: they may differ in how nothing is said."""
+    """Reuse the parts of ``current`` that encode identically, since empty values have several representations."""
     kept = {
         name: getattr(current, name)
         for name, shown in json_names(type(current))
@@ -107,7 +106,7 @@ def _after_update(managers: Managers, before: Document, after: Document, served:
 
 
 def applied(served: Served, current: Any, application: Application) -> tuple[Document | None, Managers]:
-    """(what comes of applying a configuration to ``current``, None if it stays as it is; the managers)."""
+    """Apply a configuration and return (the result or None if unchanged, the managers)."""
     nothing = _nothing(served.go_type)
     if current is None:
         return application.apply(nothing, {}, None)
@@ -119,7 +118,7 @@ def applied(served: Served, current: Any, application: Application) -> tuple[Doc
 
 
 def scaled(served: Served, current: Any, replicas: int, manager: str) -> Any:
-    """``current`` with so many replicas; its scale has managers of its own."""
+    """Set the replica count through the scale subresource, updating the managers."""
     before = scale_of(served, current)["spec"].get("replicas", 0)
     managers = managed_fields.known(current.metadata.managed_fields, None)
     managers = managed_fields.after_scaling(managers, manager, served.resource.api_version, before, replicas)
@@ -128,10 +127,10 @@ def scaled(served: Served, current: Any, replicas: int, manager: str) -> Any:
 
 @cache
 def _nothing(go_type: Type) -> Document:
-    """What the first version of an object is compared with."""
+    """Return the empty object that a new object is compared with."""
     return encode({}, go_type)
 
 
 def managed(obj: Any, managers: Managers) -> Any:
-    """``obj`` with these managers."""
+    """Return ``obj`` with these managers."""
     return obj.replaced(metadata=obj.metadata.replaced(managed_fields=managed_fields.write(managers)))

@@ -1,4 +1,4 @@
-"""Whether an applied configuration fits its type, in the words of structured-merge-diff (typed/validate.go)."""
+"""Type checks of apply configurations, with the messages of structured-merge-diff (typed/validate.go)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ksched.serve.schema.shapes import KEYED, SET, Shape, shape_of
 
 
 def mistakes(value: Any, shape: Shape) -> str:
-    """What is wrong with a value, "" if nothing is."""
+    """Describe the type errors of a value; return "" if it has none."""
     found = [f"{path}: {why}" if path else why for path, why in _mistakes(value, shape)]
     return found[0] if len(found) == 1 else "\n  ".join(("errors:", *found)) if found else ""
 
@@ -77,7 +77,7 @@ def _fits(value: Any, nature: str) -> bool:
 
 
 def _got(value: Any, nature: str) -> str:
-    """Upstream prints a value in another way for each type it expects."""
+    """Format a value as upstream does for the expected type."""
     if nature in (TEXT, BYTES):
         return f"&value.valueUnstructured{{Value:{literal(value)}}}"
     if nature != NUMBER:

@@ -1,4 +1,4 @@
-"""Values taken apart as their shape says (structured-merge-diff, package typed): which fields differ, which are set.
+"""Comparison, merging and field extraction by schema (structured-merge-diff, package typed).
 
 Values are documents as Go's encoder writes them, with the zero fields a client would see.
 """
@@ -18,18 +18,18 @@ _MISSING = object()
 
 
 class Comparison(NamedTuple):
-    """What an update did: fields that were added or have another value, and fields that are gone."""
+    """The fields that an update added or changed, and those that it removed."""
 
     changed: FieldSet
     removed: FieldSet
 
 
 class Undivided(Exception):
-    """A list whose entries cannot be told apart."""
+    """A list whose entries cannot be identified."""
 
 
 def compare(before: dict[str, Any], after: dict[str, Any], shape: Shape) -> Comparison:
-    """The difference of two objects."""
+    """Compare two objects field by field."""
     changed: FieldSet = {}
     removed: FieldSet = {}
     for name in before.keys() | after.keys():
@@ -41,7 +41,7 @@ def compare(before: dict[str, Any], after: dict[str, Any], shape: Shape) -> Comp
 
 
 def _note(step: str, old: Any, new: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    """Put what differs at ``step`` into the two sets."""
+    """Record the differences at ``step`` in ``changed`` and ``removed``."""
     if old is _MISSING:
         changed[step] = everything(new, shape)
     elif new is _MISSING:
@@ -63,7 +63,7 @@ def _put(step: str, inner: Comparison, changed: FieldSet, removed: FieldSet) -> 
 
 
 def _are_alike(old: Any, new: Any, shape: Shape) -> bool:
-    """Whether both can be divided: where a type allows anything, only objects can."""
+    """Return whether both values can be traversed. In an untyped field only objects can."""
     kind = dict if shape.nature == PARTS else list
     return isinstance(old or kind(), kind) and isinstance(new or kind(), kind)
 
@@ -100,7 +100,7 @@ def _by_step(items: list[Any], shape: Shape) -> dict[str, list[Any]]:
 
 
 def everything(value: Any, shape: Shape) -> FieldSet:
-    """A value that was not there before: itself, and all that it holds."""
+    """Return the field set of a new value and all its descendants."""
     if shape.nature == LEAF or not value or not _are_alike(value, None, shape):
         return _MEMBER
     found: FieldSet = {".": _MEMBER}
@@ -117,7 +117,7 @@ def everything(value: Any, shape: Shape) -> FieldSet:
 
 
 def fields_of(value: dict[str, Any], shape: Shape) -> FieldSet:
-    """What an applied configuration sets. Structs are not owned themselves, only what they hold."""
+    """Return the fields that a configuration sets. Structs themselves are not owned, only their contents."""
     found: FieldSet = {}
     for name, item in value.items():
         part = shape.part(name)
@@ -149,7 +149,7 @@ def _held(value: Any, shape: Shape) -> FieldSet:
 
 
 def merged(live: Any, config: Any, shape: Shape) -> Any:
-    """``live`` with what ``config`` sets."""
+    """Merge ``config`` into ``live``."""
     if shape.nature == LEAF or not (live or config) or not _are_alike(live, config, shape):
         return config
     if shape.nature == PARTS:
@@ -163,7 +163,7 @@ def merged(live: Any, config: Any, shape: Shape) -> Any:
 
 
 def _merged_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
-    """Applied entries in the order of the configuration, and between them those that only the live list has."""
+    """Merge lists in the configuration's order, interleaving the live-only entries."""
     assert shape.item is not None
     old, new = _by_step(live, shape), {step_of(item, shape): item for item in config}
     left, right = [step_of(item, shape) for item in live], list(new)
@@ -189,7 +189,7 @@ def _merged_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]
 
 
 def without(value: Any, fields: FieldSet, shape: Shape) -> Any:
-    """``value`` without the members of ``fields``."""
+    """Return ``value`` without the members of ``fields``."""
     if not fields or shape.nature == LEAF or not isinstance(value, dict | list):
         return value
     if isinstance(value, dict):
@@ -213,7 +213,7 @@ def without(value: Any, fields: FieldSet, shape: Shape) -> Any:
 
 
 def with_structs(fields: FieldSet, shape: Shape) -> FieldSet:
-    """``fields``, and the structs in which they are, so that a struct goes with the last of its fields."""
+    """Add the enclosing structs to ``fields``, so that a struct is removed with its last field."""
     found = {}
     for step, there in fields.items():
         part = shape.part(step[2:]) if step[0] == "f" else shape.item
@@ -227,7 +227,7 @@ def with_structs(fields: FieldSet, shape: Shape) -> FieldSet:
 
 
 def step_of(item: Any, shape: Shape) -> str:
-    """How an entry of a list is named in a set of fields. Raises Undivided."""
+    """Return the path element of a list entry, or raise Undivided."""
     if shape.nature == SET:
         if item is None or isinstance(item, dict | list):
             raise Undivided(_NO_MEMBERS[type(item)])

@@ -1,4 +1,4 @@
-"""Kinds that are served in more than one version: from the one a client speaks to the one that is stored, and back."""
+"""Conversion between the served versions of a kind and its storage version."""
 
 from __future__ import annotations
 
@@ -10,9 +10,7 @@ from ksched.serve.codecs.encoding import encode
 from ksched.serve.discovery import ApiResource
 from ksched.serve.schema import type_of
 
-# HorizontalPodAutoscalers of autoscaling/v1, which know one metric: all else stands in annotations.
-#
-# Upstream: pkg/apis/autoscaling/v1/conversion.go.
+# autoscaling/v1 has a field for one metric and keeps the rest in annotations (pkg/apis/autoscaling/v1/conversion.go).
 Document = dict[str, Any]
 
 _PREFIX = "autoscaling.alpha.kubernetes.io/"
@@ -48,11 +46,11 @@ _FIELDS: dict[str, dict[str, tuple[str, ...]]] = {
     "resource": _RESOURCE_FIELDS,
     "containerResource": _RESOURCE_FIELDS,
 }
-"""By source of a metric, the fields of v1 and where v2 has them. A status says ``current`` where a spec says target."""
+"""Metric source -> v1 field -> v2 path. A status uses ``current`` where a spec uses ``target``."""
 
 
 def from_v2(document: Document) -> Document:
-    """The autoscaler as a client of v1 sees it."""
+    """Convert an autoscaler from v2 to v1."""
     spec, status = dict(document.get("spec") or {}), dict(document.get("status") or {})
     metrics, behavior = spec.pop("metrics", None) or [], spec.pop("behavior", None)
     current, conditions = status.pop("currentMetrics", None) or [], status.pop("conditions", None)
@@ -74,7 +72,7 @@ def from_v2(document: Document) -> Document:
 
 
 def to_v2(document: Document) -> Document:
-    """The autoscaler that a client of v1 means. Annotations that cannot be read say nothing."""
+    """Convert an autoscaler from v1 to v2, ignoring malformed annotations."""
     spec, status = dict(document.get("spec") or {}), dict(document.get("status") or {})
     said = (document.get("metadata") or {}).get("annotations") or {}
     metrics = [_newer(metric, "target") for metric in _read(said, _METRICS, list)]
@@ -99,7 +97,7 @@ def _is_cpu(metric: Document) -> bool:
 
 
 def _cpu_utilization(metric: Document) -> int | None:
-    """The target of the one metric that v1 has a field for."""
+    """Return the target of the one metric that v1 has a field for."""
     if not _is_cpu(metric):
         return None
     percent: int | None = metric["resource"]["target"].get("averageUtilization")
@@ -107,7 +105,7 @@ def _cpu_utilization(metric: Document) -> int | None:
 
 
 def _older(metric: Document, what: str) -> Document:
-    """A metric in the form of v1; ``what`` is target or current."""
+    """Convert a metric to v1; ``what`` is target or current."""
     converted: Document = {"type": metric.get("type")}
     for source, fields in _FIELDS.items():
         if metric.get(source) is None:
@@ -123,7 +121,7 @@ def _older(metric: Document, what: str) -> Document:
 
 
 def _newer(metric: Document, what: str) -> Document:
-    """A metric in the form of v2."""
+    """Convert a metric to v2."""
     converted: Document = {"type": metric.get("type")}
     for source, fields in _FIELDS.items():
         if metric.get(source) is None:
@@ -145,7 +143,7 @@ def _newer(metric: Document, what: str) -> Document:
 
 
 def _named(name: str, what: str) -> str:
-    """``targetValue`` of a spec is ``currentValue`` in a status."""
+    """Adapt a field name: a spec's ``targetValue`` is ``currentValue`` in a status."""
     return name if name == "target" else name.replace("target", what)
 
 
@@ -156,7 +154,7 @@ def _target_type(target: Document) -> str:
 
 
 def _capitalized(value: Any) -> Any:
-    """The names of Go's fields, which this annotation has kept."""
+    """Capitalize keys, because this annotation uses Go field names."""
     if isinstance(value, dict):
         return {name[0].upper() + name[1:]: _capitalized(part) for name, part in value.items()}
     return [_capitalized(item) for item in value] if isinstance(value, list) else value
@@ -191,13 +189,13 @@ class _Conversion(NamedTuple):
 
 
 def to_stored(document: Document, resource: ApiResource) -> Document:
-    """The document in the version that is stored."""
+    """Convert a document to the storage version."""
     conversion = _CONVERSIONS.get((resource.api_version, resource.kind))
     return document if conversion is None else conversion.to_stored(document)
 
 
 def from_stored(document: Document, resource: ApiResource) -> Document:
-    """The stored document in the version of ``resource``."""
+    """Convert a stored document to the version of ``resource``."""
     conversion = _CONVERSIONS.get((resource.api_version, resource.kind))
     if conversion is None:
         return document
@@ -213,7 +211,7 @@ _EVENT_FIELDS = {
     "deprecatedLastTimestamp": "lastTimestamp",
     "deprecatedCount": "count",
 }
-"""What events.k8s.io/v1 calls the fields of core/v1."""
+"""The events.k8s.io/v1 names of the core/v1 fields."""
 _CORE_EVENT_FIELDS = {core: name for name, core in _EVENT_FIELDS.items()}
 
 

@@ -1,7 +1,6 @@
-"""Follows CustomResourceDefinitions: what they define is served as long as they exist.
+"""Registration of custom resources for as long as their CustomResourceDefinitions exist.
 
-Upstream's apiextensions-apiserver does this with controllers of its own: for discovery, for the names, for the objects
-that a definition leaves behind.
+This replaces the discovery, naming and finalizer controllers of apiextensions-apiserver.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from ksched.serve.registry.resources import Catalogue
 
 
 class Definitions:
-    """The definitions of one api-server. ``extensions`` describes the groups that another server answers for."""
+    """The definitions of one API server. ``extensions`` describes groups served by aggregated servers."""
 
     def __init__(
         self, api: ApiServer, clock: Clock, catalogue: Catalogue, extensions: Sequence[dict[str, Any]] = ()
@@ -33,7 +32,7 @@ class Definitions:
         self._defined: dict[str, CustomResourceDefinition] = {}
         self._extensions = extensions
         self.documents = Documents([], extensions)
-        """What clients learn the resources from."""
+        """The discovery documents."""
         everything = Selection(CustomResourceDefinition)
         api.page_cached(CustomResourceDefinition, everything, self._begin)
         api.watch(CustomResourceDefinition, everything, api.etcd.store.revision, self._changed)
@@ -63,7 +62,7 @@ class Definitions:
             self._api.patch(CustomResourceDefinition, None, definition.name, self._established, "status", None, _ignore)
 
     def _forget(self, definition: CustomResourceDefinition) -> None:
-        """Serve its resources no more, and delete their objects."""
+        """Unregister the definition's resources and delete their objects."""
         self._defined.pop(definition.name, None)
         self._publish()
         found = _resources(definition)
@@ -84,7 +83,7 @@ class Definitions:
         self.documents = Documents([definition.spec for definition in self._defined.values()], self._extensions)
 
     def _established(self, definition: CustomResourceDefinition) -> CustomResourceDefinition:
-        """The definition with its names accepted: no other claims them."""
+        """Mark the definition as established, assuming that its names do not conflict."""
         now = self._clock.timestamp()
         conditions = [
             {"type": kind, "status": "True", "lastTransitionTime": now, "reason": reason, "message": message}
@@ -102,4 +101,4 @@ def _resources(definition: CustomResourceDefinition | None) -> list[ApiResource]
 
 
 def _ignore(result: Any, error: Any) -> None:
-    """For requests whose result shows in the next event."""
+    """Discard a result that the next watch event also delivers."""

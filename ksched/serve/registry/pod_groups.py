@@ -28,11 +28,11 @@ GROUP: Final[dict[str, Any]] = {
         {"version": _VERSION, "resources": [_entry(PodGroup, ("status",)), _entry(Workload)], "freshness": "Current"}
     ],
 }
-"""How discovery describes them."""
+"""The group's discovery entry."""
 
 
 def serve_pod_groups(catalogue: Catalogue) -> None:
-    """Answer for both kinds."""
+    """Register Workload and PodGroup."""
     for version in GROUP["versions"]:
         for entry in version["resources"]:
             catalogue.add(api_resource(_NAME, version["version"], entry))

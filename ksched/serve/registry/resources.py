@@ -1,4 +1,4 @@
-"""The resources behind each path, with the model that their objects are stored as and the Go type that clients know."""
+"""The catalogue of served resources, each with its storage model and Go type."""
 
 from __future__ import annotations
 
@@ -17,20 +17,19 @@ from ksched.serve.discovery import ApiResource, built_in
 from ksched.serve.registry.conversions import from_stored, to_stored
 from ksched.serve.schema import Type, package_of, type_of
 
-# Kinds that no module declares: their objects are only stored, and nothing in the cluster looks into them.
 _CONTENT: Final = {
     "PodTemplate": "template",
     "MutatingWebhookConfiguration": "webhooks",
     "ValidatingWebhookConfiguration": "webhooks",
 }
-"""What a change of raises the generation, where that is not the spec."""
+"""Fields whose changes increment the generation, for kinds where that is not the spec."""
 _WITHOUT_GENERATION: Final = ("APIService", "CertificateSigningRequest", "IPAddress", "ServiceCIDR")
 _ADMISSION: Final = "admissionregistration.k8s.io"
 _RBAC: Final = "rbac.authorization.k8s.io"
 
 
 class StoredObject(KubeObject):
-    """An object that is only stored."""
+    """An object of an undeclared kind, which is stored but not read by any component."""
 
     spec: Any = None
     status: Any = None
@@ -39,7 +38,7 @@ class StoredObject(KubeObject):
 
 
 def stored_model(resource: ApiResource) -> type[KubeObject]:
-    """A model for a kind, declared with what is known of it."""
+    """Create and declare a model for a storage-only kind."""
     attributes = {
         "KIND": resource.kind,
         "API_VERSION": resource.api_version,
@@ -94,7 +93,7 @@ class Served(NamedTuple):
     go_type: Type
 
     def encode(self, obj: KubeObject) -> dict[str, Any]:
-        """The object as a client sees it in this version. Callers must not change it."""
+        """Encode an object in this version. The result is cached and must not be mutated."""
         known = _ENCODED.get(obj)
         if known is not None and known[0] is self.go_type:
             return known[1]
@@ -104,7 +103,7 @@ class Served(NamedTuple):
         return document
 
     def model_of(self, document: dict[str, Any]) -> Any:
-        """The object to be stored for a decoded document."""
+        """Convert a decoded document to its storage model."""
         return self.model.model_validate(to_stored(document, self.resource))
 
 
@@ -121,9 +120,9 @@ class Catalogue:
             self.add(resource)
 
     def add(self, resource: ApiResource) -> Served:
-        """Serve one more resource."""
+        """Register a resource."""
         model = self._model(resource)
-        # No Go type has the name of a custom resource's group in full, however much its kind is like a built-in one.
+        # A custom resource's full group name matches no Go type, even if its kind has a built-in name.
         package = resource.group if resource.is_custom else package_of(resource.group)
         go_type = type_of(f"{package}/{resource.version}.{resource.kind}")
         served = self._served[resource.group, resource.version, resource.plural] = Served(resource, model, go_type)
@@ -132,15 +131,15 @@ class Catalogue:
         return served
 
     def remove(self, resource: ApiResource) -> None:
-        """Serve it no more."""
+        """Unregister a resource."""
         self._served.pop((resource.group, resource.version, resource.plural), None)
 
     def find(self, group: str, version: str, plural: str) -> Served | None:
-        """What stands at this path."""
+        """Look up a resource."""
         return self._served.get((group, version, plural))
 
     def has_group(self, group: str) -> bool:
-        """Whether anything of this group is served."""
+        """Return whether any resource of the group is served."""
         return any(key[0] == group for key in self._served)
 
     def _model(self, resource: ApiResource) -> type[KubeObject]:

@@ -1,6 +1,6 @@
-"""Kubernetes' API types as Go's JSON sees them: which fields a struct has, in which order, and which are left out.
+"""The Go types of the Kubernetes API: struct fields, their order and their JSON tags.
 
-``types.json.gz`` is made of the sources of k8s.io/api by ``docs/tools/write_schema.py``.
+``docs/tools/write_schema.py`` generates ``types.json.gz`` from the sources of k8s.io/api.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Any, Final
 
-# What a value of a type is in JSON.
+# The JSON representations of types.
 STRUCT: Final = "struct"
 LIST: Final = "list"
 MAP: Final = "map"
@@ -38,7 +38,7 @@ _SCALARS: Final = {
     "intstr.IntOrString": NUMBER_OR_TEXT,
 }
 ZERO: Final = {TEXT: "", NUMBER: 0, BOOL: False, QUANTITY: "0", NUMBER_OR_TEXT: 0}
-"""What a plain value is that was not set."""
+"""The zero values of scalars."""
 
 
 class Field:
@@ -56,22 +56,22 @@ class Field:
         self.omit_empty = "o" in flags
         self.omit_zero = "z" in flags
         self.is_atomic = "a" in flags
-        """A map or struct that server-side apply does not divide here, though it may elsewhere."""
+        """Whether server-side apply treats this map or struct as atomic, overriding its type."""
         self.is_granular = "g" in flags
-        """A struct that it divides here, though not elsewhere."""
+        """Whether server-side apply treats this struct as granular, overriding its type."""
         self.default: Any = json.loads(default) if default else None
         self.strategy = strategy.split(",") if strategy else []
-        """How a strategic merge patch treats it: merge, replace, retainKeys."""
+        """The strategic merge strategies: merge, replace, retainKeys."""
         self.merge_key = merge_key
         self.list_type = list_type
-        """How server-side apply merges a list: atomic, set or map; "" is atomic."""
+        """The list type for server-side apply: atomic (also ""), set or map."""
         self.map_keys = tuple(map_keys.split(",")) if map_keys else ()
         self.within = within
-        """The embedded structs it stands in; Go names them in its messages."""
+        """The enclosing embedded structs, which Go names in its messages."""
 
 
 class Type:
-    """A Go type. ``go`` is how Go's messages call it, ``key`` its full name."""
+    """A Go type. ``go`` is its name in Go's messages, ``key`` its full name."""
 
     __slots__ = ("_fields", "go", "is_atomic", "is_pointer", "item", "key", "nature")
 
@@ -82,7 +82,7 @@ class Type:
         self.go = _go_name(key)
         self.nature = ANY
         self.item: Type | None = None
-        """What a list or map holds."""
+        """The element type of a list or map."""
         self._fields: dict[str, Field] | None = None
         plain = key
         while plain in _types()["named"]:
@@ -98,11 +98,11 @@ class Type:
         elif plain in _types()["structs"]:
             self.nature, self.key = STRUCT, plain
         self.is_atomic = plain in _types()["atomic"]
-        """A struct that server-side apply does not divide."""
+        """Whether server-side apply treats the struct as atomic."""
 
     @property
     def name(self) -> str:
-        """Without its package: ``PodSpec``."""
+        """The unqualified name: ``PodSpec``."""
         return self.go.rpartition(".")[2]
 
     @property
@@ -133,12 +133,12 @@ def _types() -> dict[str, Any]:
 
 @cache
 def type_of(key: str) -> Type:
-    """The type of this name: ``core/v1.PodSpec``, ``[]string``."""
+    """Look up a type by name: ``core/v1.PodSpec``, ``[]string``."""
     return Type(key)
 
 
 def package_of(group: str) -> str:
-    """The directory of k8s.io/api in which the types of a group are: ``networking`` for ``networking.k8s.io``."""
+    """Return a group's directory in k8s.io/api: ``networking`` for ``networking.k8s.io``."""
     return group.partition(".")[0] or "core"
 
 

@@ -1,4 +1,4 @@
-"""Into which parts server-side apply divides a value: what structured-merge-diff is told by the types' markers."""
+"""The ownership granularity of values in server-side apply, derived from structured-merge-diff's type markers."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ PARTS: Final = "parts"
 SET: Final = "set"
 """A list of different scalars, each with its own owners."""
 KEYED: Final = "keyed"
-"""A list of objects that are told apart by some of their fields."""
+"""A list of objects identified by key fields."""
 
 _ZERO = {TEXT: "", NUMBER: 0, BOOL: False}
 
 
 class Shape:
-    """How values of one type are divided at one place."""
+    """The ownership structure of a type in one field."""
 
     __slots__ = ("_parts", "defaults", "go_type", "item", "keys", "nature")
 
@@ -28,11 +28,11 @@ class Shape:
         self.go_type = go_type
         self.nature = nature
         self.item = item
-        """Of the entries of a list or map."""
+        """The shape of list or map entries."""
         self.keys = tuple(sorted(keys))
-        """The fields by which the objects of a list are told apart."""
+        """The key fields of list items."""
         self.defaults: dict[str, Any] = {}
-        """What an object that does not set a key has there."""
+        """Default values of the key fields."""
         if keys and go_type.item is not None:
             fields = go_type.item.fields
             self.defaults = {key: found for key in self.keys if (found := _default(fields[key])) is not None}
@@ -40,11 +40,11 @@ class Shape:
 
     @property
     def is_map(self) -> bool:
-        """Whether the entries are a client's to name. One that it has set is its own, even if something is in it."""
+        """Whether clients choose the keys. A client owns an entry that it sets, even a non-empty one."""
         return self.go_type.nature == MAP
 
     def part(self, name: str) -> Shape | None:
-        """The shape of an entry of a struct or map; None if the struct has no such field."""
+        """Return the shape of an entry of a struct or map; None if the struct has no such field."""
         found = self._parts.get(name) or self.item
         if found is None:
             field = self.go_type.fields.get(name)
@@ -56,7 +56,7 @@ class Shape:
 
 @cache
 def shape_of(go_type: Type) -> Shape:
-    """The shape of a type where no field says otherwise."""
+    """Return the default shape of a type."""
     nature = go_type.nature
     if nature == STRUCT and not go_type.is_atomic:
         return Shape(go_type, PARTS)
@@ -72,7 +72,7 @@ def shape_of(go_type: Type) -> Shape:
 
 @cache
 def shape_of_object(go_type: Type) -> Shape:
-    """The shape of a whole object. Of a custom resource only the metadata have a type."""
+    """Return the shape of a top-level object. Only the metadata of a custom resource is typed."""
     if go_type.nature != ANY:
         return shape_of(go_type)
     found = Shape(go_type, PARTS, shape_of(go_type))
@@ -92,7 +92,7 @@ def _of_field(field: Field) -> Shape:
 
 
 def _is_divided(field: Field) -> bool:
-    """Whether the entries of a list have owners of their own; without a list type, merge patches decide."""
+    """Return whether list entries are owned separately. Without a list type, the patch strategy decides."""
     return field.list_type in ("set", "map") if field.list_type else "merge" in field.strategy
 
 

@@ -1,4 +1,4 @@
-"""Objects as rows for people: the tables that ``kubectl get`` prints.
+"""The Table responses that ``kubectl get`` prints.
 
 Columns and cells are those of upstream's pkg/printers/internalversion and of the kinds' own table convertors.
 """
@@ -41,13 +41,13 @@ _PRINTERS = {
 }
 _PRINTERS["events.k8s.io", "Event"] = core.PRINTERS["Event"]
 _LISTS = {"FlowSchema": control_plane.by_precedence, "StorageClass": infrastructure.mark_default}
-"""What the rows of a list of these kinds need besides."""
+"""Post-processing of list rows, by kind."""
 
 
 def table(
     served: Served, documents: list[Object], metadata: dict[str, Any] | None, include_object: str, now: str
 ) -> dict[str, Any]:
-    """A Table of these objects; ``metadata`` is a list's, None for a single object. Ages are those at ``now``."""
+    """Build a Table with ages as of ``now``. ``metadata`` is the list metadata, or None for a single object."""
     kind = documents[0]["kind"] if documents else served.resource.kind
     printer = _printer(served, kind)
     ages = Ages(now)
@@ -76,7 +76,7 @@ def _printer(served: Served, kind: str) -> Printer:
 
 
 def _as_printed(served: Served, document: Object, printer: Printer) -> Object:
-    """The object in the version that its printer knows."""
+    """Convert an object to the version that its printer expects."""
     resource = served.resource
     if document["kind"] != resource.kind or printer.api_version == resource.api_version:
         return document
@@ -92,5 +92,5 @@ def _row(document: Object, cells: Cells, include_object: str) -> dict[str, Any]:
 
 
 def metadata_only(document: Object) -> dict[str, Any]:
-    """The object without what is particular to its kind."""
+    """Convert an object to PartialObjectMetadata."""
     return {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": document["metadata"]}

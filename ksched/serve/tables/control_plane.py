@@ -140,7 +140,7 @@ def _flow_schema(obj: Object, ages: Ages) -> Cells:
 
 
 def by_precedence(printed: Printed) -> Printed:
-    """A list of flow schemas in the order in which they are tried."""
+    """Sort flow schemas by matching precedence."""
     return sorted(printed, key=lambda row: (count(row[0], "spec.matchingPrecedence"), name_of(row[0])))
 
 

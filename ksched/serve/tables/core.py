@@ -1,4 +1,4 @@
-"""Tables of the core group, pods apart."""
+"""Table printers for the core group, except pods."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def _external_ip(service: Object) -> str:
 
 
 def load_balancer(obj: Object) -> list[str]:
-    """Where a load balancer takes traffic for a service or ingress."""
+    """Return the load balancer addresses of a Service or Ingress."""
     found = at(obj, "status.loadBalancer.ingress") or ()
     return sorted({entry.get("ip") or entry.get("hostname") or "" for entry in found} - {""})
 

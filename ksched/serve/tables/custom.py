@@ -34,7 +34,7 @@ _OPERATORS: dict[str, Callable[[Any, Any], Any]] = {
 
 
 def parse_path(text: str) -> list[Step]:
-    """The steps of a path. ValueError if it is none."""
+    """Parse a JSONPath into steps. Raise ValueError if malformed."""
     steps: list[Step] = []
     position = 0
     while position < len(text):
@@ -47,7 +47,7 @@ def parse_path(text: str) -> list[Step]:
 
 
 def find(document: Any, path: list[Step]) -> list[Any]:
-    """Everything that the path leads to."""
+    """Return all values that the path matches."""
     found = [document]
     for step in path:
         found = [value for parent in found for value in step(parent)]
@@ -100,7 +100,7 @@ _TYPES: dict[str | None, Any] = {
 
 
 def custom_printer(columns: tuple[dict[str, Any], ...]) -> Printer:
-    """The printer for a definition's ``additionalPrinterColumns``."""
+    """Return the printer for a definition's ``additionalPrinterColumns``."""
     if not columns:
         return Printer("v1", (NAME, AGE._replace(type="date")), _name_and_age)
     paths = [(column.get("type"), _path(column)) for column in columns]
@@ -122,7 +122,7 @@ def _column(column: dict[str, Any]) -> Column:
 
 
 def _path(column: dict[str, Any]) -> list[Step]:
-    """Where the column's values are. A path that is none leads nowhere."""
+    """Parse a column's JSONPath. An invalid path matches nothing."""
     try:
         return parse_path(column.get("jsonPath") or "")
     except ValueError:
@@ -134,7 +134,7 @@ def _name_and_age(obj: Object, ages: Ages) -> Cells:
 
 
 def _cell(found: list[Any], kind: str | None, ages: Ages) -> Any:
-    """The first value that a path has led to, if it is of the column's type."""
+    """Return the first match if it has the column's type."""
     value = found[0] if found else None
     if value is None:
         return None

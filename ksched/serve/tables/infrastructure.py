@@ -132,10 +132,7 @@ def _storage_class(obj: Object, ages: Ages) -> Cells:
 
 
 def mark_default(printed: Printed) -> Printed:
-    """A list of classes with a mark at the one of claims that name none.
-
-    Of those annotated as default that is the newest, and of these the first by name.
-    """
+    """Mark the effective default StorageClass: the newest annotated one, with ties broken by name."""
     candidates = [(obj, cells) for obj, cells in sorted(printed, key=lambda row: name_of(row[0])) if _is_default(obj)]
     if candidates:
         cells = max(candidates, key=lambda row: str(row[0]["metadata"]["creationTimestamp"]))[1]

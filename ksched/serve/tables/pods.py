@@ -1,4 +1,4 @@
-"""The table of pods, whose status sums up what their containers do."""
+"""The table printer for pods, which summarizes container states."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _ENDED = {"Succeeded": "The pod has completed successfully.", "Failed": "The pod
 
 
 class _Summary(NamedTuple):
-    """What a pod's containers add up to. ``last_restart``: when the last one that was started again had ended."""
+    """The combined state of containers. ``last_restart`` is the latest termination that led to a restart."""
 
     status: str
     ready: int
@@ -65,7 +65,7 @@ def _pod(obj: Object, ages: Ages) -> Cells:
 
 
 def row_conditions(pod: Object) -> list[dict[str, str]]:
-    """What a row says of a pod that has ended."""
+    """Return the row conditions of a terminated pod."""
     phase = at(pod, "status.phase")
     if phase not in _ENDED:
         return []
@@ -100,10 +100,7 @@ def _summary(pod: Object) -> _Summary:
 
 
 def _initialization(pod: Object) -> tuple[_Summary, _Summary]:
-    """What the init containers add up to, and the sidecars among them, until the first that has not done its part.
-
-    Without one the status is "".
-    """
+    """Summarize (all init containers, sidecars only) up to the first incomplete one, or with status "" if none is."""
     declared = {container["name"]: container for container in at(pod, "spec.initContainers") or ()}
     every = sidecars = _Summary("", 0, 0, "")
     for index, container in enumerate(at(pod, "status.initContainerStatuses") or ()):
@@ -131,7 +128,7 @@ def _initialization(pod: Object) -> tuple[_Summary, _Summary]:
 
 
 def _running(pod: Object, reason: str, summary: _Summary) -> _Summary:
-    """What the containers add up to, the sidecars' ``summary`` among them."""
+    """Add the regular containers to the sidecars' ``summary``."""
     failure, some_run = "", False
     for container in reversed(at(pod, "status.containerStatuses") or ()):
         summary = _restarted(summary, container)
@@ -157,7 +154,7 @@ def _running(pod: Object, reason: str, summary: _Summary) -> _Summary:
 
 
 def _restarted(summary: _Summary, container: Object) -> _Summary:
-    """With the restarts of one more container."""
+    """Add one container's restarts to the summary."""
     before: Any = at(container, "lastState.terminated.finishedAt") or ""
     return summary._replace(
         restarts=summary.restarts + (container.get("restartCount") or 0),

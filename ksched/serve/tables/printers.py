@@ -14,7 +14,7 @@ _YEAR = 365 * _DAY
 
 
 def human_duration(seconds: int) -> str:
-    """A duration as apimachinery's duration.HumanDuration writes it."""
+    """Format a duration like apimachinery's duration.HumanDuration: ``45s``, ``3m20s``, ``7d``."""
     if seconds < -1:
         return "<invalid>"
     if seconds < 2 * _MINUTE:
@@ -42,26 +42,26 @@ def _in_two(seconds: int, large: int, large_name: str, small: int, small_name: s
 
 
 class Ages:
-    """Tells ages at one instant, given as a timestamp."""
+    """Formatter of ages relative to one timestamp."""
 
     def __init__(self, now: str) -> None:
         self._now = datetime.fromisoformat(now)
 
     def since(self, timestamp: str | None) -> str:
-        """How long ago this was."""
+        """Format the time elapsed since ``timestamp``."""
         if not timestamp:
             return "<unknown>"
         return human_duration(int((self._now - datetime.fromisoformat(timestamp)).total_seconds()))
 
     def of(self, obj: dict[str, object]) -> str:
-        """The age of an object."""
+        """Return the age of an object."""
         metadata = obj["metadata"]
         assert isinstance(metadata, dict)
         return self.since(metadata.get("creationTimestamp"))
 
 
 def between(start: str, end: str) -> str:
-    """How long it was from one timestamp to another."""
+    """Format the time between two timestamps."""
     return human_duration(int((datetime.fromisoformat(end) - datetime.fromisoformat(start)).total_seconds()))
 
 
@@ -70,7 +70,7 @@ UNSET = "<unset>"
 
 
 def at(obj: Any, path: str) -> Any:
-    """What stands at ``spec.template.metadata``, None if there is nothing."""
+    """Return the value at a dotted path such as ``spec.template.metadata``, or None."""
     for name in path.split("."):
         if not isinstance(obj, Mapping):
             return None
@@ -79,22 +79,22 @@ def at(obj: Any, path: str) -> Any:
 
 
 def count(obj: Any, path: str) -> int:
-    """The number at a path, 0 if there is none."""
+    """Return the number at a path, 0 if there is none."""
     return at(obj, path) or 0
 
 
 def name_of(obj: Mapping[str, Any]) -> str:
-    """The object's name; the object of a bookmark has none."""
+    """Return the object's name; the object of a bookmark has none."""
     return obj["metadata"].get("name") or ""
 
 
 def labels(given: Mapping[str, str] | None) -> str:
-    """``app=web,tier=front``."""
+    """Format labels as ``app=web,tier=front``."""
     return ",".join(f"{key}={value}" for key, value in sorted((given or {}).items())) or NONE
 
 
 def selector(given: Mapping[str, Any] | None) -> str:
-    """A label selector as text, "" if it selects everything or nothing."""
+    """Format a label selector as text, "" if it selects everything or nothing."""
     if given is None:
         return ""
     rules = [(key, f"{key}={value}") for key, value in (given.get("matchLabels") or {}).items()]
@@ -112,25 +112,25 @@ def _rule(rule: Mapping[str, Any]) -> str:
 
 
 def containers(pod_spec: Mapping[str, Any] | None) -> list[str]:
-    """The cells Containers and Images."""
+    """Return the Containers and Images cells."""
     found = (pod_spec or {}).get("containers") or ()
     return [",".join(container.get(part) or "" for container in found) for part in ("name", "image")]
 
 
 def first(texts: Sequence[str], most: int, separator: str = ",") -> str:
-    """The first of these texts, and how many more there are."""
+    """Join the first ``most`` texts and append the number omitted."""
     more = len(texts) - most
     shown = separator.join(texts[:most])
     return f"{shown} + {more} more..." if more > 0 else shown
 
 
 def condition(obj: Mapping[str, Any], kind: str) -> Mapping[str, Any] | None:
-    """The condition of this type in an object's status."""
+    """Return the condition of this type in an object's status."""
     return next((found for found in at(obj, "status.conditions") or () if found.get("type") == kind), None)
 
 
 def holds(obj: Mapping[str, Any], kind: str) -> bool:
-    """Whether this condition is true."""
+    """Return whether this condition is true."""
     found = condition(obj, kind)
     return found is not None and found.get("status") == "True"
 
@@ -159,7 +159,7 @@ IMAGES = Column("Images", priority=1)
 
 
 class Printer:
-    """Prints objects of one kind."""
+    """The columns and cell function of one kind."""
 
     def __init__(self, api_version: str, columns: tuple[Column, ...], cells: Printing) -> None:
         self.api_version = api_version
@@ -169,7 +169,7 @@ class Printer:
 
     @cached_property
     def definitions(self) -> list[dict[str, Any]]:
-        """The columns as a Table says them."""
+        """The ``columnDefinitions`` of the Table."""
         return [column._asdict() for column in self._columns]
 
 
@@ -181,7 +181,7 @@ class Printers(dict[str, Printer]):
         self.api_version = api_version
 
     def prints(self, kind: str, *columns: Column) -> Callable[[Printing], Printing]:
-        """Declares the function that makes the cells of this kind, one for each column."""
+        """Register the decorated function, which returns one cell per column, as the printer of ``kind``."""
 
         def add(cells: Printing) -> Printing:
             self[kind] = Printer(self.api_version, columns, cells)
@@ -195,4 +195,4 @@ def _name_and_time(obj: Object, ages: Ages) -> Cells:
 
 
 BY_NAME_ALONE = Printer("v1", (NAME, CREATED_AT), _name_and_time)
-"""For kinds of which upstream prints no more."""
+"""The fallback for kinds without an upstream printer."""
