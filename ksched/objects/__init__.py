@@ -74,7 +74,7 @@ __all__ = [
     "validate",
     "write_manifests",
 ]
-# And the models: of every kind, and of what they are made of.
+# Also export the models of all kinds and their nested types.
 __all__ += sorted(
     name
     for name, value in globals().items()

@@ -1,4 +1,4 @@
-"""GPUs in manifests: what a pod asks for, what a node has, which devices a bound pod holds.
+"""GPU requests of pods, devices of nodes, and device assignments of bound pods.
 
 Two conventions are understood. ``alibabacloud.com/gpu-milli`` (Alibaba's GPU sharing, as in the openb trace) counts
 thousandths of one device: below 1000 a pod shares one device, a multiple of 1000 takes whole devices.
@@ -29,9 +29,9 @@ MODEL_LABELS: Final = (MODEL_LABEL, "nvidia.com/gpu.product", "amd.com/gpu.produ
 GPU_INDEX_ANNOTATION: Final = "alibabacloud.com/gpu-index"
 MILLI_PER_GPU: Final = 1000
 CLAIMABLE_GPUS_LABEL: Final = "ksched.dev/claimable-gpus"
-"""How many GPUs a node has that are claimed as devices and no resource of it."""
+"""Label with the number of a node's GPUs that are offered through claims instead of as a resource."""
 CLAIMED_GPU_MILLI: Final = ".gpu-milli.ksched.dev"
-"""Claims from a template whose name ends so are for GPUs; before it stands what the request for gpu-milli would be."""
+"""Name suffix of GPU claim templates. The prefix is the equivalent gpu-milli request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ class NodeDevices:
 
 
 def allowed_models(spec: PodSpec) -> tuple[str, ...]:
-    """The device models that required node affinity lets the pod run on, in its order; () when any will do."""
+    """Return the device models that required node affinity allows, in its order; () allows any."""
     affinity = spec.affinity.node_affinity if spec.affinity else None
     required = affinity.required_during_scheduling_ignored_during_execution if affinity else None
     models: list[str] = []
@@ -76,7 +76,7 @@ _BYTES: Final = re.compile(r"([0-9]{1,15})(Ki|Mi|Gi|Ti|KiB|MiB|GiB|TiB)?", re.AS
 
 
 def gpu_request(spec: PodSpec) -> GpuRequest | None:
-    """What the pod asks for, None when no GPU. InputError for amounts that no set of devices can give.
+    """Return the pod's GPU request or None. Raise InputError for an amount that no set of devices can provide.
 
     The amount is the effective request (:func:`ksched.objects.resources.pod_requests`), or what its claims are for.
     """
@@ -109,7 +109,7 @@ def _claimed_milli(spec: PodSpec) -> int:
 
 
 def node_devices(node: Node) -> NodeDevices:
-    """The node's devices from allocatable and labels; count 0 when it has none.
+    """Return the node's devices from allocatable and labels; count 0 when it has none.
 
     A node advertises GPUs one way: gpu-milli (1000 per device) wins over whole-device resources, those over its label
     for GPUs that are claimed.
@@ -136,7 +136,7 @@ def node_devices(node: Node) -> NodeDevices:
 
 @lru_cache(maxsize=1024)
 def _memory(mebibytes: str, size: str) -> int:
-    """Bytes per device: NVIDIA's feature discovery labels it in MiB, Alibaba's in suffixed or plain bytes."""
+    """Return bytes per device from NVIDIA's label (MiB) or Alibaba's (bytes, with an optional suffix)."""
     if _MEBIBYTES.fullmatch(mebibytes):
         return int(mebibytes) * 1024 * 1024
     shape = _BYTES.fullmatch(size)
@@ -147,7 +147,7 @@ def _memory(mebibytes: str, size: str) -> int:
 
 
 def device_indices(pod: Pod) -> tuple[int, ...]:
-    """Which devices of its node a bound pod holds, ascending; () when the annotation is absent.
+    """Return the sorted device indices of a bound pod, or () without the annotation.
 
     The annotation lists indices joined by ``-``, as Alibaba's GPU-sharing scheduler writes it: ``"2"``, ``"0-3"``
     (devices 0 and 3, not a range), ``"0-1-2-3"``.
@@ -157,7 +157,7 @@ def device_indices(pod: Pod) -> tuple[int, ...]:
 
 
 def parse_indices(text: str, *, where: str | None = None) -> tuple[int, ...]:
-    """Device indices from ``"0-3"`` (0 and 3); InputError for anything else and for an index named twice."""
+    """Parse device indices such as ``"0-3"`` (0 and 3). Raise InputError if malformed or repeated."""
     parts = text.split("-")
     if not all(_INDEX.fullmatch(part) for part in parts):
         raise InputError(
@@ -170,7 +170,7 @@ def parse_indices(text: str, *, where: str | None = None) -> tuple[int, ...]:
 
 
 def format_indices(indices: Iterable[int]) -> str:
-    """The annotation text for these devices: ``(3, 0)`` is ``"0-3"``."""
+    """Return the annotation text for these devices: ``(3, 0)`` is ``"0-3"``."""
     return _in_order(tuple(indices))
 
 

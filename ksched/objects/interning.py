@@ -16,15 +16,15 @@ _interned: IdentityCache[PodSpec, PodSpec] = IdentityCache(2 * _MAX_SPECS)
 
 
 def digest(obj: KubeModel) -> str:
-    """SHA-256 (hex) of the object's canonical JSON: equal data, equal digest, in any process."""
+    """Return the hex SHA-256 of the object's canonical JSON, which is stable across processes."""
     text = json.dumps(obj.to_dict(), sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()
 
 
 def intern_spec(spec: PodSpec) -> PodSpec:
-    """The one instance for all specs written like this one. Bounded: rarely used templates may be forgotten.
+    """Return the shared instance of an identically written spec. The cache is bounded.
 
-    Specs that say the same in other words (``1`` and ``1000m``) stay apart: they are written back differently.
+    Equivalent spellings (``1`` and ``1000m``) stay separate because they serialize differently.
     """
     known = _interned.get(spec)
     if known is not None:

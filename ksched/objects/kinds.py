@@ -1,6 +1,6 @@
-"""All kinds ksched knows, and what can be done with an object of any of them.
+"""The registry of kinds, with defaulting and validation for any object.
 
-A new kind is declared in the module of its API group, and with that known everywhere; a new module is listed here.
+Declare a new kind in the module of its API group, and list a new module here.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ KINDS: Final[dict[str, type[KubeObject]]] = {model.KIND: model for model in DECL
 
 
 def default(obj: K) -> K:
-    """``obj`` with everything the api-server would fill in. Idempotent; the same object when nothing is missing."""
+    """Apply the API server's defaults. Idempotent: return ``obj`` itself if nothing is missing."""
     defaults = DECLARED[type(obj)].defaults
     if defaults is not None:
         obj = defaults(obj)
@@ -48,12 +48,12 @@ def default(obj: K) -> K:
 
 
 def declare(kind: Kind[Any]) -> None:
-    """Make a kind known that no module here declares: one that is only stored."""
+    """Register an additional, storage-only kind."""
     DECLARED[kind.model] = kind
 
 
 def violations(obj: K, old: K | None = None) -> FieldErrors:
-    """Every violated rule of a defaulted object; ``old``: what it is to replace."""
+    """Return all validation errors of a defaulted object, as an update of ``old`` if given."""
     kind = DECLARED[type(obj)]
     errors = FieldErrors()
     if old is None:
@@ -62,8 +62,8 @@ def violations(obj: K, old: K | None = None) -> FieldErrors:
     for check in _OF_UPDATES.values():
         check(errors, kind, obj, old)
     if errors:
-        # Clients see them in upstream's order. All kinds are checked for the first two; most do it again themselves,
-        # and clients are told twice.
+        # Errors follow upstream's order. The first two checks apply to all kinds, and most kinds repeat them, so
+        # clients see those errors twice.
         errors = FieldErrors()
         check_metadata(errors, obj, names.path_segment)
         check_metadata_update(errors, obj.metadata, old.metadata)
@@ -109,7 +109,7 @@ def _check_change(errors: FieldErrors, kind: Kind[K], new: K, old: K) -> None:
 
 
 def _as_shown(value: Any) -> Any:
-    """What Go makes of a field that is gone: all texts that cannot change must be there, and are "" then."""
+    """Return Go's value for a removed field. Immutable strings are all required, so they become ""."""
     if value is None:
         return ""
     return None if value == {} else value
@@ -124,7 +124,7 @@ _OF_UPDATES: Final = {
 
 
 def validate(obj: K, old: K | None = None) -> None:
-    """InputError listing every violated rule with its dotted path; nothing when the object is valid.
+    """Raise InputError listing every violated rule with its dotted path, if there is any.
 
     Meant for defaulted objects; what defaulting fills in is not required here.
     """

@@ -1,4 +1,4 @@
-"""Manifests in and out: YAML and JSON files as users and kubectl write them.
+"""Reading and writing of YAML and JSON manifests.
 
 Reading loses nothing: unknown fields are kept (with a warning that names them), quantities and numbers stay as written,
 null lists stay null. Lists (``kind: List``, ``PodList``, ...) come apart into their items.
@@ -38,7 +38,7 @@ _SUFFIXES: Final = (".yaml", ".yml", ".json")
 
 
 class ManifestWarning(UserWarning):
-    """Something in a manifest is probably not what its author means."""
+    """A probable mistake in a manifest."""
 
 
 class UnknownFieldWarning(ManifestWarning):
@@ -52,19 +52,19 @@ def read_manifests(
     brief: bool = False,
     also: Iterable[type[KubeObject]] = (),
 ) -> list[KubeObject]:
-    """The objects of a file, of all manifests in a directory (sorted by name), or of a text.
+    """Read the objects of a file, a directory of manifests (sorted by name) or a text.
 
-    ``source`` is taken for text when it is a str with a line break or a brace at its start, or a ``key: value`` line.
-    ``where`` names a text in messages. Nothing is defaulted or validated here. ``brief`` leaves out what no scheduling
-    decision reads (environment, probes, container statuses, managed fields): most of a large export. ``also`` are
-    models of kinds to be read that ksched does not simulate.
+    A str is treated as text if it has a line break, starts with a brace or is a ``key: value`` line. ``where`` names a
+    text in messages. Objects are neither defaulted nor validated. ``brief`` drops fields that scheduling ignores
+    (environment, probes, container statuses, managed fields), which are most of a large export. ``also`` lists models
+    of unsimulated kinds to read as well.
 
-    Objects that an api-server has taken (they have a uid) are facts: one that cannot be read is left out with a
-    warning, one that is there twice counts once, the later one.
+    Live objects (those with a UID) are read leniently: an unreadable one is skipped with a warning, and the later of
+    two duplicates wins.
 
-    InputError for unreadable or malformed text, misspelt kinds, wrong types, and for two objects of the same kind,
-    namespace and name. :class:`ManifestWarning` for kinds that ksched does not simulate (ConfigMap, Ingress, custom
-    resources: they are left out) and for fractions of a byte, :class:`UnknownFieldWarning` for unknown fields.
+    Raises InputError for unreadable or malformed text, misspelt kinds, wrong types and duplicate objects. Warns with
+    :class:`ManifestWarning` of skipped unsimulated kinds (ConfigMap, Ingress, custom resources) and fractional bytes,
+    and with :class:`UnknownFieldWarning` of unknown fields.
     """
     place = where or (None if _is_text(source) else os.fspath(source))
     with no_collections():
@@ -74,37 +74,34 @@ def read_manifests(
 def objects_in(
     documents: Iterable[Document], place: str | None, also: Iterable[type[KubeObject]] = (), *, level: int = 2
 ) -> list[KubeObject]:
-    """The objects of documents that stand at ``place``, as :func:`read_manifests` reads them.
-
-    Warnings are given at the line that many calls up from here.
-    """
+    """Read the documents from ``place`` like :func:`read_manifests`. ``level`` is the stack level of warnings."""
     reading = _Reading(KINDS | {model.KIND: model for model in also})
     for document in documents:
         reading.add(document)
-    reading.remarks.warn(level + 1)
+    reading.pending_warnings.warn(level + 1)
     for category, message in reading.summary():
         warnings.warn(f"{place}: {message}" if place else message, category, stacklevel=level)
     return reading.objects
 
 
 def parse(data: Mapping[str, Any], *, where: str | None = None) -> KubeObject:
-    """The object a mapping describes (``kind`` decides), e.g. one item of ``kubectl get -o json``.
+    """Parse a mapping, such as an item of ``kubectl get -o json``, into the model of its ``kind``.
 
-    InputError naming ``where`` and the dotted path when it is none; :class:`UnknownFieldWarning` for unknown fields.
+    Raises InputError with ``where`` and the dotted path. Unknown fields cause an :class:`UnknownFieldWarning`.
     """
     document = Document(data, where)
     cls = _class_of(data, document, (), live=False)
     if cls is None:
         raise _unknown_kind(str(data["kind"]), document.place())
     obj = _parse(cls, data, document, ())
-    remarks = _Remarks()
-    remarks.collect(obj, document, (), UnknownFieldWarning)
-    remarks.warn()
+    pending_warnings = _PendingWarnings()
+    pending_warnings.collect(obj, document, (), UnknownFieldWarning)
+    pending_warnings.warn()
     return obj
 
 
 def write_manifests(objects: Iterable[KubeObject], path: str | os.PathLike[str] | None = None) -> str:
-    """YAML of the objects, one document each; also written to ``path`` (whole or not at all) when given."""
+    """Return the objects as YAML documents, and write them atomically to ``path`` if given."""
     text = dump([obj.to_dict() for obj in objects])
     if path is not None:
         with written_whole(Path(path)) as file:
@@ -117,7 +114,7 @@ def write_manifests(objects: Iterable[KubeObject], path: str | os.PathLike[str] 
 
 @contextmanager
 def no_collections() -> Iterator[None]:
-    """Without garbage collections, which take half the time of a large file and find nothing: all of it is kept."""
+    """Pause garbage collection, which takes half the time of reading a large file and frees nothing."""
     enabled = gc.isenabled()
     gc.disable()
     try:
@@ -128,19 +125,19 @@ def no_collections() -> Iterator[None]:
 
 
 class _Reading:
-    """What was read so far: ``objects``, how many of each kind were ``left_out``, and ``remarks`` on the rest."""
+    """Reader state: the ``objects`` so far, the counts of kinds ``left_out``, and ``pending_warnings``."""
 
     def __init__(self, kinds: Mapping[str, type[KubeObject]]) -> None:
         self._kinds = kinds
         self.objects: list[KubeObject] = []
         self.left_out: Counter[str] = Counter()
-        self.remarks = _Remarks()
+        self.pending_warnings = _PendingWarnings()
         self._unreadable: list[InputError] = []
         self._unknown: dict[str, None] = {}
         self._first: dict[tuple[str, str, str], tuple[Document, KeyPath, int]] = {}
 
     def add(self, document: Document) -> None:
-        """The objects of a document; InputError for one that is none, or has the name of another."""
+        """Add a document's objects. Raise InputError for a malformed or duplicate one."""
         for data, path in _objects(document):
             live = _is_live(data)
             cls = _class_of(data, document, path, live=live, kinds=self._kinds)
@@ -157,13 +154,13 @@ class _Reading:
             if live:
                 self._unknown |= dict.fromkeys(_settle(obj))
             else:
-                self.remarks.collect(obj, document, path)
+                self.pending_warnings.collect(obj, document, path)
             if self._is_new(obj, document, path):
                 self.objects.append(obj)
         document.data = None  # messages about later objects only need the places of these
 
     def summary(self) -> Iterator[tuple[type[Warning], str]]:
-        """What was left out, a sentence for each reason."""
+        """Yield one warning per reason for which objects were skipped."""
         if self.left_out:
             kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self.left_out.items()))
             yield ManifestWarning, f"left out, as they have no part in scheduling here: {kinds}"
@@ -176,7 +173,7 @@ class _Reading:
             yield ManifestWarning, f"left out, as it cannot be read: {first.where}: {first.message}{more}"
 
     def _is_new(self, obj: KubeObject, document: Document, path: KeyPath) -> bool:
-        """False for an object that took the place of an older state of itself. InputError where two have one name."""
+        """Return False if the object replaced an earlier state of itself. Raise InputError for a name clash."""
         if not obj.name:
             return True  # named by the api-server from generateName, or refused by validation
         key = (obj.KIND, (obj.namespace or "default") if obj.NAMESPACED else "", obj.name)
@@ -194,7 +191,7 @@ class _Reading:
 
 
 def _is_live(data: Any) -> bool:
-    """Whether an api-server has taken the object: it may be newer than ksched, but it is no mistake."""
+    """Return whether the object comes from an API server, and so is valid even if newer than ksched."""
     meta = data.get("metadata") if isinstance(data, Mapping) else None
     return isinstance(meta, Mapping) and bool(meta.get("uid"))
 
@@ -218,7 +215,7 @@ def _documents(source: str | os.PathLike[str], where: str | None, without: froze
 
 
 def _objects(document: Document) -> Iterator[tuple[Any, KeyPath]]:
-    """The objects of a document with their paths."""
+    """Yield the objects of a document with their paths."""
     data = document.data
     if isinstance(data, Mapping):
         yield from _items(data, document, ())
@@ -231,7 +228,7 @@ def _objects(document: Document) -> Iterator[tuple[Any, KeyPath]]:
 
 
 def _items(data: Any, document: Document, path: KeyPath) -> Iterator[tuple[Any, KeyPath]]:
-    """The object ``data``, or the items of a list, in which there may be further lists."""
+    """Yield ``data``, or recursively the items of a list."""
     kind = data.get("kind") if isinstance(data, Mapping) else None
     if not isinstance(kind, str) or kind in KINDS or not kind.endswith("List"):
         yield data, path
@@ -263,7 +260,7 @@ def _parse(cls: type[KubeObject], data: Any, document: Document, path: KeyPath) 
 
 
 def _as_decoded(data: Any, error: ValidationError) -> Any:
-    """``data`` as an api-server reads them: 3.0 is 3, and in a map null is "", or 0 where quantities are meant."""
+    """Coerce ``data`` like the API server: 3.0 is 3, and a null map value is "", or 0 for a quantity."""
     for fault in error.errors(include_url=False):
         value = fault["input"]
         if value is None:
@@ -297,7 +294,7 @@ _GROUPS: Final = frozenset(cls.API_VERSION.rpartition("/")[0] for cls in KINDS.v
 def _class_of(
     data: Any, document: Document, path: KeyPath, *, live: bool, kinds: Mapping[str, type[KubeObject]] = KINDS
 ) -> type[KubeObject] | None:
-    """The model of an object, None for a kind that ksched does not simulate. InputError for a misspelt one.
+    """Return an object's model, or None for an unsimulated kind. Raise InputError for a misspelt kind.
 
     The kind of a ``live`` object is never misspelt.
     """
@@ -339,15 +336,15 @@ def _title(cls: type[KubeObject], data: Mapping[str, Any]) -> str:
 
 
 def _wrong_type(error: ValidationError, title: str, document: Document, path: KeyPath) -> InputError:
-    """The first of pydantic's errors, in a user's words."""
+    """Convert pydantic's first error to a user-facing one."""
     first = error.errors(include_url=False)[0]
     location = tuple(first["loc"])
     message, hint = wrong_value(first, document.written((*path, *location)))
     return InputError(f"{title}: {dotted(location)}: {message}", where=document.place((*path, *location)), hint=hint)
 
 
-class _Remarks:
-    """What is odd in objects that can be read all the same. Equal remarks about many objects become one warning."""
+class _PendingWarnings:
+    """Warnings about readable objects. Identical warnings about many objects are combined."""
 
     def __init__(self) -> None:
         self._found: dict[tuple[type[Warning], str, KeyPath], tuple[str, int]] = {}
@@ -355,7 +352,7 @@ class _Remarks:
     def collect(
         self, obj: KubeObject, document: Document, path: KeyPath, wanted: type[Warning] = ManifestWarning
     ) -> None:
-        for category, field, text in _oddities(obj, ()):
+        for category, field, text in _find_warnings(obj, ()):
             if not issubclass(category, wanted):
                 continue
             key = (category, obj.KIND, tuple(step for step in field if isinstance(step, str)))
@@ -367,14 +364,14 @@ class _Remarks:
             self._found[key] = (message, count + 1)
 
     def warn(self, level: int = 3) -> None:
-        """Warn at the line ``level`` calls up: by default the one that called who calls this."""
+        """Emit the warnings at stack level ``level``, by default the caller's caller."""
         for (category, _, _), (message, count) in self._found.items():
             more = f"; and {count - 1} more like it" if count > 1 else ""
             warnings.warn(message + more, category, stacklevel=level)
 
 
 def _settle(obj: KubeObject) -> Iterator[str]:
-    """Make an object of a large cluster smaller, and name the fields its models lack: ``Pod spec.containers.new``."""
+    """Reduce an object's memory use and yield its unknown fields: ``Pod spec.containers.new``."""
     inside: list[tuple[KubeModel, tuple[str, ...]]] = [(obj, ())]
     while inside:
         model, path = inside.pop()
@@ -391,11 +388,11 @@ def _settle(obj: KubeObject) -> Iterator[str]:
                 inside += [(item, below) for item in value]
 
 
-_Oddity = tuple[type[Warning], KeyPath, Callable[[], str]]
+_FieldWarning = tuple[type[Warning], KeyPath, Callable[[], str]]
 
 
-def _oddities(model: KubeModel, path: KeyPath) -> Iterator[_Oddity]:
-    """Category, path and words of everything odd in ``model`` and below."""
+def _find_warnings(model: KubeModel, path: KeyPath) -> Iterator[_FieldWarning]:
+    """Yield the category, path and message of each warning about ``model`` and its descendants."""
     if model.__pydantic_extra__:
         for name in model.__pydantic_extra__:
             yield UnknownFieldWarning, (*path, name), partial(_unknown_field, type(model), (*path, name))
@@ -406,10 +403,10 @@ def _oddities(model: KubeModel, path: KeyPath) -> Iterator[_Oddity]:
             continue
         value = values[name]
         if isinstance(value, KubeModel):
-            yield from _oddities(value, (*path, alias))
+            yield from _find_warnings(value, (*path, alias))
         elif isinstance(value, tuple) and value and isinstance(value[0], KubeModel):
             for index, item in enumerate(value):
-                yield from _oddities(item, (*path, alias, index))
+                yield from _find_warnings(item, (*path, alias, index))
         elif value and name in _AMOUNTS:
             for resource in _IN_BYTES:
                 if resource in value and value[resource].nano % 10**9:
@@ -437,7 +434,7 @@ def _fraction_of_a_byte(path: KeyPath, amount: str) -> str:
 
 @contextmanager
 def written_whole(path: Path) -> Iterator[IO[str]]:
-    """A file to write text into. It appears under its name when the block has ended; after an error there is none."""
+    """Open a text file for atomic writing: it appears only if the block succeeds."""
     temporary: Path | None = None
     try:
         with tempfile.NamedTemporaryFile(

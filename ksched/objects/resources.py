@@ -1,4 +1,4 @@
-"""What a pod asks for: effective requests, as the scheduler counts them.
+"""The effective resource requests of pods, as the scheduler counts them.
 
 From upstream v1.36: ``PodRequests`` in k8s.io/component-helpers/resource/helpers.go, ``CalculateResource`` in
 pkg/scheduler/framework/types.go, the defaults in pkg/scheduler/util/pod_resources.go. Sums are exact and rounded up
@@ -34,7 +34,7 @@ _RESIZE_PENDING: Final = "PodResizePending"
 _NON_MISSING: Final = {CPU: DEFAULT_MILLI_CPU_REQUEST * _MILLI, MEMORY: DEFAULT_MEMORY_REQUEST * _NANO}
 
 Requested: TypeAlias = "Callable[[Container], dict[str, int]]"
-"""What a container or sidecar requests, in nano."""
+"""Returns the requests of a container or sidecar in nano-units."""
 
 _allocatable: IdentityCache[NodeStatus, dict[str, int]] = IdentityCache()
 _requests: IdentityCache[PodSpec, dict[str, int]] = IdentityCache()
@@ -43,17 +43,17 @@ _nonzero_without_sidecars: IdentityCache[PodSpec, dict[str, int]] = IdentityCach
 
 
 def amount(resource: str, quantity: Quantity) -> int:
-    """``quantity`` in the unit ``resource`` is counted in: millicores for cpu, else units (bytes), rounded up."""
+    """Convert a quantity to millicores for CPU and to whole units (bytes) otherwise, rounding up."""
     return quantity.milli_value() if resource == CPU else quantity.value()
 
 
 def amounts(resources: Mapping[str, Quantity]) -> dict[str, int]:
-    """Every entry of a resource list by :func:`amount`, sorted by name."""
+    """Return every entry of a resource list by :func:`amount`, sorted by name."""
     return {name: amount(name, resources[name]) for name in sorted(resources)}
 
 
 def allocatable_amounts(status: NodeStatus) -> dict[str, int]:
-    """Every entry of a node's ``allocatable`` by :func:`amount`. Do not change the dict: it is shared."""
+    """Return every entry of a node's ``allocatable`` by :func:`amount`. Do not change the dict: it is shared."""
     cached = _allocatable.get(status)
     if cached is None:
         cached = _allocatable.put(status, {name: amount(name, value) for name, value in status.allocatable.items()})
@@ -61,7 +61,7 @@ def allocatable_amounts(status: NodeStatus) -> dict[str, int]:
 
 
 def shown(resource: str, value: int) -> str:
-    """An amount as people write it: 1500 of cpu is "1500m", 3 * 2**30 of memory "3Gi"; see :func:`amount`."""
+    """Format an :func:`amount`: 1500 of CPU is "1500m", 3 * 2**30 of memory is "3Gi"."""
     if resource == CPU:
         return f"{value}m"
     if resource in (MEMORY, EPHEMERAL_STORAGE) or resource.startswith(HUGE_PAGES):
@@ -72,22 +72,22 @@ def shown(resource: str, value: int) -> str:
 
 
 def is_native(resource: str) -> bool:
-    """Whether Kubernetes itself defines the resource."""
+    """Return whether Kubernetes itself defines the resource."""
     return "/" not in resource or "kubernetes.io/" in resource
 
 
 def is_extended(resource: str) -> bool:
-    """A fully qualified name outside kubernetes.io, such as nvidia.com/gpu."""
+    """Return whether the name is qualified with a domain outside kubernetes.io, such as nvidia.com/gpu."""
     return not is_native(resource) and not resource.startswith("requests.")
 
 
 def is_sidecar(container: Container) -> bool:
-    """Whether an init container is a restartable one, which keeps running beside the containers."""
+    """Return whether an init container is a restartable one, which keeps running beside the containers."""
     return container.restart_policy == "Always"
 
 
 def pod_requests(spec: PodSpec) -> dict[str, int]:
-    """The pod's effective request per resource (cpu milli, memory bytes, the rest in units), sorted by name.
+    """Return the pod's effective request per resource (cpu milli, memory bytes, the rest in units), sorted by name.
 
     max(sum of containers + sidecars, running maximum of the init containers with the sidecars started before them),
     replaced by what the pod as a whole requests (``spec.resources``), + overhead. Do not change the dict: it is shared.
@@ -99,7 +99,7 @@ def pod_requests(spec: PodSpec) -> dict[str, int]:
 
 
 def pod_nonzero_requests(spec: PodSpec) -> dict[str, int]:
-    """cpu (milli) and memory (bytes) that an incoming pod counts for in the score of NodeResourcesFit.
+    """Return the CPU (milli) and memory (bytes) that NodeResourcesFit scores for an incoming pod.
 
     The sum of its containers, 100m and 200 MiB where one names none; an explicit 0 stays 0. ``spec.resources`` is left
     out, as upstream does. Do not change the dict: it is shared.
@@ -111,13 +111,13 @@ def pod_nonzero_requests(spec: PodSpec) -> dict[str, int]:
 
 
 def held_nonzero_requests(spec: PodSpec) -> dict[str, int]:
-    """The same for a pod on a node: with ``spec.resources``, and defaults for what they do not name."""
+    """Return the non-zero requests of a bound pod: ``spec.resources``, with defaults for the resources it omits."""
     of_pod = _of_pod(spec)
     return _held(spec, of_pod)[1] if of_pod else pod_nonzero_requests(spec)
 
 
 def held_nonzero_without_sidecars(spec: PodSpec) -> dict[str, int]:
-    """The same before v1.32: sidecars only raise the maximum of the init containers, whose sums get the defaults."""
+    """Return the non-zero requests before v1.32, when sidecars only raised the defaulted init container maximum."""
     cached = _nonzero_without_sidecars.get(spec)
     if cached is None:
         cached = _nonzero_without_sidecars.put(spec, _nonzero_on_node(spec))
@@ -125,7 +125,7 @@ def held_nonzero_without_sidecars(spec: PodSpec) -> dict[str, int]:
 
 
 def resized_requests(pod: Pod) -> tuple[dict[str, int], dict[str, int]] | None:
-    """:func:`pod_requests` and :func:`held_nonzero_requests` of a running pod whose status reports resources.
+    """Return :func:`pod_requests` and :func:`held_nonzero_requests` of a running pod that reports its resources.
 
     While a resize is on its way the larger of old and new counts (upstream: resourcehelper.PodRequests with
     UseStatusResources). None for all other pods.
@@ -153,7 +153,7 @@ def resized_requests(pod: Pod) -> tuple[dict[str, int], dict[str, int]] | None:
 def _held(
     spec: PodSpec, of_pod: Mapping[str, int], requested: Requested | None = None
 ) -> tuple[dict[str, int], dict[str, int]]:
-    """Effective requests, and cpu and memory with defaults: for each container, or for what ``of_pod`` leaves out."""
+    """Return the effective and non-zero requests. Defaults apply per container, or to what ``of_pod`` omits."""
     actual = _effective(spec, {}, of_pod=of_pod, requested=requested)
     missing = {name: value for name, value in _NON_MISSING.items() if not of_pod or name not in actual}
     nonzero = _effective(spec, missing, of_pod=of_pod, requested=requested)
@@ -177,7 +177,7 @@ def _in_units(nano: Mapping[str, int]) -> dict[str, int]:
 
 
 def _of_pod(spec: PodSpec) -> dict[str, int]:
-    """What the pod as a whole requests, in nano; only cpu, memory and hugepages can be requested so."""
+    """Return the pod-level requests in nano-units. Only CPU, memory and huge pages are supported."""
     if spec.resources is None:
         return {}
     requests = spec.resources.requests.items()
@@ -191,10 +191,10 @@ def _effective(
     of_pod: Mapping[str, int] | None = None,
     requested: Requested | None = None,
 ) -> dict[str, int]:
-    """Effective requests in nano; ``non_missing`` fills in what a container does not name.
+    """Return the effective requests in nano-units, with ``non_missing`` as per-container defaults.
 
-    ``of_pod``: what replaces the sum of the containers (default: what the spec says); ``requested``: what a container
-    or sidecar counts for.
+    ``of_pod`` overrides the containers' sum (default: ``spec.resources``). ``requested`` returns the requests of a
+    container or sidecar.
     """
     total = containers_nano(spec, non_missing, requested)
     total.update(_of_pod(spec) if of_pod is None else of_pod)
@@ -205,7 +205,7 @@ def _effective(
 def containers_nano(
     spec: PodSpec, non_missing: Mapping[str, int] | None = None, requested: Requested | None = None
 ) -> dict[str, int]:
-    """What all containers request together, in nano, init containers included."""
+    """Return the aggregate requests of all containers, including init containers, in nano-units."""
     requested = requested or _named
     total: dict[str, int] = {}
     for container in spec.containers:
@@ -216,7 +216,7 @@ def containers_nano(
 
 
 def containers_limits(spec: PodSpec) -> dict[str, int]:
-    """What all containers may take together, in nano, counted as their requests are."""
+    """Return the containers' limits in nano-units, aggregated like requests."""
 
     def limits(container: Container) -> Container:
         resources = container.resources
@@ -235,7 +235,7 @@ def _init_maximum(
     on_sidecar: Callable[[Mapping[str, int]], None] | None = None,
     on_step: Callable[[Mapping[str, int]], None] | None = None,
 ) -> dict[str, int]:
-    """The maximum over the steps of initialisation: an init container and all sidecars started before it."""
+    """Return the maximum over the steps of initialisation: an init container and all sidecars started before it."""
     started: dict[str, int] = {}
     maximum: dict[str, int] = {}
     for container in containers:

@@ -1,7 +1,4 @@
-"""Names that Kubernetes or ksched gives a meaning: labels, annotations, phases, conditions, defaults.
-
-Here stands what more than one package reads.
-"""
+"""Well-known labels, annotations, phases, conditions and defaults that several packages use."""
 
 from __future__ import annotations
 
@@ -17,11 +14,11 @@ BETA_ZONE_LABEL: Final = "failure-domain.beta.kubernetes.io/zone"
 BETA_REGION_LABEL: Final = "failure-domain.beta.kubernetes.io/region"
 
 WORKLOAD_ANNOTATION: Final = "ksched.dev/workload"
-"""The workload a pod belongs to: the key of its run time, and what pairs it with its like in another run."""
+"""A pod's workload, used to look up its run time and to pair it across runs."""
 APP_LABEL: Final = "app"
-"""Label with a pod's application; the next three are labels with what else is known of its origin.
+"""Label with a pod's application. The next three labels also describe its origin.
 
-A text that no label can hold stands in an annotation of the same key.
+A value that is invalid as a label is stored in an annotation with the same key.
 """
 USER_LABEL: Final = "ksched.dev/user"
 TENANT_LABEL: Final = "ksched.dev/tenant"
@@ -43,11 +40,11 @@ GANG_MIN: Final = "ksched.dev/gang-min"
 COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 """Annotation and label of an Indexed Job's pods."""
 TEMPLATE_HASH_LABEL: Final = "pod-template-hash"
-"""Tells the pods of a Deployment's ReplicaSets apart."""
+"""Label that distinguishes the pods of a Deployment's ReplicaSets."""
 SERVICE_NAME: Final = "kubernetes.io/service-name"
 """Label of an EndpointSlice with the name of its Service."""
 MIRROR_POD: Final = "kubernetes.io/config.mirror"
-"""Annotation of the pods that stand for static ones."""
+"""Annotation of the mirror pods of static pods."""
 DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 """Annotation: pods with a lower one are removed first."""
 REVISION_ANNOTATION: Final = "deployment.kubernetes.io/revision"

@@ -64,12 +64,12 @@ class InProcess:
         self._changed = True
 
 
-class _Served:
+class _ServerPace:
     """Base of server pacing, with wall-clock timeouts and concurrent waiters."""
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
-        self._news = asyncio.Event()
+        self._change = asyncio.Event()
 
     def now(self) -> float:
         return time.monotonic()
@@ -78,19 +78,19 @@ class _Served:
         await asyncio.sleep(seconds)
 
     async def wait_for_change(self, seconds: float) -> None:
-        news = self._news
+        change = self._change
         try:
             async with asyncio.timeout(seconds):  # wait_for of Python 3.11 can lose a cancellation
-                await news.wait()
+                await change.wait()
         except TimeoutError:
             return
 
     def changed(self) -> None:
-        self._news.set()
-        self._news = asyncio.Event()
+        self._change.set()
+        self._change = asyncio.Event()
 
 
-class RealTime(_Served):
+class RealTime(_ServerPace):
     """``factor`` virtual seconds pass in each second of real time."""
 
     def __init__(self, kernel: Kernel, factor: float = 1) -> None:
@@ -98,13 +98,13 @@ class RealTime(_Served):
         self._factor = factor
         self._started = time.monotonic()
         self._since = kernel.now
-        self._asked = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
     def settle(self) -> None:
         """Process due events and wake :meth:`run` for those that they schedule."""
         self._kernel.now = max(self._kernel.now, min(self._target(), self._next_time()))
         self._kernel.drain(until=self._kernel.now)
-        self._asked.set()
+        self._wakeup.set()
 
     async def run(self) -> None:
         """Advance time until the server stops."""
@@ -112,11 +112,11 @@ class RealTime(_Served):
             while self._kernel.drain(until=self._target(), most=_STEPS_AT_ONCE) == _STEPS_AT_ONCE:
                 await asyncio.sleep(0)
             self._kernel.now = max(self._kernel.now, min(self._target(), self._next_time()))
-            self._asked.clear()
+            self._wakeup.clear()
             wait = (self._next_time() - self._target()) / SECOND / self._factor
             try:
                 async with asyncio.timeout(max(wait, _SHORTEST_SLEEP)):
-                    await self._asked.wait()
+                    await self._wakeup.wait()
             except TimeoutError:
                 continue
 
@@ -128,21 +128,21 @@ class RealTime(_Served):
         return self._target() + 3600 * SECOND if upcoming is None else upcoming
 
 
-class WhileWaiting(_Served):
+class WhileWaiting(_ServerPace):
     """Pacing that advances time only while a client waits, until no event is pending."""
 
     def __init__(self, kernel: Kernel) -> None:
         super().__init__(kernel)
         self._waiting = 0
-        self._asked = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
     def settle(self) -> None:
         self._kernel.drain(until=self._kernel.now)
-        self._asked.set()
+        self._wakeup.set()
 
     async def wait_for_change(self, seconds: float) -> None:
         self._waiting += 1
-        self._asked.set()
+        self._wakeup.set()
         try:
             await super().wait_for_change(seconds)
         finally:
@@ -154,8 +154,8 @@ class WhileWaiting(_Served):
             while self._waiting and self._kernel.pending:
                 self._kernel.drain(most=1)
                 await asyncio.sleep(0)
-            self._asked.clear()
-            await self._asked.wait()
+            self._wakeup.clear()
+            await self._wakeup.wait()
 
 
 class Backend:

@@ -25,11 +25,11 @@ from ksched.objects.validation.workloads import (
 )
 
 TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
-"""Annotation of a DaemonSet: how often its template has been written."""
+"""DaemonSet annotation that counts the changes of its template."""
 
 
 class RollingUpdate(KubeModel):
-    """How many pods may be missing or surplus while a template changes (numbers or percentages)."""
+    """Limits on unavailable and surge pods during a rollout, as numbers or percentages."""
 
     max_unavailable: IntOrStr | None = None
     max_surge: IntOrStr | None = None
@@ -37,14 +37,14 @@ class RollingUpdate(KubeModel):
 
 
 class UpdateStrategy(KubeModel):
-    """How pods of an old template are replaced: RollingUpdate, Recreate (Deployment) or OnDelete (the others)."""
+    """The rollout strategy: RollingUpdate, Recreate (Deployment) or OnDelete (other kinds)."""
 
     type: Str | None = None
     rolling_update: RollingUpdate | None = None
 
 
 class DeploymentSpec(KubeModel):
-    """What a Deployment keeps running."""
+    """The desired state of a Deployment."""
 
     replicas: Int | None = None
     selector: LabelSelector | None = None
@@ -57,7 +57,7 @@ class DeploymentSpec(KubeModel):
 
 
 class DeploymentStatus(KubeModel):
-    """What a Deployment has reached."""
+    """The observed state of a Deployment."""
 
     observed_generation: Int | None = None
     replicas: Int | None = None
@@ -71,7 +71,7 @@ class DeploymentStatus(KubeModel):
 
 
 class Deployment(KubeObject):
-    """Keeps a number of equal pods running through ReplicaSets, one per template."""
+    """A replicated application, managed through one ReplicaSet per template."""
 
     KIND = "Deployment"
     API_VERSION = "apps/v1"
@@ -112,7 +112,7 @@ DEPLOYMENT = Kind(
 
 
 class ReplicaSetSpec(KubeModel):
-    """What a ReplicaSet keeps running."""
+    """The desired state of a ReplicaSet."""
 
     replicas: Int | None = None
     min_ready_seconds: Int | None = None
@@ -121,7 +121,7 @@ class ReplicaSetSpec(KubeModel):
 
 
 class ReplicaSetStatus(KubeModel):
-    """What a ReplicaSet (or ReplicationController) has reached."""
+    """The observed state of a ReplicaSet or ReplicationController."""
 
     replicas: Int | None = None
     fully_labeled_replicas: Int | None = None
@@ -133,7 +133,7 @@ class ReplicaSetStatus(KubeModel):
 
 
 class ReplicaSet(KubeObject):
-    """Keeps a number of pods of one template running."""
+    """A fixed number of replicas of one pod template."""
 
     KIND = "ReplicaSet"
     API_VERSION = "apps/v1"
@@ -169,7 +169,7 @@ REPLICA_SET = Kind(
 
 
 class ReplicationControllerSpec(KubeModel):
-    """What a ReplicationController keeps running; its selector is a plain map."""
+    """The desired state of a ReplicationController; its selector is a plain map."""
 
     replicas: Int | None = None
     min_ready_seconds: Int | None = None
@@ -178,7 +178,7 @@ class ReplicationControllerSpec(KubeModel):
 
 
 class ReplicationController(KubeObject):
-    """The forerunner of ReplicaSet; default spreading still looks at it."""
+    """The predecessor of ReplicaSet, still used by default topology spreading."""
 
     KIND = "ReplicationController"
     API_VERSION = "v1"
@@ -220,14 +220,14 @@ class StatefulSetOrdinals(KubeModel):
 
 
 class ClaimRetentionPolicy(KubeModel):
-    """What becomes of claims when the set is deleted or shrinks: Retain or Delete."""
+    """The policy for claims on deletion or scale-down: Retain or Delete."""
 
     when_deleted: Str | None = None
     when_scaled: Str | None = None
 
 
 class StatefulSetSpec(KubeModel):
-    """What a StatefulSet keeps running."""
+    """The desired state of a StatefulSet."""
 
     replicas: Int | None = None
     selector: LabelSelector | None = None
@@ -243,7 +243,7 @@ class StatefulSetSpec(KubeModel):
 
 
 class StatefulSetStatus(KubeModel):
-    """What a StatefulSet has reached."""
+    """The observed state of a StatefulSet."""
 
     observed_generation: Int | None = None
     replicas: Int | None = None
@@ -258,7 +258,7 @@ class StatefulSetStatus(KubeModel):
 
 
 class StatefulSet(KubeObject):
-    """Pods with lasting names and claims."""
+    """Pods with stable names and claims."""
 
     KIND = "StatefulSet"
     API_VERSION = "apps/v1"
@@ -301,22 +301,19 @@ def _stateful_set_rules(errors: FieldErrors, stateful_set: StatefulSet) -> None:
 
 
 def with_claims(spec: PodSpec, claims: Mapping[str, str]) -> PodSpec:
-    """A StatefulSet's pod with a volume for each of its ``claims`` (by the names of their templates).
-
-    They take the place of the template's volumes of these names.
-    """
+    """Add a volume for each of ``claims`` (keyed by claim template), replacing volumes of the same name."""
     if not claims:
         return spec
-    made = (
+    claim_volumes = (
         Volume(name=name, persistent_volume_claim=PersistentVolumeClaimVolumeSource(claim_name=claim))
         for name, claim in claims.items()
     )
     own = (volume for volume in spec.volumes if volume.name not in claims)
-    return spec.replaced(volumes=(*made, *own))
+    return spec.replaced(volumes=(*claim_volumes, *own))
 
 
 def _without_max_unavailable(stateful_set: StatefulSet) -> StatefulSet:
-    """Upstream drops the field while its feature, MaxUnavailableStatefulSet, is off: by default."""
+    """Drop ``maxUnavailable``, as upstream does while MaxUnavailableStatefulSet is off (the default)."""
     strategy = stateful_set.spec.update_strategy
     rolling = strategy.rolling_update if strategy is not None else None
     if strategy is None or rolling is None or rolling.max_unavailable is None:
@@ -350,7 +347,7 @@ STATEFUL_SET = Kind(
 
 
 class DaemonSetSpec(KubeModel):
-    """What a DaemonSet runs on every eligible node."""
+    """The desired state of a DaemonSet."""
 
     selector: LabelSelector | None = None
     template: Struct[PodTemplateSpec] = Field(default_factory=PodTemplateSpec)
@@ -360,7 +357,7 @@ class DaemonSetSpec(KubeModel):
 
 
 class DaemonSetStatus(KubeModel):
-    """What a DaemonSet has reached."""
+    """The observed state of a DaemonSet."""
 
     current_number_scheduled: Int | None = None
     number_misscheduled: Int | None = None
@@ -396,7 +393,7 @@ def _daemon_set_defaults(daemon_set: DaemonSet) -> DaemonSet:
 
 
 def _new_daemon_set(daemon_set: DaemonSet) -> DaemonSet:
-    """A new DaemonSet's template counts as the first, unless the user says otherwise."""
+    """Set the template generation to 1 unless the user specified one."""
     written = daemon_set.metadata.annotations.get(TEMPLATE_GENERATION, "")
     generation = max(int(written), 1) if written.isdecimal() else 1
     return without_status(_of_generation(daemon_set, generation))
@@ -436,7 +433,7 @@ DAEMON_SET = Kind(
 
 
 class ControllerRevision(KubeObject):
-    """What a StatefulSet or DaemonSet looked like at one time, so that it can be told apart and gone back to."""
+    """A snapshot of a StatefulSet or DaemonSet, used for updates and rollbacks."""
 
     KIND = "ControllerRevision"
     API_VERSION = "apps/v1"

@@ -28,7 +28,7 @@ class MetricIdentifier(KubeModel):
 
 
 class MetricTarget(KubeModel):
-    """What a metric should be: ``type`` says which of the three is given."""
+    """The target of a metric; ``type`` selects one of the three values."""
 
     type: Str | None = None
     value: Quantity | None = None
@@ -47,7 +47,7 @@ class MetricSource(KubeModel):
 
 
 class MetricSpec(KubeModel):
-    """One metric to scale by; ``type`` says which of the others is given."""
+    """A metric to scale by; ``type`` selects the source."""
 
     type: Str | None = None
     object: MetricSource | None = None
@@ -66,7 +66,7 @@ class ScalingPolicy(KubeModel):
 
 
 class ScalingRules(KubeModel):
-    """How fast the number of pods may change in one direction."""
+    """Limits on the scaling rate in one direction."""
 
     stabilization_window_seconds: Int | None = None
     select_policy: Str | None = None
@@ -75,14 +75,14 @@ class ScalingRules(KubeModel):
 
 
 class ScalingBehavior(KubeModel):
-    """How fast the number of pods may change."""
+    """The scale-up and scale-down rules."""
 
     scale_up: ScalingRules | None = None
     scale_down: ScalingRules | None = None
 
 
 class HorizontalPodAutoscalerSpec(KubeModel):
-    """What is scaled, within which bounds, and by what."""
+    """The scale target, replica bounds and metrics."""
 
     scale_target_ref: Struct[CrossVersionObjectReference] = Field(default_factory=CrossVersionObjectReference)
     min_replicas: Int | None = None
@@ -92,7 +92,7 @@ class HorizontalPodAutoscalerSpec(KubeModel):
 
 
 class HorizontalPodAutoscalerStatus(KubeModel):
-    """What was measured, and what follows of it."""
+    """The measured metrics and the resulting replica count."""
 
     observed_generation: Int | None = None
     last_scale_time: Str | None = None
@@ -103,7 +103,7 @@ class HorizontalPodAutoscalerStatus(KubeModel):
 
 
 class HorizontalPodAutoscaler(KubeObject):
-    """Sets the number of pods of a workload by what they use."""
+    """An autoscaler that sets a workload's replica count from metrics."""
 
     KIND = "HorizontalPodAutoscaler"
     API_VERSION = "autoscaling/v2"
@@ -133,13 +133,13 @@ def _autoscaler_defaults(autoscaler: HorizontalPodAutoscaler) -> HorizontalPodAu
 
 
 def _rules_defaults(rules: ScalingRules, policies: tuple[ScalingPolicy, ...]) -> ScalingRules:
-    """An empty list of policies is a mistake, not a missing one."""
+    """Default the scaling rules. An explicitly empty policy list is left for validation to reject."""
     rules = filled(rules, select_policy="Max")
     return rules if "policies" in rules.model_fields_set else rules.replaced(policies=policies)
 
 
 def cpu_utilization(percent: int) -> MetricSpec:
-    """The metric that autoscaling/v1 knows: how much of the requested cpu the pods use."""
+    """Build the metric of autoscaling/v1: CPU usage as a percentage of requests."""
     target = MetricTarget(type="Utilization", average_utilization=percent)
     return MetricSpec(type="Resource", resource=MetricSource(name="cpu", target=target))
 

@@ -23,7 +23,7 @@ _LEGACY_JOB_NAME_LABEL: Final = "job-name"
 
 
 class JobSpec(KubeModel):
-    """How many pods must run to completion, and how many at once."""
+    """The desired state of a Job, including completions and parallelism."""
 
     parallelism: Int | None = None
     completions: Int | None = None
@@ -51,7 +51,7 @@ class UncountedTerminatedPods(KubeModel):
 
 
 class JobStatus(KubeModel):
-    """What a Job has reached."""
+    """The observed state of a Job."""
 
     conditions: Many[Condition] = ()
     start_time: Str | None = None
@@ -67,7 +67,7 @@ class JobStatus(KubeModel):
 
 
 class Job(KubeObject):
-    """Runs pods until a number of them succeeded."""
+    """A workload that runs pods until a given number succeed."""
 
     KIND = "Job"
     API_VERSION = "batch/v1"
@@ -84,7 +84,7 @@ def _job_defaults(job: Job) -> Job:
     spec = filled(
         spec,
         parallelism=1,
-        # With a limit per index the overall limit is out of the way.
+        # A per-index limit disables the overall limit.
         backoff_limit=6 if spec.backoff_limit_per_index is None else MAX_INT32,
         completion_mode="NonIndexed",
         suspend=False,
@@ -99,7 +99,7 @@ def _job_defaults(job: Job) -> Job:
 
 
 def _labels(job: Job) -> dict[str, str | None]:
-    """What the pods of this Job alone have, under the names of today and of old."""
+    """Return the current and legacy labels that identify the Job's pods."""
     uid, name = job.metadata.uid, job.metadata.name
     return {
         _LEGACY_CONTROLLER_UID_LABEL: uid,
@@ -109,10 +109,10 @@ def _labels(job: Job) -> dict[str, str | None]:
     }
 
 
-def _selecting(job: Job) -> Job:
-    """The Job with a selector by its own uid, unless the user wrote one.
+def _generate_selector(job: Job) -> Job:
+    """Generate a selector from the Job's UID unless it has a manual one.
 
-    A Job without labels has those of its pods. Labels that the user gave to the pods stay, and may be refused.
+    A Job without labels inherits its pods' labels. User-set pod labels are kept and may fail validation.
     """
     spec, template = job.spec, job.spec.template
     if spec.manual_selector:
@@ -130,7 +130,7 @@ def _selecting(job: Job) -> Job:
 
 def _job_rules(errors: FieldErrors, job: Job) -> None:
     if job.metadata.uid:
-        job = _selecting(job)
+        job = _generate_selector(job)
         if not job.spec.manual_selector:
             check_generated(errors, job, _labels(job))
     elif job.spec.selector is None:
@@ -145,7 +145,7 @@ JOB = Kind(
     rules=_job_rules,
     update_rules=check_job_update,
     status_rules=check_job_status,
-    prepare=lambda job: without_status(_selecting(job)),
+    prepare=lambda job: without_status(_generate_selector(job)),
     generation=("spec",),
     orphans_dependents=True,
     fields={"status.successful": lambda job: str(job.status.succeeded or 0)},
@@ -154,14 +154,14 @@ JOB = Kind(
 
 
 class JobTemplateSpec(KubeModel):
-    """What a CronJob makes Jobs of."""
+    """The template for a CronJob's Jobs."""
 
     metadata: Struct[ObjectMeta] = Field(default_factory=ObjectMeta)
     spec: Struct[JobSpec] = Field(default_factory=JobSpec)
 
 
 class CronJobSpec(KubeModel):
-    """When and which Jobs are made."""
+    """The schedule and Job template of a CronJob."""
 
     schedule: Str | None = None
     time_zone: Str | None = None
@@ -174,7 +174,7 @@ class CronJobSpec(KubeModel):
 
 
 class CronJobStatus(KubeModel):
-    """Which Jobs run now and when the last was made."""
+    """The active Jobs and the last schedule time."""
 
     active: Many[ObjectReference] = ()
     last_schedule_time: Str | None = None
@@ -182,7 +182,7 @@ class CronJobStatus(KubeModel):
 
 
 class CronJob(KubeObject):
-    """Makes Jobs by a timetable."""
+    """A workload that creates Jobs on a schedule."""
 
     KIND = "CronJob"
     API_VERSION = "batch/v1"
@@ -201,7 +201,7 @@ def _cron_job_defaults(cron_job: CronJob) -> CronJob:
         successful_jobs_history_limit=3,
         failed_jobs_history_limit=1,
     )
-    # The Jobs get the defaults of Jobs when they are made; only the pod template has its own here.
+    # Job defaults apply when each Job is created; only the pod template is defaulted here.
     job = spec.job_template.spec
     job = having(
         job, template=default_template(job.template), pod_failure_policy=failure_policy(job.pod_failure_policy)

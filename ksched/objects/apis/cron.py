@@ -1,4 +1,4 @@
-"""Timetables of CronJobs: the five fields of crontab, or a name such as ``@hourly`` (github.com/robfig/cron, v3)."""
+"""CronJob schedules: five crontab fields or a descriptor such as ``@hourly`` (github.com/robfig/cron, v3)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ksched.common.times import parse_go_duration
 
 
 class _Unit(NamedTuple):
-    """What one field counts, and the names its numbers have."""
+    """The range of a crontab field and the names of its values."""
 
     first: int
     last: int
@@ -48,7 +48,7 @@ class Schedule(NamedTuple):
 
 
 def parse_schedule(text: str) -> Schedule | None:
-    """The schedule, None for ``@every`` some time. ValueError when it is none, in upstream's words."""
+    """Parse a schedule; return None for ``@every``. Raise ValueError with upstream's message if malformed."""
     if text.startswith(("TZ=", "CRON_TZ=")):
         zone, space, rest = text.partition("=")[2].partition(" ")
         if not space:
@@ -87,13 +87,13 @@ def _numbers(field: str, unit: _Unit) -> frozenset[int]:
 
 
 def _has_star(field: str) -> bool:
-    """Whether a part is ``*`` or ``?``; with a step of more than one it no longer counts as one."""
+    """Return whether any part is ``*`` or ``?`` with a step of 1."""
     parts = (part.partition("/") for part in field.split(","))
     return any(bounds.split("-")[0] in ("*", "?") and int(step or 1) == 1 for bounds, _, step in parts)
 
 
 def _range(text: str, unit: _Unit) -> range:
-    """``*``, ``3``, ``3-5``, each perhaps with ``/2``: every second of them."""
+    """Parse ``*``, ``3`` or ``3-5``, with an optional step such as ``/2``."""
     bounds, *steps = text.split("/")
     low, *high = bounds.split("-")
     if low in ("*", "?"):
@@ -136,7 +136,7 @@ def _integer(text: str) -> int:
 
 
 def is_time_zone(name: str) -> bool:
-    """Whether the time zone database has it."""
+    """Return whether the name is in the time zone database."""
     if name in ("", "UTC", "Local"):
         return True
     try:

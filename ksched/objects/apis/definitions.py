@@ -33,7 +33,7 @@ def _with_defaults(obj: CustomResourceDefinition) -> CustomResourceDefinition:
 
 
 def _part(value: Any) -> dict[str, Any]:
-    """A part of the specification, nothing if a client has written something else there."""
+    """Return ``value`` if it is a dict, otherwise an empty one."""
     return value if isinstance(value, dict) else {}
 
 
@@ -42,8 +42,8 @@ def _versions(obj: CustomResourceDefinition) -> list[dict[str, Any]]:
     return [_part(version) for version in versions] if isinstance(versions, list) else []
 
 
-def _begun(obj: CustomResourceDefinition) -> CustomResourceDefinition:
-    """The new definition with the status of one whose names are yet to be accepted."""
+def _with_initial_status(obj: CustomResourceDefinition) -> CustomResourceDefinition:
+    """Set the initial status, in which the names are not yet accepted."""
     stored = [version.get("name") for version in _versions(obj) if version.get("storage")]
     status = {"conditions": None, "acceptedNames": {"plural": "", "kind": ""}, "storedVersions": stored}
     return obj.replaced(status=status)
@@ -76,7 +76,7 @@ CUSTOM_RESOURCE_DEFINITION = Kind(
     CustomResourceDefinition,
     defaults=_with_defaults,
     rules=_check,
-    prepare=_begun,
+    prepare=_with_initial_status,
     generation=("spec",),
     collected=True,
 )

@@ -1,4 +1,4 @@
-"""Device selectors: CEL expressions over what a driver says of a device.
+"""Device selectors: CEL expressions over the properties that a driver publishes.
 
 Upstream: staging/src/k8s.io/dynamic-resource-allocation/cel/compile.go. ``device`` has ``driver``,
 ``allowMultipleAllocations``, ``attributes`` and ``capacity``, the last two by domain and name. Capacities are
@@ -18,21 +18,21 @@ from ksched.objects.apis.devices import Device, DeviceAttribute, DeviceSelector
 from ksched.objects.machinery.quantity import Quantity
 
 _QUANTITY, _SEMVER = "quantity", "semver"
-"""CEL has no types of ours: a quantity is a map of this one key to its nanos, a semver to its text."""
+"""The CEL library has no custom types, so a quantity (nanos) or semver (text) is a map with this single key."""
 _SEMVER_SHAPE = re.compile(r"(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(?:-([0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]+)?", re.A)
 _BIND = "cel.bind("
 
 
 class SelectorError(ValueError):
-    """An expression that cannot be read, or not be evaluated for a device."""
+    """An expression that fails to compile or to evaluate for a device."""
 
 
 class CompilationError(SelectorError):
-    """An expression that cannot be read."""
+    """An expression that fails to compile."""
 
 
 class DeviceShape(NamedTuple):
-    """All that a selector can know of a device: devices alike have equal shapes.
+    """The properties of a device that selectors can read. Equivalent devices have equal shapes.
 
     ``attributes`` are (domain, name, type, value), ``capacity`` (domain, name, nanos).
     """
@@ -44,7 +44,7 @@ class DeviceShape(NamedTuple):
 
 
 def shape_of(driver: str, device: Device) -> DeviceShape:
-    """The shape of a device; names without a domain are in the driver's."""
+    """Return the shape of a device; names without a domain are in the driver's."""
     attributes = [(*_qualified(name, driver), *_typed(value)) for name, value in device.attributes.items()]
     capacity = [
         (*_qualified(name, driver), found.value.nano if found.value is not None else 0)
@@ -55,7 +55,7 @@ def shape_of(driver: str, device: Device) -> DeviceShape:
 
 
 def selects(selectors: Iterable[DeviceSelector], shape: DeviceShape) -> bool:
-    """Whether a device meets all selectors; the first that it does not meet ends it."""
+    """Return whether a device matches all selectors, stopping at the first mismatch."""
     return all(_is_true(selector.cel.expression or "" if selector.cel else "", shape) for selector in selectors)
 
 
@@ -97,7 +97,7 @@ def _is_true(expression: str, shape: DeviceShape) -> bool:
             missing = str(error.args[0])
             if missing in attributes and missing in capacity:
                 raise SelectorError(f"no such key: {missing}") from None
-            # A domain the device has nothing of is an empty map, and not an error.
+            # A missing domain is an empty map, not an error.
             attributes.setdefault(missing, {})
             capacity.setdefault(missing, {})
         except Exception as error:
@@ -150,7 +150,7 @@ def _context(device: dict[str, Any]) -> Any:
 
 
 def without_bind(expression: str) -> str:
-    """``cel.bind(x, value, result)`` as ``[value].map(x, result)[0]``: the library has no variables of that sort."""
+    """Rewrite ``cel.bind(x, value, result)``, which the library lacks, as ``[value].map(x, result)[0]``."""
     start = expression.find(_BIND)
     if start < 0:
         return expression
@@ -162,7 +162,7 @@ def without_bind(expression: str) -> str:
 
 
 def _arguments(expression: str, start: int) -> tuple[list[str], int]:
-    """The arguments of a call that begin at ``start``, and where what follows the call begins."""
+    """Return the call arguments that begin at ``start``, and the position after the call."""
     parts, depth, quote, begin = [], 0, "", start
     for position in range(start, len(expression)):
         character = expression[position]
@@ -196,7 +196,7 @@ def _semver(text: str) -> dict[str, str]:
 
 
 def _order(value: dict[str, str]) -> Any:
-    """What quantities, and versions, are sorted by."""
+    """Return the sort key of a quantity or version."""
     if _QUANTITY in value:
         return int(value[_QUANTITY])
     match = _SEMVER_SHAPE.fullmatch(value[_SEMVER])
@@ -242,4 +242,4 @@ _FUNCTIONS: dict[str, Any] = {
     "minor": lambda value: _order(value)[1],
     "patch": lambda value: _order(value)[2],
 }
-"""Kubernetes' own (staging/src/k8s.io/apiserver/pkg/cel/library/quantity.go and semverlib.go)."""
+"""Kubernetes' CEL extensions (staging/src/k8s.io/apiserver/pkg/cel/library/quantity.go and semverlib.go)."""

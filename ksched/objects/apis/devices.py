@@ -38,7 +38,7 @@ class DeviceSelector(KubeModel):
 
 
 class DeviceToleration(KubeModel):
-    """Taints of devices that do not matter."""
+    """A toleration of device taints."""
 
     key: Str | None = None
     operator: Str | None = None
@@ -48,7 +48,7 @@ class DeviceToleration(KubeModel):
 
 
 class CapacityRequirements(KubeModel):
-    """How much of a shared device's capacity is needed."""
+    """The required part of a shared device's capacity."""
 
     requests: ResourceList = Field(default_factory=dict)
 
@@ -72,7 +72,7 @@ class ExactDeviceRequest(DeviceSubRequest):
 
 
 class DeviceRequest(KubeModel):
-    """Devices for one purpose: exactly these, or the first of several alternatives that can be had."""
+    """An exact device request, or a prioritized list of alternatives."""
 
     name: Str | None = None
     exactly: ExactDeviceRequest | None = None
@@ -80,7 +80,7 @@ class DeviceRequest(KubeModel):
 
 
 class DeviceConstraint(KubeModel):
-    """What devices of a claim (of ``requests``, if any are named) have in common, or in which they all differ."""
+    """An attribute that must match, or differ, across a claim's devices (those of ``requests``, if given)."""
 
     requests: Many[Str] = ()
     match_attribute: Str | None = None
@@ -109,7 +109,7 @@ class DeviceClaim(KubeModel):
 
 
 class ResourceClaimSpec(KubeModel):
-    """What is claimed."""
+    """The desired state of a ResourceClaim."""
 
     devices: Struct[DeviceClaim] = Field(default_factory=DeviceClaim)
 
@@ -137,7 +137,7 @@ class DeviceAllocationResult(KubeModel):
 
 
 class AllocationResult(KubeModel):
-    """What a claim got, and the nodes it can be used on (without ``node_selector`` all)."""
+    """The allocated devices and the nodes that can use them (all, without ``node_selector``)."""
 
     devices: Struct[DeviceAllocationResult] = Field(default_factory=DeviceAllocationResult)
     node_selector: NodeSelector | None = None
@@ -154,7 +154,7 @@ class ResourceClaimConsumerReference(KubeModel):
 
 
 class AllocatedDeviceStatus(KubeModel):
-    """What a driver reports of an allocated device."""
+    """The driver-reported status of an allocated device."""
 
     driver: Str | None = None
     pool: Str | None = None
@@ -166,7 +166,7 @@ class AllocatedDeviceStatus(KubeModel):
 
 
 class ResourceClaimStatus(KubeModel):
-    """What was allocated, and for whom it is reserved."""
+    """The allocation of a claim and its consumers."""
 
     allocation: AllocationResult | None = None
     reserved_for: Many[ResourceClaimConsumerReference] = ()
@@ -174,7 +174,7 @@ class ResourceClaimStatus(KubeModel):
 
 
 class ResourceClaim(KubeObject):
-    """A wish for devices, allocated by the scheduler for the first pod that uses it."""
+    """A request for devices, allocated by the scheduler for the first pod that uses it."""
 
     KIND = "ResourceClaim"
     API_VERSION = "resource.k8s.io/v1"
@@ -186,14 +186,14 @@ class ResourceClaim(KubeObject):
 
 
 class ResourceClaimTemplateSpec(KubeModel):
-    """Metadata and spec of the claims that are made."""
+    """Metadata and spec of the generated claims."""
 
     metadata: Struct[ObjectMeta] = Field(default_factory=ObjectMeta)
     spec: Struct[ResourceClaimSpec] = Field(default_factory=ResourceClaimSpec)
 
 
 class ResourceClaimTemplate(KubeObject):
-    """What the claims look like that are made for every pod that names this template."""
+    """A template from which a claim is generated for each pod that references it."""
 
     KIND = "ResourceClaimTemplate"
     API_VERSION = "resource.k8s.io/v1"
@@ -292,7 +292,7 @@ class DeviceClassSpec(KubeModel):
 
 
 class DeviceClass(KubeObject):
-    """Devices of one sort."""
+    """A category of devices."""
 
     KIND = "DeviceClass"
     API_VERSION = "resource.k8s.io/v1"
@@ -330,7 +330,7 @@ class CapacityRequestPolicyRange(KubeModel):
 
 
 class CapacityRequestPolicy(KubeModel):
-    """Which amounts of a capacity can be had; a request is rounded up to one of them."""
+    """The valid amounts of a capacity; a request is rounded up to one of them."""
 
     default: Quantity | None = None
     valid_values: Many[Quantity] = ()
@@ -338,7 +338,7 @@ class CapacityRequestPolicy(KubeModel):
 
 
 class DeviceCapacity(KubeModel):
-    """How much a device has of something."""
+    """The amount of one resource of a device."""
 
     value: Quantity | None = None
     request_policy: CapacityRequestPolicy | None = None
@@ -358,14 +358,14 @@ class CounterSet(KubeModel):
 
 
 class DeviceCounterConsumption(KubeModel):
-    """What a device takes from a counter set while it is allocated."""
+    """The counters that a device consumes while allocated."""
 
     counter_set: Str | None = None
     counters: Map[Counter] = Field(default_factory=dict)
 
 
 class DeviceTaint(KubeModel):
-    """Keeps claims that do not tolerate it away from a device."""
+    """A taint that excludes claims without a matching toleration."""
 
     key: Str | None = None
     value: Str | None = None
@@ -413,7 +413,7 @@ class ResourceSliceSpec(KubeModel):
 
 
 class ResourceSlice(KubeObject):
-    """What a driver says of some of its devices."""
+    """A subset of the devices that a driver publishes."""
 
     KIND = "ResourceSlice"
     API_VERSION = "resource.k8s.io/v1"
@@ -448,7 +448,7 @@ def _slice_rules(errors: FieldErrors, resource_slice: ResourceSlice) -> None:
 
 
 def reaches(place: ResourceSliceSpec | Device, node: Node) -> bool:
-    """Whether the devices of a slice, or a device with a place of its own, can be used from ``node``."""
+    """Return whether the devices of a slice, or a device with a place of its own, can be used from ``node``."""
     if place.node_name:
         return place.node_name == node.name
     if place.all_nodes:

@@ -18,7 +18,7 @@ from ksched.objects.validation.metadata import IMMUTABLE
 from ksched.objects.validation.values import check
 
 _VERSIONS: Final = ("v1alpha1", "v1alpha3", "v1beta1")
-_MOST_TEMPLATES: Final = 8
+_MAX_TEMPLATES: Final = 8
 
 
 class GangSchedulingPolicy(KubeModel):
@@ -41,7 +41,7 @@ class TopologyConstraint(KubeModel):
 
 
 class PodGroupSchedulingConstraints(KubeModel):
-    """Where the pods of a group may run together."""
+    """Placement constraints of a pod group."""
 
     topology: Many[TopologyConstraint] = ()
 
@@ -68,7 +68,7 @@ class WorkloadSpec(KubeModel):
 
 
 class Workload(KubeObject):
-    """What is to be scheduled together, before there are pods."""
+    """The description of pod groups, created before their pods."""
 
     KIND = "Workload"
     API_VERSION = "scheduling.k8s.io/v1alpha2"
@@ -78,7 +78,7 @@ class Workload(KubeObject):
     spec: Struct[WorkloadSpec] = Field(default_factory=WorkloadSpec)
 
     def policy(self, pod_group: str) -> PodGroupSchedulingPolicy | None:
-        """The policy of one of its groups, None if it has no group of this name."""
+        """Return the policy of one of its groups, None if it has no group of this name."""
         for group in self.spec.pod_groups:
             if group.name == pod_group:
                 return group.policy or PodGroupSchedulingPolicy()
@@ -86,8 +86,7 @@ class Workload(KubeObject):
 
 
 class PodGroupSpec(KubeModel):
-    """How the pods that name the group are scheduled; ``pod_group_template_ref``, later ``workload_ref``, is where the
-    group was copied from."""
+    """The scheduling policy of a group. ``pod_group_template_ref``, later ``workload_ref``, names its origin."""
 
     pod_group_template_ref: Any = None
     workload_ref: Any = None
@@ -153,8 +152,8 @@ def _check_name(
 
 
 def _check_groups(errors: FieldErrors, path: str, groups: Sequence[PodGroupTemplate]) -> None:
-    if len(groups) > _MOST_TEMPLATES:
-        errors.too_many(path, len(groups), _MOST_TEMPLATES)
+    if len(groups) > _MAX_TEMPLATES:
+        errors.too_many(path, len(groups), _MAX_TEMPLATES)
     seen: set[str | None] = set()
     for index, group in enumerate(groups):
         at = f"{path}[{index}]"
@@ -181,7 +180,7 @@ def _group_rules(errors: FieldErrors, group: PodGroup) -> None:
 
 
 def _group_update_rules(errors: FieldErrors, new: PodGroup, old: PodGroup) -> None:
-    """Only the least number of a gang may change."""
+    """Allow only a gang's minimum count to change."""
     policies = (new.spec.scheduling_policy, old.spec.scheduling_policy)
     if (policies[0].gang is None) != (policies[1].gang is None):
         errors.invalid("spec.schedulingPolicy", policies[0], IMMUTABLE)
@@ -213,7 +212,7 @@ POD_GROUP = Kind(
 
 
 def gang_of(name: str, least: int, *, topology: Iterable[str] = ()) -> PodGroup:
-    """A PodGroup of which at least so many pods start together, on nodes that agree in the labels ``topology``."""
+    """Build a gang PodGroup with minimum count ``least``, on nodes that share the ``topology`` labels."""
     constraints = PodGroupSchedulingConstraints(topology=tuple(TopologyConstraint(key=key) for key in topology))
     spec = PodGroupSpec(scheduling_policy=_gang_policy(least))
     group = PodGroup(spec=spec.replaced(scheduling_constraints=constraints) if constraints.topology else spec)
@@ -221,7 +220,7 @@ def gang_of(name: str, least: int, *, topology: Iterable[str] = ()) -> PodGroup:
 
 
 def workload_of(name: str, group: str, least: int) -> Workload:
-    """A Workload as in v1.35 with one group, of which at least so many pods start together."""
+    """Build a v1.35 Workload with one gang of minimum count ``least``."""
     workload = Workload(spec=WorkloadSpec(pod_groups=(PodGroupTemplate(name=group, policy=_gang_policy(least)),)))
     return workload.replaced(metadata=workload.metadata.replaced(name=name))
 

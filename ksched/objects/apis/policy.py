@@ -11,7 +11,7 @@ from ksched.objects.validation.metadata import check_label_selector
 
 
 class PodDisruptionBudgetSpec(KubeModel):
-    """How many of the selected pods must stay, or may go (numbers or percentages)."""
+    """The minimum available or maximum unavailable pods, as a number or percentage."""
 
     min_available: IntOrStr | None = None
     selector: LabelSelector | None = None
@@ -20,7 +20,7 @@ class PodDisruptionBudgetSpec(KubeModel):
 
 
 class PodDisruptionBudgetStatus(KubeModel):
-    """How many pods may be disrupted now; ``disrupted_pods`` (name to time) are already counted."""
+    """The currently allowed disruptions; ``disrupted_pods`` (name to time) are already counted."""
 
     observed_generation: Int | None = None
     disrupted_pods: StrMap = Field(default_factory=dict)
@@ -32,7 +32,7 @@ class PodDisruptionBudgetStatus(KubeModel):
 
 
 class PodDisruptionBudget(KubeObject):
-    """Limits voluntary disruptions of the pods it selects."""
+    """A limit on voluntary disruptions of the selected pods."""
 
     KIND = "PodDisruptionBudget"
     API_VERSION = "policy/v1"

@@ -16,7 +16,7 @@ from ksched.objects.validation.values import check
 
 
 class PriorityClass(KubeObject):
-    """Names a priority."""
+    """A named priority."""
 
     KIND = "PriorityClass"
     API_VERSION = "scheduling.k8s.io/v1"
@@ -38,7 +38,7 @@ def _class_defaults(priority_class: PriorityClass) -> PriorityClass:
 
 
 def _class_rules(errors: FieldErrors, priority_class: PriorityClass) -> None:
-    """Values above a thousand million are the system's, as are names that begin like those of its classes."""
+    """Validate a PriorityClass. Values above one billion and ``system-`` names are reserved."""
     value = priority_class.value or 0
     errors.within("value", value, -(2**31), 2**31 - 1)
     if priority_class.name.startswith("system-"):
@@ -84,7 +84,7 @@ SYSTEM_CLASSES: Final = {"system-cluster-critical": 2_000_000_000, "system-node-
 
 
 def priority_class(name: str | None, classes: Iterable[PriorityClass]) -> PriorityClass | None:
-    """The class that gives a pod its priority: the one it names, else the global default with the lowest value.
+    """Return the class that gives a pod its priority: the one it names, else the global default with the lowest value.
 
     None where there is no such class (upstream: plugin/pkg/admission/priority).
     """

@@ -1,4 +1,4 @@
-"""Data that pods read: ConfigMaps and Secrets (k8s.io/api/core/v1)."""
+"""ConfigMaps, Secrets and ServiceAccounts (k8s.io/api/core/v1)."""
 
 import base64
 import json
@@ -15,12 +15,12 @@ from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.values import check
 
 _MAX_BYTES: Final = 1024 * 1024
-"""Of all values together."""
+"""The size limit for all values together."""
 _SEALED: Final = "field is immutable when `immutable` is set"
 
 
 class ConfigMap(KubeObject):
-    """Named texts; ``binary_data`` in base64."""
+    """Configuration as key-value pairs; ``binary_data`` is base64."""
 
     KIND = "ConfigMap"
     API_VERSION = "v1"
@@ -46,13 +46,13 @@ def _config_map_rules(errors: FieldErrors, config_map: ConfigMap) -> None:
 
 
 def _config_map_update_rules(errors: FieldErrors, new: ConfigMap, old: ConfigMap) -> None:
-    _sealed_rules(errors, new, old)
+    _immutable_rules(errors, new, old)
     if old.immutable and new.binary_data != old.binary_data:
         errors.forbidden("binaryData", _SEALED)
 
 
-def _sealed_rules(errors: FieldErrors, new: "ConfigMap | Secret", old: "ConfigMap | Secret") -> None:
-    """What is ``immutable`` keeps its data, and stays immutable."""
+def _immutable_rules(errors: FieldErrors, new: "ConfigMap | Secret", old: "ConfigMap | Secret") -> None:
+    """Forbid changes to the data or the ``immutable`` flag of an immutable object."""
     if old.immutable:
         if not new.immutable:
             errors.forbidden("immutable", _SEALED)
@@ -108,7 +108,7 @@ def _secret_rules(errors: FieldErrors, secret: Secret) -> None:
 
 
 def _check_type(errors: FieldErrors, secret: Secret, data: dict[str, bytes]) -> None:
-    """Every type asks for keys of its own."""
+    """Check the keys that the Secret's type requires."""
     json_key = _JSON_KEYS.get(secret.type or "")
     if json_key is not None:
         _check_json(errors, json_key, data.get(json_key))
@@ -136,11 +136,11 @@ def _check_json(errors: FieldErrors, key: str, value: bytes | None) -> None:
     try:
         json.loads(value)
     except ValueError:
-        errors.invalid(path, "<secret contents redacted>", _go_complaint(value))
+        errors.invalid(path, "<secret contents redacted>", _go_json_error(value))
 
 
-def _go_complaint(value: bytes) -> str:
-    """What Go's JSON parser says of the first letter it cannot take."""
+def _go_json_error(value: bytes) -> str:
+    """Return the error of Go's JSON parser for the first invalid character."""
     text = value.decode("utf-8", "replace").lstrip()
     if not text or text[0] in '{["':
         return "unexpected end of JSON input"
@@ -156,7 +156,7 @@ SECRET = Kind(
     defaults=_secret_defaults,
     rules=_secret_rules,
     immutable=("type",),
-    update_rules=_sealed_rules,
+    update_rules=_immutable_rules,
     update_order=(METADATA_CHANGE, CHANGE, METADATA, RULES),
     subresources=(),
     fields={"type": lambda secret: secret.type},
@@ -164,9 +164,8 @@ SECRET = Kind(
 )
 
 
-# Service accounts (k8s.io/api/core/v1).
 class ServiceAccount(KubeObject):
-    """Who the processes of a pod are to the api-server."""
+    """The identity of a pod's processes in the API."""
 
     KIND = "ServiceAccount"
     API_VERSION = "v1"
@@ -179,7 +178,7 @@ class ServiceAccount(KubeObject):
 
 
 def _with_names_of_secrets(account: ServiceAccount, _: ServiceAccount | None = None) -> ServiceAccount:
-    """The account with nothing but the names of its secrets."""
+    """Reduce the account's secret references to their names."""
     kept = tuple(ObjectReference(name=secret.name) for secret in account.secrets)
     return account if kept == account.secrets else account.replaced(secrets=kept)
 

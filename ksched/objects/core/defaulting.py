@@ -46,25 +46,25 @@ _R = TypeVar("_R", "ResourceRequirements", VolumeResourceRequirements)
 
 
 def filled(model: _M, **defaults: Any) -> _M:
-    """``model`` with ``defaults`` where it has None (or an empty list); the same model when nothing is missing."""
+    """Fill unset or empty fields from ``defaults``. Return ``model`` itself if none is missing."""
     missing = {name: value for name, value in defaults.items() if getattr(model, name) in (None, (), "")}
     return model.replaced(**missing) if missing else model
 
 
 def having(model: _M, **values: Any) -> _M:
-    """``model`` with the values that are other objects than its own; the same model when all are its own."""
+    """Replace the given fields. Return ``model`` itself if all values are identical to its own."""
     changed = {name: value for name, value in values.items() if getattr(model, name) is not value}
     return model.replaced(**changed) if changed else model
 
 
 def each(items: tuple[_E, ...], rule: Callable[[_E], _E]) -> tuple[_E, ...]:
-    """``items`` after ``rule``; the same tuple when the rule changed none."""
+    """Apply ``rule`` to each item. Return the same tuple if none changed."""
     new = tuple(rule(item) for item in items)
     return new if any(a is not b for a, b in zip(items, new, strict=True)) else items
 
 
 def rounded(resources: dict[str, Quantity]) -> dict[str, Quantity]:
-    """A resource list rounded up to thousandths; the same dict when it is already."""
+    """Round a resource list up to milli-units. Return the same dict if nothing changed."""
     new = {name: quantity.rounded_up_to_milli() for name, quantity in resources.items()}
     return new if any(new[name] is not resources[name] for name in new) else resources
 
@@ -74,7 +74,7 @@ _pod_specs: IdentityCache[PodSpec, PodSpec] = IdentityCache()
 
 
 def default_pod_spec(spec: PodSpec) -> PodSpec:
-    """The spec of a pod with its defaults; cached by identity."""
+    """Return the spec of a pod with its defaults; cached by identity."""
     known = _pod_specs.get(spec)
     if known is None:
         known = _pod_specs.put(spec, _pod_spec(default_template_spec(spec)))
@@ -83,9 +83,9 @@ def default_pod_spec(spec: PodSpec) -> PodSpec:
 
 
 def default_template_spec(spec: PodSpec) -> PodSpec:
-    """The spec of a pod template with its defaults; cached by identity.
+    """Default the spec of a pod template, cached by identity.
 
-    Requests are not taken from limits, nor host ports from container ports, before a pod is made of the template.
+    Requests from limits and host ports from container ports are defaulted only when a pod is created.
     """
     known = _template_specs.get(spec)
     if known is None:
@@ -95,7 +95,7 @@ def default_template_spec(spec: PodSpec) -> PodSpec:
 
 
 def default_template(template: PodTemplateSpec) -> PodTemplateSpec:
-    """A pod template with its defaults."""
+    """Return a pod template with its defaults."""
     return having(template, spec=default_template_spec(template.spec))
 
 
@@ -112,10 +112,10 @@ def _pod_spec(spec: PodSpec) -> PodSpec:
 
 
 def _resources_of_pod(spec: PodSpec, resources: ResourceRequirements) -> ResourceRequirements:
-    """What the whole pod may take and requests.
+    """Default the pod-level resources.
 
-    Its limit for huge pages is that of its containers. It requests the cpu and memory that its containers request if
-    one does, else what its limits are.
+    The huge page limit comes from the containers. CPU and memory requests come from the containers if any sets them,
+    otherwise from the pod's limits.
     """
     requests = dict(resources.requests)
     huge_pages = {
@@ -213,10 +213,7 @@ _IMAGE: Final = re.compile(
 
 @lru_cache(maxsize=1024)
 def image_pull_policy(image: str) -> str:
-    """Always for the tag ``latest`` (also when there is neither tag nor digest), else IfNotPresent.
-
-    Also for a text that names no image.
-    """
+    """Return Always for ``latest`` or an image without tag and digest; otherwise, or if invalid, IfNotPresent."""
     reference = _IMAGE.fullmatch(image)
     if reference is None:
         return "IfNotPresent"
@@ -228,7 +225,7 @@ def _probe(probe: Probe) -> Probe:
     probe = having(probe, http_get=probe.http_get and filled(probe.http_get, path="/", scheme="HTTP"))
     if probe.grpc is not None and probe.grpc.service is None:
         probe = probe.replaced(grpc=probe.grpc.replaced(service=""))
-    # Zero counts as missing: these are no pointers upstream.
+    # Zero counts as unset, because these fields are not pointers upstream.
     defaults = {"timeout_seconds": 1, "period_seconds": 10, "success_threshold": 1, "failure_threshold": 3}
     missing = {name: value for name, value in defaults.items() if not getattr(probe, name)}
     return probe.replaced(**missing) if missing else probe
@@ -258,12 +255,12 @@ def _image(source: ImageVolumeSource) -> ImageVolumeSource:
 
 
 def default_rbd(source: RBDVolumeSource) -> RBDVolumeSource:
-    """A Ceph block device with its defaults."""
+    """Return a Ceph block device with its defaults."""
     return filled(source, pool="rbd", user="admin", keyring="/etc/ceph/keyring")
 
 
 def default_azure_disk(source: AzureDiskVolumeSource) -> AzureDiskVolumeSource:
-    """An Azure disk with its defaults."""
+    """Return an Azure disk with its defaults."""
     return filled(source, caching_mode="ReadWrite", kind="Shared", fs_type="ext4", read_only=False)
 
 
@@ -275,6 +272,6 @@ def _ephemeral(source: EphemeralVolumeSource) -> EphemeralVolumeSource:
 
 
 def default_claim_spec(spec: PersistentVolumeClaimSpec) -> PersistentVolumeClaimSpec:
-    """The spec of a claim with its defaults."""
+    """Return the spec of a claim with its defaults."""
     resources = spec.resources and _rounded_requirements(spec.resources)
     return filled(having(spec, resources=resources), volume_mode="Filesystem")

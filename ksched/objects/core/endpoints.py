@@ -37,7 +37,7 @@ class EndpointSubset(KubeModel):
 
 
 class Endpoints(KubeObject):
-    """Where the service of the same name leads."""
+    """The backends of the Service with the same name."""
 
     KIND = "Endpoints"
     API_VERSION = "v1"

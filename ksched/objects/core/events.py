@@ -15,14 +15,14 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE
 
 
 class EventSource(KubeModel):
-    """Which program reports, and from which node."""
+    """The reporting component and its node."""
 
     component: Str | None = None
     host: Str | None = None
 
 
 class EventSeries(KubeModel):
-    """How often it has happened since ``event_time``."""
+    """The repetitions of an event since ``event_time``."""
 
     count: Int | None = None
     last_observed_time: Str | None = None
@@ -56,7 +56,7 @@ _MISMATCH: Final = "does not match event.namespace"
 
 
 def _event_rules(errors: FieldErrors, event: Event) -> None:
-    """Events with an ``event_time`` are of the newer sort, of which more is asked."""
+    """Validate an event. Those with ``event_time`` follow the stricter rules of the newer API."""
     involved = event.involved_object.namespace or ""
     own = event.namespace
     if not event.event_time:

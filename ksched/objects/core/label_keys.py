@@ -26,7 +26,7 @@ _Rules = TypeVar("_Rules", PodAffinity, PodAntiAffinity)
 
 
 def merge_label_keys(pod: Pod, *, affinity: bool = True, spread: bool = True) -> Pod:
-    """``pod`` with the label keys of its affinity terms and spread constraints merged into their selectors."""
+    """Return ``pod`` with the label keys of its affinity terms and spread constraints merged into their selectors."""
     labels, spec = pod.metadata.labels, pod.spec
     constraints = spec.topology_spread_constraints
     if spread and constraints:
@@ -38,7 +38,7 @@ def merge_label_keys(pod: Pod, *, affinity: bool = True, spread: bool = True) ->
 
 
 def label_keys(spec: PodSpec, *, affinity: bool = True, spread: bool = True) -> tuple[str, ...]:
-    """The labels of a pod with this spec that :func:`merge_label_keys` reads; most specs name none."""
+    """Return the labels of a pod with this spec that :func:`merge_label_keys` reads; most specs name none."""
     keys = [key for constraint in spec.topology_spread_constraints for key in constraint.match_label_keys if spread]
     if affinity and spec.affinity is not None:
         for rules in (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity):
@@ -91,7 +91,7 @@ def _of_terms(rules: _Rules, labels: Mapping[str, str]) -> _Rules:
 def _merged(
     selector: LabelSelector | None, matching: Iterable[str], others: Iterable[str], labels: Mapping[str, str]
 ) -> LabelSelector | None:
-    """The selector with a requirement for each key the pod has; without a selector there is nothing to merge into."""
+    """Add a requirement for each key that the pod has. A missing selector stays None."""
     if selector is None:
         return None
     wanted = [

@@ -1,4 +1,4 @@
-"""What an api-server adds to new pods, and why it refuses some: LimitRange, ResourceQuota and RuntimeClass.
+"""Kinds that admission uses to default or reject pods: LimitRange, ResourceQuota and RuntimeClass.
 
 Simulated clusters have no such objects. Explanations read them where they are given.
 """
@@ -56,7 +56,7 @@ def _range_defaults(limit_range: LimitRange) -> LimitRange:
 
 
 def _item_defaults(item: LimitRangeItem) -> LimitRangeItem:
-    """For containers, what is not given follows from the rest."""
+    """Derive missing container defaults from the other values."""
     amounts = {name: rounded(getattr(item, name)) for name in _AMOUNTS}
     if item.type == "Container":
         amounts["default"] = _extended(amounts["default"], amounts["max"])
@@ -69,12 +69,12 @@ _AMOUNTS: Final = ("max", "min", "default", "default_request", "max_limit_reques
 
 
 def _extended(resources: dict[str, Quantity], others: dict[str, Quantity]) -> dict[str, Quantity]:
-    """``resources`` with those of ``others`` that it lacks; the same dict when it lacks none."""
+    """Return ``resources`` with those of ``others`` that it lacks; the same dict when it lacks none."""
     return resources if others.keys() <= resources.keys() else others | resources
 
 
 def _named(limit_range: LimitRange) -> LimitRange:
-    """This kind, alone among all, may come without a name."""
+    """Name an unnamed LimitRange after its UID. No other kind may omit its name."""
     meta = limit_range.metadata
     return limit_range if meta.name else limit_range.replaced(metadata=meta.replaced(name=meta.uid))
 
@@ -105,7 +105,7 @@ class ScopeSelector(KubeModel):
 
 
 class ResourceQuotaSpec(KubeModel):
-    """``hard``: what all objects of the namespace may take together."""
+    """The ``hard`` limits on the total usage of a namespace."""
 
     hard: ResourceList = Field(default_factory=dict)
     scopes: Many[Str] = ()
@@ -113,14 +113,14 @@ class ResourceQuotaSpec(KubeModel):
 
 
 class ResourceQuotaStatus(KubeModel):
-    """What the objects of the namespace take now."""
+    """The current usage of the namespace."""
 
     hard: ResourceList = Field(default_factory=dict)
     used: ResourceList = Field(default_factory=dict)
 
 
 class ResourceQuota(KubeObject):
-    """A limit on what a namespace takes."""
+    """A limit on the resource usage of a namespace."""
 
     KIND = "ResourceQuota"
     API_VERSION = "v1"
@@ -148,20 +148,20 @@ RESOURCE_QUOTA = Kind(
 
 
 class Overhead(KubeModel):
-    """What every pod of a class takes beside its containers."""
+    """The resources that a pod consumes in addition to its containers."""
 
     pod_fixed: ResourceList = Field(default_factory=dict)
 
 
 class RuntimeClassScheduling(KubeModel):
-    """Where the pods of a class can run."""
+    """Node constraints for the pods of a RuntimeClass."""
 
     node_selector: StrMap = Field(default_factory=dict)
     tolerations: Many[Toleration] = ()
 
 
 class RuntimeClass(KubeObject):
-    """A way to run containers."""
+    """A container runtime configuration."""
 
     KIND = "RuntimeClass"
     API_VERSION = "node.k8s.io/v1"

@@ -32,7 +32,7 @@ class NamespaceStatus(KubeModel):
 
 
 class Namespace(KubeObject):
-    """Groups names; its labels are what ``namespaceSelector`` reads."""
+    """A scope for names. ``namespaceSelector`` matches its labels."""
 
     KIND = "Namespace"
     API_VERSION = "v1"
@@ -52,7 +52,7 @@ def _namespace_defaults(namespace: Namespace) -> Namespace:
 
 
 def _new_namespace(namespace: Namespace) -> Namespace:
-    """A namespace is emptied before it goes: its finalizer waits for that."""
+    """Add the finalizer that blocks deletion until the namespace is empty."""
     finalizers = namespace.spec.finalizers
     if _FINALIZER not in finalizers:
         finalizers = (*finalizers, _FINALIZER)
@@ -61,7 +61,7 @@ def _new_namespace(namespace: Namespace) -> Namespace:
 
 
 def _keep_finalizers(new: Namespace, old: Namespace) -> Namespace:
-    """They have a subresource of their own."""
+    """Keep the old finalizers, which change only through their subresource."""
     return having(new, spec=having(new.spec, finalizers=old.spec.finalizers))
 
 

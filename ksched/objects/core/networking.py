@@ -23,7 +23,7 @@ from ksched.objects.validation.services import check_service, check_service_upda
 
 
 class ServicePort(KubeModel):
-    """A port of a service and where it leads."""
+    """A Service port and its target."""
 
     name: Str | None = None
     protocol: Str | None = None
@@ -34,7 +34,7 @@ class ServicePort(KubeModel):
 
 
 class ServiceSpec(KubeModel):
-    """Which pods a service reaches and how it is reached."""
+    """The selector, ports and exposure of a Service."""
 
     ports: Many[ServicePort] = ()
     selector: StrMap = Field(default_factory=dict)

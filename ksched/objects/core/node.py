@@ -17,7 +17,7 @@ from ksched.objects.validation.values import check
 
 
 class Taint(KubeModel):
-    """Keeps pods without a matching toleration away; effect NoSchedule, PreferNoSchedule or NoExecute."""
+    """A mark that repels pods without a matching toleration: NoSchedule, PreferNoSchedule or NoExecute."""
 
     key: Str | None = None
     value: Str | None = None
@@ -26,7 +26,7 @@ class Taint(KubeModel):
 
 
 class NodeSpec(KubeModel):
-    """What the cluster operator says about a node."""
+    """The node settings that an operator controls."""
 
     pod_cidr: Str | None = Field(default=None, alias="podCIDR")
     pod_cidrs: Many[Str] = Field(default=(), alias="podCIDRs")
@@ -75,7 +75,7 @@ class AttachedVolume(KubeModel):
 
 
 class NodeStatus(KubeModel):
-    """What the kubelet reports."""
+    """The node state that the kubelet reports."""
 
     capacity: ResourceList = Field(default_factory=dict)
     allocatable: ResourceList = Field(default_factory=dict)
@@ -131,7 +131,7 @@ def _default_status(status: NodeStatus) -> NodeStatus:
 
 
 def _explicitly_empty(status: NodeStatus) -> bool:
-    """``allocatable: {}`` was written: nothing can be allocated, which differs from a missing allocatable."""
+    """Return whether ``allocatable: {}`` is explicit. Unlike a missing field, it means no capacity."""
     return "allocatable" in status.model_fields_set and status.to_dict().get("allocatable") is not None
 
 
@@ -158,7 +158,7 @@ def _check_status(errors: FieldErrors, status: NodeStatus) -> None:
 
 
 def _check_taints(errors: FieldErrors, taints: tuple[Taint, ...]) -> None:
-    """Errors name ``metadata.taints``, as upstream's do, not ``spec.taints``."""
+    """Validate taints. As upstream, errors name ``metadata.taints`` instead of ``spec.taints``."""
     seen: set[tuple[str | None, str | None]] = set()
     for index, taint in enumerate(taints):
         path = f"metadata.taints[{index}]"
@@ -169,7 +169,7 @@ def _check_taints(errors: FieldErrors, taints: tuple[Taint, ...]) -> None:
             errors.required(f"{path}.effect")
         else:
             errors.one_of(f"{path}.effect", taint.effect, TAINT_EFFECTS)
-        # The same key may stand once per effect.
+        # A key may occur once per effect.
         if (taint.key, taint.effect) in seen:
             shown = {
                 "Key": taint.key,
@@ -201,7 +201,7 @@ def _node_update_rules(errors: FieldErrors, new: Node, old: Node) -> None:
 
 
 def _node_status_rules(errors: FieldErrors, new: Node, old: Node) -> None:
-    """What a kubelet reports again and again is the same object, and was checked before."""
+    """Validate a status update, skipping parts that are identical to the old ones."""
     status, before = new.status, old.status
     if status.capacity is not before.capacity or status.allocatable is not before.allocatable:
         check_amounts(errors, "status.capacity", status.capacity)

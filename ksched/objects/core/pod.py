@@ -26,14 +26,14 @@ from ksched.objects.wellknown import FINISHED
 
 
 class ResourceClaimReference(KubeModel):
-    """Names an entry of ``spec.resourceClaims`` a container uses."""
+    """A container's reference to an entry of ``spec.resourceClaims``."""
 
     name: Str | None = None
     request: Str | None = None
 
 
 class ResourceRequirements(KubeModel):
-    """What a container asks for (``requests``) and may use at most (``limits``)."""
+    """The resource requests and limits of a container."""
 
     limits: ResourceList = Field(default_factory=dict)
     requests: ResourceList = Field(default_factory=dict)
@@ -59,7 +59,7 @@ class EnvVar(KubeModel):
 
 
 class VolumeMount(KubeModel):
-    """Where a volume appears in a container."""
+    """The mount point of a volume in a container."""
 
     name: Str | None = None
     read_only: Bool | None = None
@@ -71,7 +71,7 @@ class VolumeMount(KubeModel):
 
 
 class VolumeDevice(KubeModel):
-    """Where a raw block volume appears in a container."""
+    """The device path of a raw block volume in a container."""
 
     name: Str | None = None
     device_path: Str | None = None
@@ -85,7 +85,7 @@ class GRPCAction(KubeModel):
 
 
 class Probe(KubeModel):
-    """How and how often a container's health is asked for."""
+    """A periodic health check of a container."""
 
     exec: ExecAction | None = None
     http_get: HTTPGetAction | None = None
@@ -100,7 +100,7 @@ class Probe(KubeModel):
 
 
 class ContainerRestartRule(KubeModel):
-    """What happens when the container ends with one of some exit codes; overrides its restart policy."""
+    """An action for certain exit codes, overriding the container's restart policy."""
 
     action: Str | None = None
     exit_codes: Any = None
@@ -143,7 +143,7 @@ class EphemeralContainer(Container):
 
 
 class Toleration(KubeModel):
-    """Lets a pod onto nodes with matching taints; see :func:`ksched.objects.core.tolerations.tolerates`."""
+    """Permission to run on nodes with matching taints; see :func:`ksched.objects.core.tolerations.tolerates`."""
 
     key: Str | None = None
     operator: Str | None = None
@@ -153,14 +153,14 @@ class Toleration(KubeModel):
 
 
 class NodeAffinity(KubeModel):
-    """Which nodes a pod requires or prefers."""
+    """A pod's required and preferred nodes."""
 
     required_during_scheduling_ignored_during_execution: NodeSelector | None = None
     preferred_during_scheduling_ignored_during_execution: Many[PreferredSchedulingTerm] = ()
 
 
 class PodAffinityTerm(KubeModel):
-    """Pods (by labels and namespaces) near which, by ``topology_key``, this pod belongs (or does not)."""
+    """A set of pods, by labels and namespaces, and the ``topology_key`` that defines co-location with them."""
 
     label_selector: LabelSelector | None = None
     namespaces: Many[Str] = ()
@@ -178,14 +178,14 @@ class WeightedPodAffinityTerm(KubeModel):
 
 
 class PodAffinity(KubeModel):
-    """Near which pods this one must or should run."""
+    """Required and preferred co-location with other pods."""
 
     required_during_scheduling_ignored_during_execution: Many[PodAffinityTerm] = ()
     preferred_during_scheduling_ignored_during_execution: Many[WeightedPodAffinityTerm] = ()
 
 
 class PodAntiAffinity(KubeModel):
-    """Away from which pods this one must or should run."""
+    """Required and preferred separation from other pods."""
 
     required_during_scheduling_ignored_during_execution: Many[PodAffinityTerm] = ()
     preferred_during_scheduling_ignored_during_execution: Many[WeightedPodAffinityTerm] = ()
@@ -200,7 +200,7 @@ class Affinity(KubeModel):
 
 
 class TopologySpreadConstraint(KubeModel):
-    """How evenly matching pods are spread over the domains of ``topology_key``."""
+    """A limit on the skew of matching pods across the domains of ``topology_key``."""
 
     max_skew: Int | None = None
     topology_key: Str | None = None
@@ -260,7 +260,7 @@ class WorkloadReference(KubeModel):
 
 
 class PodSpec(KubeModel):
-    """What is to run, and where it may."""
+    """The containers, volumes and scheduling constraints of a pod."""
 
     volumes: Many[Volume] = ()
     init_containers: Many[Container] = ()
@@ -308,20 +308,20 @@ class PodSpec(KubeModel):
 
 
 class ContainerStateWaiting(KubeModel):
-    """Why a container is not running yet."""
+    """The state of a container that is not running yet."""
 
     reason: Str | None = None
     message: Str | None = None
 
 
 class ContainerStateRunning(KubeModel):
-    """Since when a container runs."""
+    """The state of a running container."""
 
     started_at: Str | None = None
 
 
 class ContainerStateTerminated(KubeModel):
-    """How a container ended."""
+    """The state of a terminated container."""
 
     exit_code: Int | None = None
     signal: Int | None = None
@@ -341,7 +341,7 @@ class ContainerState(KubeModel):
 
 
 class ContainerStatus(KubeModel):
-    """What the kubelet reports of one container."""
+    """The container state that the kubelet reports."""
 
     name: Str | None = None
     state: ContainerState | None = None
@@ -368,7 +368,7 @@ class PodResourceClaimStatus(KubeModel):
 
 
 class PodStatus(KubeModel):
-    """What the cluster reports of a pod."""
+    """The observed state of a Pod."""
 
     phase: Str | None = None
     conditions: Many[Condition] = ()
@@ -394,7 +394,7 @@ class PodStatus(KubeModel):
 
 
 class Pod(KubeObject):
-    """The smallest thing that is scheduled."""
+    """The smallest schedulable unit."""
 
     KIND = "Pod"
     API_VERSION = "v1"
@@ -406,7 +406,7 @@ class Pod(KubeObject):
 
 
 def _grace_seconds(pod: Pod, asked: int | None) -> int:
-    """Seconds a pod gets to end; none when no kubelet has it or it has ended (podStrategy.CheckGracefulDelete)."""
+    """Return the grace period, which is 0 for an unbound or finished pod (podStrategy.CheckGracefulDelete)."""
     if not pod.spec.node_name or pod.status.phase in FINISHED:
         return 0
     period = asked if asked is not None else pod.spec.termination_grace_period_seconds
@@ -436,14 +436,14 @@ POD = Kind(
 
 
 class PodTemplateSpec(KubeModel):
-    """What a controller makes pods of."""
+    """The template from which a controller creates pods."""
 
     metadata: Struct[ObjectMeta] = Field(default_factory=ObjectMeta)
     spec: Struct[PodSpec] = Field(default_factory=PodSpec)
 
 
 class Binding(KubeObject):
-    """Puts the pod of this name onto the node ``target`` names; its annotations are merged into the pod."""
+    """The assignment of the named pod to the ``target`` node. Its annotations are merged into the pod."""
 
     KIND = "Binding"
     API_VERSION = "v1"

@@ -1,4 +1,4 @@
-"""What becomes of a Service before it is checked: what an update keeps of the old one, and what goes with its type.
+"""Preparation of Services for validation: keep allocated values and drop fields that the type does not use.
 
 Upstream: pkg/registry/core/service/strategy.go and storage/storage.go.
 """
@@ -20,22 +20,22 @@ LOCAL = "Local"
 
 
 def is_external(spec: ServiceSpec) -> bool:
-    """Whether the service can be reached from outside the cluster."""
+    """Return whether the service can be reached from outside the cluster."""
     return has_node_ports(spec) or (spec.type == CLUSTER_IP and bool(spec.external_ips))
 
 
 def has_node_ports(spec: ServiceSpec) -> bool:
-    """Whether its ports are open on every node."""
+    """Return whether its ports are open on every node."""
     return spec.type in (NODE_PORT, LOAD_BALANCER)
 
 
 def has_health_check(spec: ServiceSpec) -> bool:
-    """Whether a load balancer has to ask each node if there is an endpoint."""
+    """Return whether the load balancer must probe each node for local endpoints."""
     return spec.type == LOAD_BALANCER and spec.external_traffic_policy == LOCAL
 
 
 def prepare_service(service: Service) -> Service:
-    """A service as it is created: without a status, and an alias without a policy for traffic that it never sees."""
+    """Clear the status of a new Service, and the internal traffic policy of an ExternalName one."""
     service = without_status(service)
     if service.spec.type != EXTERNAL_NAME or service.spec.internal_traffic_policy is None:
         return service
@@ -43,9 +43,9 @@ def prepare_service(service: Service) -> Service:
 
 
 def prepare_service_update(new: Service, old: Service) -> Service:
-    """The new service with the old one's addresses and ports where it names none, and none that its type lacks."""
+    """Carry over omitted addresses and ports, and drop those that the new type does not use."""
     spec = with_allocated(new.spec, old.spec)
-    changes = _without_purpose(spec, old.spec)
+    changes = _unused_fields(spec, old.spec)
     if changes:
         spec = spec.replaced(**changes)
     if spec.type != LOAD_BALANCER and new.status.load_balancer:
@@ -54,7 +54,7 @@ def prepare_service_update(new: Service, old: Service) -> Service:
 
 
 def with_allocated(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
-    """``new`` with what was allocated for ``old``, unless it says otherwise."""
+    """Fill unset fields of ``new`` with the values allocated for ``old``."""
     changes: dict[str, Any] = {}
     if EXTERNAL_NAME not in (new.type, old.type):
         changes |= _kept_addresses(new, old)
@@ -68,7 +68,7 @@ def with_allocated(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
 
 
 def _kept_addresses(new: ServiceSpec, old: ServiceSpec) -> dict[str, Any]:
-    """``clusterIP`` is the first of ``clusterIPs``; a client may have changed one of them alone."""
+    """Keep ``clusterIP`` equal to the first of ``clusterIPs`` when a client changes only one of them."""
     ip, ips = new.cluster_ip or old.cluster_ip, new.cluster_ips
     if not ips and ip == old.cluster_ip:
         ips = old.cluster_ips
@@ -78,7 +78,7 @@ def _kept_addresses(new: ServiceSpec, old: ServiceSpec) -> dict[str, Any]:
 
 
 def _with_node_ports(new: tuple[ServicePort, ...], old: tuple[ServicePort, ...]) -> tuple[ServicePort, ...]:
-    """Ports keep their node ports by name, those that no other port has taken."""
+    """Carry over node ports by port name, unless another port now uses them."""
     taken = _node_ports(new) & _node_ports(old)
     by_name = {port.name or "": port.node_port for port in old}
     found = []
@@ -95,8 +95,8 @@ def _node_ports(ports: tuple[ServicePort, ...]) -> set[int]:
     return {port.node_port for port in ports if port.node_port}
 
 
-def _without_purpose(new: ServiceSpec, old: ServiceSpec) -> dict[str, Any]:
-    """Fields to be emptied: the old type had a use for them, the new one has none, and the client left them alone."""
+def _unused_fields(new: ServiceSpec, old: ServiceSpec) -> dict[str, Any]:
+    """Return resets for unchanged fields that the old type used and the new type does not."""
     changes: dict[str, Any] = {}
     if new.type == EXTERNAL_NAME and old.type != EXTERNAL_NAME:
         if (new.cluster_ip, new.cluster_ips) == (old.cluster_ip, old.cluster_ips):

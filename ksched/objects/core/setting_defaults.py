@@ -1,6 +1,6 @@
-"""Defaults inside the settings that objects keep as they were written (:mod:`ksched.objects.core.settings`).
+"""Defaults for settings that are stored as raw JSON (:mod:`ksched.objects.core.settings`).
 
-Each of these functions gives the same object when nothing is missing, and leaves what is malformed to the rules.
+Each function returns its argument if nothing is missing, and leaves malformed values to validation.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _HOUR: Final = 3600
 
 
 def _having(**defaults: Any) -> Default:
-    """A map with ``defaults`` where it has none."""
+    """Build a defaulter that adds missing keys to a map."""
 
     def complete(written: Any) -> Any:
         if not isinstance(written, dict):
@@ -27,7 +27,7 @@ def _having(**defaults: Any) -> Default:
 
 
 def _inside(**parts: Default) -> Default:
-    """A map with defaults in those of its parts that are there."""
+    """Build a defaulter for the existing entries of a map."""
 
     def complete(written: Any) -> Any:
         if not isinstance(written, dict):
@@ -43,7 +43,7 @@ def _inside(**parts: Default) -> Default:
 
 
 def _each(default: Default) -> Default:
-    """A list with defaults in every item."""
+    """Build a defaulter for every item of a list."""
 
     def complete(written: Any) -> Any:
         if not isinstance(written, list):
@@ -69,10 +69,10 @@ lifecycle: Final = _inside(postStart=_hook, preStop=_hook)
 host_path: Final = _having(type="")
 scale_io: Final = _having(storageMode="ThinProvisioned", fsType="xfs")
 files: Final = _mode
-"""Of a Secret or ConfigMap."""
+"""The defaulter of a Secret or ConfigMap volume."""
 downward_api: Final = _both(_files, _mode)
 projected: Final = _both(
     _inside(sources=_each(_inside(downwardAPI=_files, serviceAccountToken=_having(expirationSeconds=_HOUR)))), _mode
 )
 failure_policy: Final = _inside(rules=_each(_inside(onPodConditions=_each(_having(status="True")))))
-"""Of a Job."""
+"""The defaulter of a Job's pod failure policy."""

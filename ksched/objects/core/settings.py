@@ -45,7 +45,7 @@ class FileKeySelector(KubeModel):
 
 
 class EnvVarSource(KubeModel):
-    """Where the value of an environment variable comes from: one of these."""
+    """The source of an environment variable; exactly one field is set."""
 
     field_ref: ObjectFieldSelector | None = None
     resource_field_ref: ResourceFieldSelector | None = None
@@ -99,7 +99,7 @@ class TCPSocketAction(KubeModel):
 
 
 class LifecycleHandler(KubeModel):
-    """What a hook does: one of these."""
+    """The action of a hook; exactly one field is set."""
 
     exec: ExecAction | None = None
     http_get: HTTPGetAction | None = None
@@ -144,7 +144,7 @@ class Capabilities(KubeModel):
 
 
 class WindowsSecurityContextOptions(KubeModel):
-    """How containers run on Windows."""
+    """Windows-specific security settings."""
 
     gmsa_credential_spec_name: Str | None = None
     gmsa_credential_spec: Str | None = None
@@ -153,7 +153,7 @@ class WindowsSecurityContextOptions(KubeModel):
 
 
 class SecurityContext(KubeModel):
-    """As whom a container runs, and what it may do."""
+    """The user and privileges of a container."""
 
     capabilities: Capabilities | None = None
     privileged: Bool | None = None
@@ -177,7 +177,7 @@ class Sysctl(KubeModel):
 
 
 class PodSecurityContext(KubeModel):
-    """The same for all containers of a pod, and what concerns its volumes."""
+    """Security settings for all containers and volumes of a pod."""
 
     se_linux_options: StrMap | None = None
     windows_options: WindowsSecurityContextOptions | None = None
@@ -202,7 +202,7 @@ class PodDNSConfigOption(KubeModel):
 
 
 class PodDNSConfig(KubeModel):
-    """What the resolver's configuration holds beside the DNS policy's part."""
+    """Resolver settings in addition to those of the DNS policy."""
 
     nameservers: Many[Str] = ()
     searches: Many[Str] = ()
@@ -326,7 +326,7 @@ class FlexVolumeSource(KubeModel):
 
 
 class OnExitCodes(KubeModel):
-    """Exit codes of a container for which a rule is."""
+    """The container exit codes that a rule matches."""
 
     container_name: Str | None = None
     operator: Str | None = None
@@ -334,14 +334,14 @@ class OnExitCodes(KubeModel):
 
 
 class OnPodCondition(KubeModel):
-    """A condition of a failed pod for which a rule is."""
+    """The condition of a failed pod that a rule matches."""
 
     type: Str | None = None
     status: Str | None = None
 
 
 class PodFailurePolicyRule(KubeModel):
-    """What a failure means to the Job."""
+    """A Job's response to a pod failure."""
 
     action: Str | None = None
     on_exit_codes: OnExitCodes | None = None
@@ -349,19 +349,19 @@ class PodFailurePolicyRule(KubeModel):
 
 
 class PodFailurePolicy(KubeModel):
-    """The first rule that fits counts."""
+    """Failure rules, of which the first match applies."""
 
     rules: Many[PodFailurePolicyRule] = ()
 
 
 class SuccessPolicyRule(KubeModel):
-    """Which indexes, or how many, must have succeeded."""
+    """The indexes, or number of indexes, that must succeed."""
 
     succeeded_indexes: Str | None = None
     succeeded_count: Int | None = None
 
 
 class SuccessPolicy(KubeModel):
-    """When an Indexed Job counts as succeeded before all its pods have."""
+    """Rules that let an Indexed Job succeed before all its pods do."""
 
     rules: Many[SuccessPolicyRule] = ()

@@ -32,7 +32,7 @@ from ksched.objects.validation.storage_classes import (
 
 
 class PersistentVolumeClaimStatus(KubeModel):
-    """Pending, Bound or Lost, and what was got."""
+    """The phase (Pending, Bound or Lost) and the granted storage."""
 
     phase: Str | None = None
     access_modes: Many[Str] = ()
@@ -45,7 +45,7 @@ class PersistentVolumeClaimStatus(KubeModel):
 
 
 class PersistentVolumeClaim(KubeObject):
-    """A wish for storage, bound to one volume."""
+    """A request for storage, bound to one volume."""
 
     KIND = "PersistentVolumeClaim"
     API_VERSION = "v1"
@@ -57,7 +57,7 @@ class PersistentVolumeClaim(KubeObject):
 
 
 def default_claim(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-    """A claim with its defaults; a StatefulSet's templates get them, too."""
+    """Default a claim or a StatefulSet's claim template."""
     status = having(claim.status, capacity=rounded(claim.status.capacity))
     return having(claim, spec=default_claim_spec(claim.spec), status=filled(status, phase="Pending"))
 
@@ -72,9 +72,9 @@ def _changed_claim(new: PersistentVolumeClaim, old: PersistentVolumeClaim) -> Pe
 
 
 def _with_sources(claim: PersistentVolumeClaim, *, is_new: bool = True) -> PersistentVolumeClaim:
-    """``dataSource`` is the old name of ``dataSourceRef``: either gives the other.
+    """Synchronize ``dataSourceRef`` with its predecessor ``dataSource``.
 
-    Of a new one, what once had no meaning is dropped: other kinds under the old name, and other namespaces.
+    For a new claim, drop unsupported kinds in ``dataSource`` and references to other namespaces.
     """
     source, reference = claim.spec.data_source, claim.spec.data_source_ref
     if source is None and reference is None:
@@ -129,7 +129,7 @@ class LocalVolumeSource(KubeModel):
 
 
 class VolumeNodeAffinity(KubeModel):
-    """Which nodes can reach the volume."""
+    """The nodes that can access the volume."""
 
     required: NodeSelector | None = None
 
@@ -206,8 +206,8 @@ def _volume_defaults(volume: PersistentVolume) -> PersistentVolume:
 
 
 def _new_volume(volume: PersistentVolume) -> PersistentVolume:
-    made = volume.metadata.creation_timestamp
-    return volume.replaced(status=PersistentVolumeStatus(phase="Pending", last_phase_transition_time=made))
+    created = volume.metadata.creation_timestamp
+    return volume.replaced(status=PersistentVolumeStatus(phase="Pending", last_phase_transition_time=created))
 
 
 PERSISTENT_VOLUME = Kind(
@@ -235,7 +235,7 @@ class TopologySelectorTerm(KubeModel):
 
 
 class StorageClass(KubeObject):
-    """How volumes are made for claims, and when they are bound."""
+    """The provisioner and binding mode of a class of volumes."""
 
     KIND = "StorageClass"
     API_VERSION = "storage.k8s.io/v1"
@@ -267,7 +267,7 @@ STORAGE_CLASS = Kind(
 
 
 class VolumeNodeResources(KubeModel):
-    """How many volumes of a driver a node takes."""
+    """A node's volume limit for one driver."""
 
     count: Int | None = None
 
@@ -288,7 +288,7 @@ class CSINodeSpec(KubeModel):
 
 
 class CSINode(KubeObject):
-    """What CSI drivers say about the node of the same name."""
+    """CSI driver information for the node with the same name."""
 
     KIND = "CSINode"
     API_VERSION = "storage.k8s.io/v1"
@@ -302,7 +302,7 @@ CSI_NODE = Kind(CSINode, rules=check_csi_node, unconditional=False, subresources
 
 
 class CSIDriverSpec(KubeModel):
-    """What a CSI driver can do."""
+    """The capabilities of a CSI driver."""
 
     attach_required: Bool | None = None
     pod_info_on_mount: Bool | None = None
@@ -355,7 +355,7 @@ CSI_DRIVER = Kind(
 
 
 class CSIStorageCapacity(KubeObject):
-    """How much a driver can still make for a storage class on some nodes."""
+    """The capacity that a driver can still provision for a storage class on some nodes."""
 
     KIND = "CSIStorageCapacity"
     API_VERSION = "storage.k8s.io/v1"
@@ -393,7 +393,7 @@ class VolumeAttachmentSpec(KubeModel):
 
 
 class VolumeAttachment(KubeObject):
-    """A volume on its way to a node, on it, or on its way back."""
+    """A volume that is attaching to, attached to or detaching from a node."""
 
     KIND = "VolumeAttachment"
     API_VERSION = "storage.k8s.io/v1"

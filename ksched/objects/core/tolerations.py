@@ -1,4 +1,4 @@
-"""Whether a toleration covers a taint (k8s.io/api/core/v1/toleration.go, component-helpers scheduling/corev1)."""
+"""Matching of tolerations to taints (k8s.io/api/core/v1/toleration.go, component-helpers scheduling/corev1)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ TAINT_EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
 
 
 def tolerates(toleration: Toleration, taint: Taint) -> bool:
-    """Whether ``toleration`` covers ``taint``.
+    """Return whether ``toleration`` covers ``taint``.
 
     An empty effect covers every effect, an empty key (with Exists) every key. Operator Exists ignores the value; Equal,
     the default, compares it, where absent and "" are the same. Any other operator covers nothing.
@@ -34,7 +34,7 @@ def tolerates(toleration: Toleration, taint: Taint) -> bool:
 def find_untolerated(
     taints: Iterable[Taint], tolerations: Collection[Toleration], effects: Collection[str]
 ) -> Taint | None:
-    """The first taint with one of ``effects`` that no toleration covers; None when all are covered."""
+    """Return the first taint with one of ``effects`` that no toleration covers; None when all are covered."""
     for taint in taints:
         if taint.effect in effects and not any(tolerates(t, taint) for t in tolerations):
             return taint

@@ -13,13 +13,13 @@ from ksched.objects.machinery.selectors import LabelSelectorMatcher
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
 """Annotation of a claim: the PV controller has finished binding it."""
 BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
-"""Annotation of a volume or claim: the binding was not the user's wish, so it may be undone."""
+"""Annotation of a volume or claim: a controller chose the binding, so it may be undone."""
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
-"""Annotation of a volume: it was made for its claim, by this provisioner."""
+"""Annotation of a volume: the provisioner that created it."""
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
-"""Annotation of a claim: the node the scheduler chose, for which a volume is to be made."""
+"""Annotation of a claim: the node that the scheduler chose for provisioning."""
 STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner"
-"""Annotation of a claim: who is to make its volume."""
+"""Annotation of a claim: the provisioner that must create its volume."""
 BETA_STORAGE_PROVISIONER = "volume.beta.kubernetes.io/storage-provisioner"
 BETA_CLASS = "volume.beta.kubernetes.io/storage-class"
 
@@ -33,18 +33,18 @@ _FILESYSTEM = "Filesystem"
 
 
 def class_of(obj: PersistentVolumeClaim | PersistentVolume) -> str:
-    """The name of the storage class of a claim or volume, "" for none; the beta annotation takes precedence."""
+    """Return the name of the storage class of a claim or volume, "" for none; the beta annotation takes precedence."""
     annotation = obj.metadata.annotations.get(BETA_CLASS)
     return annotation if annotation is not None else obj.spec.storage_class_name or ""
 
 
 def fully_bound(claim: PersistentVolumeClaim) -> bool:
-    """Whether the claim has its volume and the PV controller is done with it."""
+    """Return whether the claim has its volume and the PV controller is done with it."""
     return bool(claim.spec.volume_name) and BIND_COMPLETED in claim.metadata.annotations
 
 
 def is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Whether the volume is reserved for this claim: by name, and by uid if it gives one (IsVolumeBoundToClaim)."""
+    """Return whether the volume is reserved for this claim: by name, and by uid if it gives one (IsVolumeBoundToClaim)."""
     ref = volume.spec.claim_ref
     if ref is None or (ref.namespace, ref.name) != (claim.namespace, claim.name):
         return False
@@ -52,18 +52,18 @@ def is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
 
 
 def requested(claim: PersistentVolumeClaim) -> Quantity:
-    """The size a claim asks for."""
+    """Return the requested size of a claim."""
     resources = claim.spec.resources
     return resources.requests.get(STORAGE, _NOTHING) if resources is not None else _NOTHING
 
 
 def capacity(volume: PersistentVolume) -> Quantity:
-    """The size of a volume."""
+    """Return the size of a volume."""
     return volume.spec.capacity.get(STORAGE, _NOTHING)
 
 
 def suits(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Whether a volume has the claim's size, volume mode and attributes class, and is not being deleted."""
+    """Return whether a volume has the claim's size, volume mode and attributes class, and is not being deleted."""
     modes = [mode or _FILESYSTEM for mode in (claim.spec.volume_mode, volume.spec.volume_mode)]
     attributes = [spec.volume_attributes_class_name or "" for spec in (claim.spec, volume.spec)]
     return (
@@ -75,7 +75,7 @@ def suits(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
 
 
 def may_be_taken(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """The further conditions on a volume not reserved for the claim: unbound, and of its class, modes and labels."""
+    """Return whether an unreserved volume is available and matches the claim's class, modes and selector."""
     if volume.spec.claim_ref is not None or volume.status.phase != AVAILABLE or class_of(volume) != class_of(claim):
         return False
     if not set(claim.spec.access_modes) <= set(volume.spec.access_modes):
@@ -85,7 +85,7 @@ def may_be_taken(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool
 
 
 def bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume:
-    """``volume`` with ``claim`` as the one it is for; the same object if it already is (GetBindVolumeToClaim)."""
+    """Return ``volume`` bound to ``claim``, or the same object if it already is (GetBindVolumeToClaim)."""
     ref, meta = volume.spec.claim_ref, claim.metadata
     if ref is not None and (ref.namespace, ref.name, ref.uid) == (meta.namespace, meta.name, meta.uid):
         return volume

@@ -11,7 +11,6 @@ from ksched.objects.machinery.base import Bool, Int, KubeModel, Many, ResourceLi
 from ksched.objects.machinery.meta import LabelSelector, LocalObjectReference, ObjectMeta
 
 
-# Specs of persistent volume claims: used by claims, by ephemeral volumes and by StatefulSet templates.
 class VolumeResourceRequirements(KubeModel):
     """Requested (and limited) size of a claim, under the resource ``storage``."""
 
@@ -20,7 +19,7 @@ class VolumeResourceRequirements(KubeModel):
 
 
 class PersistentVolumeClaimSpec(KubeModel):
-    """What storage is wanted. ``storage_class_name`` "" differs from None: it asks for a volume without class."""
+    """The requested storage. A ``storage_class_name`` of "", unlike None, requests a volume without a class."""
 
     access_modes: Many[Str] = ()
     selector: LabelSelector | None = None

@@ -1,4 +1,4 @@
-"""What every Kubernetes object model shares: immutability, JSON names, cheap copies, lossless output.
+"""The base of all object models: immutability, JSON names, cheap copies and lossless output.
 
 Models are pydantic models with Kubernetes' camelCase names as aliases of snake_case attributes. They validate once,
 when a manifest is read; afterwards objects are shared, never changed, and new versions are made by
@@ -25,13 +25,13 @@ from ksched.objects.machinery.quantity import Quantity
 
 
 class _NullTuple(tuple[Any, ...]):
-    """An empty list that stood as ``null`` in the manifest, so that it is written back as null."""
+    """An empty list that was ``null`` in the manifest and is written back as null."""
 
     __slots__ = ()
 
 
 class _NullDict(dict[str, Any]):
-    """An empty map that stood as ``null`` in the manifest, so that it is written back as null."""
+    """An empty map that was ``null`` in the manifest and is written back as null."""
 
     __slots__ = ()
 
@@ -74,7 +74,7 @@ def _int_or_str(value: Any) -> int | str:
 # A union would add its members' names to the path in error messages.
 IntOrStr = Annotated[int | str, PlainValidator(_int_or_str)]
 
-# A copy is made around pydantic's constructor, which validates, and its ``__setattr__``, which refuses frozen models.
+# Copies bypass pydantic's validating constructor and its ``__setattr__``, which rejects frozen models.
 _new = object.__new__
 _set_values, _set_fields_set, _set_extra, _set_private = (
     BaseModel.__dict__[name].__set__
@@ -84,7 +84,7 @@ _set_values, _set_fields_set, _set_extra, _set_private = (
 
 @lru_cache(1 << 13)
 def _fields_set(cls: type[BaseModel], before: frozenset[str], names: tuple[str, ...]) -> frozenset[str]:
-    """Which fields of a copy are set: one object for all copies alike, instead of half a kilobyte for each."""
+    """Return a shared set of a copy's set fields, which saves half a kilobyte per copy."""
     unknown = set(names) - cls.model_fields.keys()
     if unknown:
         raise TypeError(f"{cls.__name__} has no field {', '.join(sorted(unknown))}")
@@ -95,7 +95,7 @@ _FIELDS_SETS: dict[frozenset[str], frozenset[str]] = {}
 
 
 def share_fields_set(model: BaseModel) -> frozenset[str]:
-    """Replace the model's own set of the fields that are set, half a kilobyte, by one for all models alike."""
+    """Intern the model's set of set fields, which saves half a kilobyte."""
     names = frozenset(model.__pydantic_fields_set__)
     names = _FIELDS_SETS.setdefault(names, names)
     _set_fields_set(model, names)
@@ -103,7 +103,7 @@ def share_fields_set(model: BaseModel) -> frozenset[str]:
 
 
 def camel(name: str) -> str:
-    """``node_name`` -> ``nodeName``."""
+    """Convert ``node_name`` to ``nodeName``."""
     head, *rest = name.split("_")
     return head + "".join(word.capitalize() for word in rest)
 
@@ -126,7 +126,7 @@ class KubeModel(BaseModel):
     )
 
     def replaced(self, **changes: Any) -> Self:
-        """A copy in which the named attributes are as given. Validates nothing and shares everything else (1 us)."""
+        """Return a shallow copy with the given attributes replaced, without validation (1 us)."""
         cls = self.__class__
         fields_set: Any = self.__pydantic_fields_set__
         if not fields_set.issuperset(changes):
@@ -139,7 +139,7 @@ class KubeModel(BaseModel):
         return copy
 
     def to_dict(self) -> dict[str, Any]:
-        """The JSON form, camelCase, holding only what was set; quantities stand as the user wrote them."""
+        """Return the set fields as camelCase JSON. Quantities keep their original spelling."""
         out: dict[str, Any] = {}
         values = self.__dict__
         fields_set = self.__pydantic_fields_set__
@@ -159,7 +159,7 @@ class KubeModel(BaseModel):
 
 
 def jsonable(value: Any) -> Any:
-    """The JSON form of a field's value."""
+    """Return the JSON form of a field's value."""
     if isinstance(value, KubeModel):
         return value.to_dict()
     if isinstance(value, Quantity):
@@ -175,7 +175,7 @@ _JSON_NAMES: dict[type[KubeModel], tuple[tuple[str, str], ...]] = {}
 
 
 def json_names(cls: type[KubeModel]) -> tuple[tuple[str, str], ...]:
-    """(attribute, JSON name) of every declared field, in order."""
+    """Return (attribute, JSON name) of every declared field, in order."""
     names = _JSON_NAMES.get(cls)
     if names is None:
         names = tuple((name, field.alias or name) for name, field in cls.model_fields.items())
@@ -188,7 +188,7 @@ _V = TypeVar("_V")
 
 
 class IdentityCache(Generic[_K, _V]):
-    """Results for immutable shared objects, found by identity, bounded.
+    """A bounded cache keyed by the identity of immutable objects.
 
     Objects here are shared on purpose (one spec per template), so identity is the cheapest key there is. An entry
     keeps its object alive; when ``maxsize`` is reached the older half goes.
@@ -203,12 +203,12 @@ class IdentityCache(Generic[_K, _V]):
         _caches.add(self)
 
     def get(self, key: _K) -> _V | None:
-        """What was put for this very object, or None."""
+        """Return the value cached for this instance, or None."""
         entry = self.entries.get(id(key))
         return None if entry is None else entry[1]
 
     def put(self, key: _K, value: _V) -> _V:
-        """Remember ``value`` for this very object; returns it."""
+        """Cache ``value`` for this instance and return it."""
         entries = self.entries
         if len(entries) >= self._maxsize:
             for old in list(entries)[: self._maxsize // 2 + 1]:
@@ -217,7 +217,7 @@ class IdentityCache(Generic[_K, _V]):
         return value
 
     def clear(self) -> None:
-        """Forget all results, and let go of their objects."""
+        """Drop all entries and release their keys."""
         self.entries.clear()
 
     def __len__(self) -> int:
@@ -228,6 +228,6 @@ _caches: WeakSet[IdentityCache[Any, Any]] = WeakSet()
 
 
 def forget_results() -> None:
-    """Empty every :class:`IdentityCache`: for a process that is done with the objects it had so far."""
+    """Clear every :class:`IdentityCache` to release objects that are no longer needed."""
     for cache in list(_caches):
         cache.clear()

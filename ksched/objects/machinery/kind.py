@@ -20,7 +20,7 @@ FieldGetter = Callable[[Any], str | None]
 STATUS = "status"
 SCALE = "scale"
 
-# The parts of which the check of an update is made up.
+# The stages of update validation.
 METADATA: Final = "metadata"
 METADATA_CHANGE: Final = "metadata change"
 RULES: Final = "rules"
@@ -38,21 +38,21 @@ class Kind(Generic[K]):
 
     model: type[K]
     defaults: Callable[[K], K] | None = None
-    """Fills in what was left out. Must be idempotent, and give the same object when nothing is missing."""
+    """The defaulter. It must be idempotent and return the same object when nothing is missing."""
     name_rule: Callable[[str], names.Problems | None] = names.dns_subdomain
-    """What is wrong with a name; None: nothing."""
+    """Returns the problems of a name, or None if it is valid."""
     strict_finalizers: bool = True
     """Whether a finalizer without a domain must be one of Kubernetes' own."""
     rules: Callable[[FieldErrors, K], None] | None = None
-    """Adds the violated rules of a defaulted object, its metadata apart."""
+    """Validates a defaulted object, except for its metadata."""
     immutable: tuple[str, ...] = ()
     """Attributes (``spec.selector``) that no update may change."""
     update_rules: Callable[[FieldErrors, K, K], None] | None = None
-    """Adds the violated rules of an update, given the new object and the old one."""
+    """Validates an update, given the new and the old object."""
     update_order: tuple[str, ...] = (METADATA, RULES, METADATA_CHANGE, CHANGE)
-    """In which order, and whether at all, an update is checked for ``rules`` and the rest (ValidateUpdate)."""
+    """The validation stages of an update, in order (ValidateUpdate)."""
     status_rules: Callable[[FieldErrors, K, K], None] | None = None
-    """The same for an update of the status."""
+    """Validates a status update."""
 
     stored: bool = True
     """False: the object is a request, not something to be read back."""
@@ -68,11 +68,11 @@ class Kind(Generic[K]):
     generation: tuple[str, ...] = ()
     """Attributes whose change raises ``metadata.generation``; a kind without any has no generation."""
     orphans_dependents: bool = False
-    """What an object owns stays when it is deleted without a word about that."""
+    """Whether deletion orphans dependents by default."""
     grace_seconds: Callable[[K, int | None], int] | None = None
-    """Deletion is graceful: how many seconds an object gets, given those asked for. None: it goes at once."""
+    """Computes the grace period from the requested one. None means immediate deletion."""
     fields: Mapping[str, FieldGetter] = field(default_factory=dict)
-    """What field selectors may name beside ``metadata.name`` and ``metadata.namespace``."""
+    """Selectable fields besides ``metadata.name`` and ``metadata.namespace``."""
     index_field: str | None = None
     """One of ``fields`` by which the watch cache finds objects and watches instead of testing each."""
 
@@ -89,17 +89,17 @@ class Kind(Generic[K]):
 
     @property
     def name(self) -> str:
-        """``Deployment``."""
+        """The kind's name: ``Deployment``."""
         return self.model.KIND
 
     @property
     def qualified_name(self) -> str:
-        """With its group: ``Deployment.apps``."""
+        """The name with its group: ``Deployment.apps``."""
         group = self.model.API_VERSION.rpartition("/")[0]
         return f"{self.name}.{group}" if group else self.name
 
     def changed(self, attributes: tuple[str, ...], old: K, new: K) -> dict[str, Any]:
-        """The new values of those ``attributes`` in which two objects differ, by their JSON paths."""
+        """Return the new values of those ``attributes`` in which two objects differ, by their JSON paths."""
         return {
             ".".join(map(camel, attribute.split("."))): attrgetter(attribute)(new)
             for attribute in attributes
@@ -108,7 +108,7 @@ class Kind(Generic[K]):
 
 
 def without_status(obj: K) -> K:
-    """``obj`` as created by a user: the status of such a kind is its controller's alone."""
+    """Clear the status of a new object, since only its controller may set it."""
     empty = _EMPTY_STATUS.get(type(obj))
     if empty is None:
         empty = _EMPTY_STATUS[type(obj)] = type(obj)().status  # type: ignore[attr-defined]

@@ -9,7 +9,7 @@ from ksched.objects.machinery.base import Bool, Int, KubeModel, Many, Str, StrMa
 
 
 class OwnerReference(KubeModel):
-    """Which object owns this one; the one with ``controller`` true manages it."""
+    """A reference to an owner. The owner with ``controller`` set manages the object."""
 
     api_version: Str | None = None
     kind: Str | None = None
@@ -89,11 +89,11 @@ class KubeObject(KubeModel):
         return f"{meta.namespace or 'default'}/{name}" if self.NAMESPACED else name
 
     def at_revision(self, revision: int) -> Self:
-        """The object as it is stored at ``revision``, which becomes its resourceVersion."""
+        """Return a copy whose resourceVersion is ``revision``."""
         return self.replaced(metadata=self.metadata.replaced(resource_version=str(revision)))
 
     def to_dict(self) -> dict[str, Any]:
-        """As :meth:`KubeModel.to_dict`, and always with apiVersion and kind first."""
+        """Return :meth:`KubeModel.to_dict` with apiVersion and kind first."""
         return {"apiVersion": self.API_VERSION, "kind": self.KIND, **super().to_dict()}
 
 
@@ -127,12 +127,12 @@ class Condition(KubeModel):
 
 
 def condition_of(conditions: Iterable[Condition], kind: str) -> Condition | None:
-    """The condition of type ``kind``, if there is one."""
+    """Return the condition of type ``kind``, if there is one."""
     return next((condition for condition in conditions if condition.type == kind), None)
 
 
 def with_condition(conditions: Iterable[Condition], new: Condition) -> tuple[Condition, ...]:
-    """``conditions`` with ``new`` at the end, in place of the one of its type."""
+    """Append ``new`` to ``conditions``, removing any condition of the same type."""
     return (*(condition for condition in conditions if condition.type != new.type), new)
 
 

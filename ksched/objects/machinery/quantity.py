@@ -64,7 +64,7 @@ class Quantity:
 
     @classmethod
     def parse(cls, source: str | int | float | Quantity) -> Quantity:
-        """The quantity written as ``source``; ValueError with a message for the user when it is none."""
+        """Parse a quantity. Raise ValueError with a user-facing message if malformed."""
         if isinstance(source, str):
             return _parse_text(source)
         if isinstance(source, Quantity):
@@ -78,24 +78,24 @@ class Quantity:
 
     @classmethod
     def of(cls, value: int, *, format: str = DECIMAL_SI) -> Quantity:
-        """The whole number ``value``, written canonically (``of(2**30, format=BINARY_SI)`` is ``1Gi``)."""
+        """Create a canonical quantity from an integer: ``of(2**30, format=BINARY_SI)`` is ``1Gi``."""
         return cls(value * _NANO, None, format)
 
     @classmethod
     def of_milli(cls, milli: int) -> Quantity:
-        """``milli`` thousandths, written canonically (``of_milli(1500)`` is ``1500m``)."""
+        """Create a canonical quantity from milli-units: ``of_milli(1500)`` is ``1500m``."""
         return cls(milli * _MILLI_IN_NANO)
 
     def value(self) -> int:
-        """The value rounded up (away from zero) to a whole number, within int64."""
+        """Return the value rounded up (away from zero) to a whole number, within int64."""
         return _scaled(self.nano, _NANO)
 
     def milli_value(self) -> int:
-        """The value in thousandths, rounded up (away from zero), within int64."""
+        """Return the value in thousandths, rounded up (away from zero), within int64."""
         return _scaled(self.nano, _MILLI_IN_NANO)
 
     def rounded_up_to_milli(self) -> Quantity:
-        """This quantity when it is a whole number of thousandths, else the next one away from zero.
+        """Return this quantity when it is a whole number of thousandths, else the next one away from zero.
 
         The api-server does this to every entry of a resource list (``RoundUp(Milli)`` in
         SetDefaults_ResourceList in pkg/apis/core/v1/defaults.go).
@@ -105,7 +105,7 @@ class Quantity:
         return Quantity(_divide_away(self.nano, _MILLI_IN_NANO) * _MILLI_IN_NANO, None, self.format)
 
     def canonical(self) -> str:
-        """The text kubectl would print: no fraction digits, the largest suffix that loses nothing."""
+        """Return the text kubectl would print: no fraction digits, the largest suffix that loses nothing."""
         return _canonical(self.nano, self.format)
 
     def __str__(self) -> str:
@@ -190,7 +190,7 @@ def _parse_text(text: str) -> Quantity:
 
 
 def _interpret(text: str, suffix: str) -> tuple[int, int, str]:
-    """(base, exponent, format) of a suffix."""
+    """Return (base, exponent, format) of a suffix."""
     if suffix in _DECIMAL_SUFFIXES:
         return 10, _DECIMAL_SUFFIXES[suffix], DECIMAL_SI
     if suffix in _BINARY_SUFFIXES:
@@ -198,7 +198,7 @@ def _interpret(text: str, suffix: str) -> tuple[int, int, str]:
     exponent = _EXPONENT.fullmatch(suffix)
     if exponent is not None:
         digits = exponent[2].lstrip("0") or "0"
-        # One digit more than the limit is as far beyond it as a thousand.
+        # One extra digit is enough to exceed the limit.
         magnitude = int(digits) if len(digits) <= 6 else 10**6
         return 10, -magnitude if exponent[1] == "-" else magnitude, DECIMAL_EXPONENT
     known = ", ".join([*(s for s in _DECIMAL_SUFFIXES if s), *_BINARY_SUFFIXES])
@@ -206,7 +206,7 @@ def _interpret(text: str, suffix: str) -> tuple[int, int, str]:
 
 
 def _decimal_nano(text: str, digits: int, exponent: int) -> int:
-    """``digits * 10**exponent`` rounded up to a whole number, without ever computing an enormous power."""
+    """Round ``digits * 10**exponent`` up to an integer without computing a huge power."""
     if digits == 0:
         return 0
     if exponent > _EXPONENT_LIMIT:

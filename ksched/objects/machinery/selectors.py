@@ -55,7 +55,7 @@ class PreferredSchedulingTerm(KubeModel):
 
 
 def requirement_matches(op: str | None, values: Sequence[str], value: str | None) -> bool:
-    """Whether one requirement holds for a label value; ``value`` None means that the label is absent.
+    """Return whether one requirement holds for a label value; ``value`` None means that the label is absent.
 
     Gt and Lt compare integers (decimal int64 with optional sign, ``"007"`` is 7) and fail on anything else. An
     operator that is none fails.
@@ -83,7 +83,7 @@ def _compares(greater: bool, values: Sequence[str], value: str | None) -> bool:
 
 
 def label_integer(text: str) -> int | None:
-    """The int64 a label value stands for, as Go's ParseInt(base 10) reads it; None when it stands for none."""
+    """Parse a label value like Go's base-10 ParseInt; return None if it is not an int64."""
     if len(text) > 63 or not _INTEGER.fullmatch(text):
         return None
     number = int(text)
@@ -91,7 +91,7 @@ def label_integer(text: str) -> int | None:
 
 
 def term_matches(term: NodeSelectorTerm, labels: Mapping[str, str], node_name: str) -> bool:
-    """Whether a node with these labels and this name satisfies every requirement of ``term``."""
+    """Return whether a node with these labels and this name satisfies every requirement of ``term``."""
     if not term.match_expressions and not term.match_fields:
         return False
     for r in term.match_expressions:
@@ -101,14 +101,14 @@ def term_matches(term: NodeSelectorTerm, labels: Mapping[str, str], node_name: s
 
 
 def field_matches(requirement: NodeSelectorRequirement, node_name: str) -> bool:
-    """Whether a ``matchFields`` requirement holds. ``metadata.name`` with In or NotIn and one value is all there is."""
+    """Evaluate a ``matchFields`` requirement. Only ``metadata.name`` with In or NotIn and one value can match."""
     if requirement.key != METADATA_NAME or requirement.operator not in (IN, NOT_IN) or len(requirement.values) != 1:
         return False
     return (requirement.values[0] == node_name) == (requirement.operator == IN)
 
 
 def node_selector_matches(selector: NodeSelector, labels: Mapping[str, str], node_name: str) -> bool:
-    """Whether any term of ``selector`` matches the node; no terms match nothing."""
+    """Return whether any term of ``selector`` matches the node; no terms match nothing."""
     return any(term_matches(term, labels, node_name) for term in selector.node_selector_terms)
 
 
@@ -136,7 +136,7 @@ class LabelSelectorMatcher:
         self.keys = tuple(sorted({key for key, _ in self._equal} | {key for key, _, _ in self._requirements}))
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether an object with these labels is selected."""
+        """Return whether an object with these labels is selected."""
         if self._nothing:
             return False
         for key, value in self._equal:
@@ -163,7 +163,7 @@ class LabelSelectorMatcher:
 
     @property
     def anchor(self) -> tuple[str, str] | None:
-        """A (key, value) that every selected object has: what to index selectors by. None where there is none."""
+        """A (key, value) pair that all selected objects have, for indexing selectors, or None."""
         if self._equal:
             return self._equal[0]
         for key, op, values in self._requirements:
@@ -172,34 +172,36 @@ class LabelSelectorMatcher:
         return None
 
     def with_labels(self, labels: Mapping[str, str]) -> "LabelSelectorMatcher":
-        """The selector that asks for ``labels`` too; one that matches nothing stays as it is."""
+        """Return a selector that also requires ``labels``. One that matches nothing is unchanged."""
         if self._nothing or not labels:
             return self
-        made = LabelSelectorMatcher(None)
-        made._nothing = False
-        made._equal = tuple(sorted({*self._equal, *labels.items()}))
-        made._requirements = self._requirements
-        made.keys = tuple(sorted({*self.keys, *labels}))
-        return made
+        combined = LabelSelectorMatcher(None)
+        combined._nothing = False
+        combined._equal = tuple(sorted({*self._equal, *labels.items()}))
+        combined._requirements = self._requirements
+        combined.keys = tuple(sorted({*self.keys, *labels}))
+        return combined
 
     def and_also(self, other: "LabelSelectorMatcher") -> "LabelSelectorMatcher":
-        """The selector that asks for what both ask; nothing if either matches nothing."""
-        made = LabelSelectorMatcher(None)
+        """Return the conjunction of two selectors."""
+        combined = LabelSelectorMatcher(None)
         if self._nothing or other._nothing:
-            return made
-        made._nothing = False
-        made._equal = tuple(sorted({*self._equal, *other._equal}))
-        made._requirements = tuple(
+            return combined
+        combined._nothing = False
+        combined._equal = tuple(sorted({*self._equal, *other._equal}))
+        combined._requirements = tuple(
             sorted({*self._requirements, *other._requirements}, key=lambda r: (r[0], r[1], sorted(r[2])))
         )
-        made.keys = tuple(sorted({*self.keys, *other.keys}))
-        return made
+        combined.keys = tuple(sorted({*self.keys, *other.keys}))
+        return combined
 
     def __str__(self) -> str:
-        """As kubectl writes selectors: "app=web,tier in (a, b)"."""
+        """Format the selector like kubectl: "app=web,tier in (a, b)"."""
         if self._nothing:
             return "<none>"
-        return ",".join([f"{key}={value}" for key, value in self._equal] + [_worded(*r) for r in self._requirements])
+        return ",".join(
+            [f"{key}={value}" for key, value in self._equal] + [_format_requirement(*r) for r in self._requirements]
+        )
 
     def _identity(self) -> tuple[object, ...]:
         return self._nothing, self._equal, self._requirements
@@ -211,7 +213,7 @@ class LabelSelectorMatcher:
         return hash(self._identity())
 
 
-def _worded(key: str, operator: str, values: frozenset[str]) -> str:
+def _format_requirement(key: str, operator: str, values: frozenset[str]) -> str:
     listed = f"({', '.join(sorted(values))})"
     return {IN: f"{key} in {listed}", NOT_IN: f"{key} notin {listed}", EXISTS: key}.get(operator, f"!{key}")
 

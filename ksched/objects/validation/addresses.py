@@ -10,7 +10,7 @@ from ksched.objects.validation.field_errors import FieldErrors
 
 
 def check_endpoint_ip(errors: FieldErrors, path: str, text: str) -> None:
-    """An address that clients can reach: none of the special ones."""
+    """Reject special addresses that clients cannot reach."""
     if (problems := _endpoint_problems(text)) is not None:
         errors.invalid(path, text, problems)
 
@@ -36,7 +36,7 @@ _LINK_LOCAL_MULTICAST = (ipaddress.ip_network("224.0.0.0/24"), ipaddress.ip_netw
 
 
 def check_network(errors: FieldErrors, path: str, text: str) -> None:
-    """A network like 10.9.8.0/24."""
+    """Validate a CIDR such as 10.9.8.0/24."""
     try:
         interface = ipaddress.ip_interface(text)
     except ValueError:

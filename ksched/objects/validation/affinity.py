@@ -40,7 +40,7 @@ _POLICIES: Final = ("Honor", "Ignore")
 
 
 def check_affinity(errors: FieldErrors, path: str, affinity: Affinity) -> None:
-    """All of ``spec.affinity``."""
+    """Validate ``spec.affinity``."""
     if affinity.node_affinity is not None:
         _check_node_affinity(errors, f"{path}.nodeAffinity", affinity.node_affinity)
     if affinity.pod_affinity is not None:
@@ -64,7 +64,7 @@ def _check_node_affinity(errors: FieldErrors, path: str, affinity: NodeAffinity)
 
 
 def check_node_selector(errors: FieldErrors, path: str, selector: NodeSelector) -> None:
-    """A node selector: at least one term."""
+    """Validate a node selector: at least one term."""
     if not selector.node_selector_terms:
         errors.required(f"{path}.nodeSelectorTerms", "must have at least one node selector term")
     for index, term in enumerate(selector.node_selector_terms):
@@ -74,7 +74,7 @@ def check_node_selector(errors: FieldErrors, path: str, selector: NodeSelector) 
 def check_node_selector_term(
     errors: FieldErrors, path: str, term: NodeSelectorTerm, *, any_values: bool = False
 ) -> None:
-    """Requirements on labels and on the field ``metadata.name``; with ``any_values`` also values no label can have."""
+    """Validate requirements on labels and ``metadata.name``. ``any_values`` permits invalid label values."""
     for index, requirement in enumerate(term.match_expressions):
         at = f"{path}.matchExpressions[{index}]"
         _check_operator(errors, at, requirement)
@@ -149,14 +149,14 @@ def _check_label_keys(
     others: tuple[str, ...],
     selector: LabelSelector | None,
 ) -> None:
-    """Labels of the pod itself that are merged into a selector, which must not name those to match."""
+    """Validate the label keys merged into a selector, which must not itself use the match keys."""
     for field, keys in (("matchLabelKeys", matching), ("mismatchLabelKeys", others)):
         if keys and selector is None:
             errors.forbidden(f"{path}.{field}", "must not be specified when labelSelector is not set")
         for index, key in enumerate(keys if selector is not None else ()):
             check(errors, f"{path}.{field}[{index}]", key, names.qualified_name)
     if selector is not None and matching:
-        # The api-server has merged the keys before it checks, so a key that stands there once is its own.
+        # The keys are merged before validation, so a single occurrence comes from the merge.
         seen = set(selector.match_labels)
         for requirement in selector.match_expressions:
             key = requirement.key or ""
@@ -175,7 +175,7 @@ def _check_label_keys(
 
 
 def check_tolerations(errors: FieldErrors, path: str, tolerations: tuple[Toleration, ...]) -> None:
-    """Keys, operators and effects of tolerations."""
+    """Validate keys, operators and effects of tolerations."""
     for index, toleration in enumerate(tolerations):
         at, operator, value = f"{path}[{index}]", toleration.operator or "", toleration.value or ""
         if toleration.key:
@@ -202,7 +202,7 @@ def check_tolerations(errors: FieldErrors, path: str, tolerations: tuple[Tolerat
 
 
 def check_spread_constraints(errors: FieldErrors, path: str, constraints: tuple[TopologySpreadConstraint, ...]) -> None:
-    """Topology spread constraints, unique by key and action."""
+    """Validate topology spread constraints, unique by key and action."""
     kinds = [(constraint.topology_key or "", constraint.when_unsatisfiable or "") for constraint in constraints]
     for index, constraint in enumerate(constraints):
         at, (key, action) = f"{path}[{index}]", kinds[index]

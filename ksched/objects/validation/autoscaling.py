@@ -23,11 +23,11 @@ _LONGEST_PERIOD: Final = 1800
 _LONGEST_WINDOW: Final = 3600
 _SOURCES: Final = ("ContainerResource", "External", "Object", "Pods", "Resource")
 _FIELDS: Final = ("object", "external", "pods", "resource", "containerResource")
-"""Where the sources of a metric stand, in the order in which upstream looks at them."""
+"""The source fields of a metric, in upstream's order."""
 
 
 def check_autoscaler(errors: FieldErrors, autoscaler: HorizontalPodAutoscaler) -> None:
-    """The spec of an autoscaler."""
+    """Validate the spec of an autoscaler."""
     spec = autoscaler.spec
     least, most = spec.min_replicas, spec.max_replicas or 0
     errors.at_least("spec.minReplicas", least, 1)
@@ -45,7 +45,7 @@ def check_autoscaler(errors: FieldErrors, autoscaler: HorizontalPodAutoscaler) -
 
 
 def check_autoscaler_status(errors: FieldErrors, new: HorizontalPodAutoscaler, old: HorizontalPodAutoscaler) -> None:
-    """The status of an autoscaler."""
+    """Validate the status of an autoscaler."""
     errors.at_least("status.currentReplicas", new.status.current_replicas, 0)
     errors.at_least("status.desiredReplicas", new.status.desired_replicas, 0)
 
@@ -64,7 +64,7 @@ def _check_reference(errors: FieldErrors, path: str, reference: CrossVersionObje
 
 
 def _check_metric(errors: FieldErrors, path: str, metric: MetricSpec) -> None:
-    """One source, and the one that ``type`` names."""
+    """Require exactly the source that ``type`` names."""
     kind = metric.type or ""
     if not kind:
         errors.required(f"{path}.type", "must specify a metric source type")

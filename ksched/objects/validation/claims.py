@@ -17,7 +17,7 @@ VOLUME_MODES: Final = ("Block", "Filesystem")
 
 
 def check_claim_template(errors: FieldErrors, path: str, template: PersistentVolumeClaimTemplate) -> None:
-    """The claim of an ephemeral volume; of its metadata only labels and annotations are used."""
+    """Validate the claim of an ephemeral volume; of its metadata only labels and annotations are used."""
     if template.metadata is not None:
         check_labels(errors, f"{path}.metadata.labels", template.metadata.labels)
         for field in template.metadata.to_dict():
@@ -31,7 +31,7 @@ def check_claim_template(errors: FieldErrors, path: str, template: PersistentVol
 
 
 def check_claim_spec(errors: FieldErrors, path: str, spec: PersistentVolumeClaimSpec) -> None:
-    """What a claim asks for."""
+    """Validate the spec of a claim."""
     if not spec.access_modes:
         errors.required(f"{path}.accessModes", "at least 1 access mode is required")
     if spec.selector is not None:
@@ -50,7 +50,7 @@ def check_claim_spec(errors: FieldErrors, path: str, spec: PersistentVolumeClaim
 
 
 def check_access_modes(errors: FieldErrors, path: str, modes: tuple[str, ...]) -> None:
-    """How a volume can be mounted, or a claim wants to mount it."""
+    """Validate the access modes of a volume or claim."""
     for mode in modes:
         errors.one_of(path, mode, _ACCESS_MODES)
     if "ReadWriteOncePod" in modes and any(mode in _ACCESS_MODES[:3] for mode in modes):

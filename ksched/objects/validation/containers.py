@@ -24,12 +24,12 @@ _PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")
 
 _RESTART_POLICIES: Final = ("Always", "Never", "OnFailure")
 _RESIZE_POLICIES: Final = ("NotRequired", "RestartContainer")
-_MOST_RESTART_RULES: Final = 20
-_MOST_EXIT_CODES: Final = 255
+_MAX_RESTART_RULES: Final = 20
+_MAX_EXIT_CODES: Final = 255
 
 
 class Surroundings(NamedTuple):
-    """What the rules of a container have to know of its pod."""
+    """The pod-level context needed to validate a container."""
 
     volumes: Mapping[str, Volume]
     claims: frozenset[str]
@@ -40,7 +40,7 @@ class Surroundings(NamedTuple):
 
 
 def all_containers(path: str, spec: PodSpec) -> Iterator[tuple[str, Container]]:
-    """Every container of a pod with its path, in the order in which upstream visits them."""
+    """Yield every container of a pod with its path, in the order in which upstream visits them."""
     for field, containers in (
         ("initContainers", spec.init_containers),
         ("containers", spec.containers),
@@ -51,7 +51,7 @@ def all_containers(path: str, spec: PodSpec) -> Iterator[tuple[str, Container]]:
 
 
 def check_containers(errors: FieldErrors, path: str, containers: tuple[Container, ...], pod: Surroundings) -> None:
-    """The regular containers; there must be one."""
+    """Validate the regular containers; there must be one."""
     if not containers:
         errors.required(path)
         return
@@ -69,7 +69,7 @@ def check_containers(errors: FieldErrors, path: str, containers: tuple[Container
 
 
 def check_init_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: Surroundings) -> None:
-    """The init containers, sidecars among them."""
+    """Validate the init containers, sidecars among them."""
     seen = {container.name or "" for container in spec.containers}
     for index, container in enumerate(spec.init_containers):
         at = f"{path}[{index}]"
@@ -89,7 +89,7 @@ def check_init_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: Su
 
 
 def _check_ends(errors: FieldErrors, path: str, container: Container) -> None:
-    """An init container that is no sidecar has no probes, no hooks and no resize policy that restarts it."""
+    """Forbid probes, hooks and restarting resize policies on a non-sidecar init container."""
     for field, value in (
         ("lifecycle", container.lifecycle),
         ("livenessProbe", container.liveness_probe),
@@ -107,7 +107,7 @@ def _check_ends(errors: FieldErrors, path: str, container: Container) -> None:
 
 
 def check_ephemeral_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: Surroundings) -> None:
-    """Containers for debugging, which can do less than others."""
+    """Validate ephemeral containers, which support fewer fields."""
     others = {container.name or "" for container in (*spec.containers, *spec.init_containers)}
     seen = set(others)
     for index, container in enumerate(spec.ephemeral_containers):
@@ -146,7 +146,7 @@ def _check_ephemeral(errors: FieldErrors, path: str, container: EphemeralContain
 
 
 def _check_container(errors: FieldErrors, path: str, container: Container, pod: Surroundings) -> None:
-    """What holds for all containers."""
+    """Apply the rules common to all containers."""
     if not container.name:
         errors.required(f"{path}.name")
     else:
@@ -167,7 +167,7 @@ def _check_container(errors: FieldErrors, path: str, container: Container, pod: 
 
 
 def check_image(errors: FieldErrors, path: str, container: Container) -> None:
-    """A rule of pods only: templates may have a placeholder for the image."""
+    """Validate the image of a pod's container. Templates may use a placeholder."""
     image = container.image or ""
     if image != image.strip():
         errors.invalid(f"{path}.image", image, "must not have leading or trailing whitespace")
@@ -192,7 +192,7 @@ def _check_ports(errors: FieldErrors, path: str, ports: tuple[ContainerPort, ...
 
 
 def _check_host_ports(errors: FieldErrors, path: str, containers: Iterable[Container]) -> None:
-    """No port of the node is taken twice."""
+    """Reject duplicate host ports."""
     taken: set[str] = set()
     for index, container in enumerate(containers):
         for position, port in enumerate(container.ports):
@@ -226,15 +226,15 @@ def _check_resize_policies(errors: FieldErrors, path: str, policies: tuple[Any, 
 
 
 def _check_restart_policy(errors: FieldErrors, path: str, container: Container) -> None:
-    """The container's own restart policy, and exceptions from it by exit code."""
+    """Validate a container's restart policy and restart rules."""
     rules = container.restart_policy_rules
     if container.restart_policy is None:
         if rules:
             errors.required(f"{path}.restartPolicy", "must specify restartPolicy when restart rules are used")
     else:
         errors.one_of(f"{path}.restartPolicy", container.restart_policy, _RESTART_POLICIES)
-    if len(rules) > _MOST_RESTART_RULES:
-        errors.too_many(f"{path}.restartPolicyRules", len(rules), _MOST_RESTART_RULES)
+    if len(rules) > _MAX_RESTART_RULES:
+        errors.too_many(f"{path}.restartPolicyRules", len(rules), _MAX_RESTART_RULES)
     for index, rule in enumerate(rules):
         at = f"{path}.restartPolicyRules[{index}]"
         if rule.action not in ("Restart", "RestartAllContainers"):
@@ -246,5 +246,5 @@ def _check_restart_policy(errors: FieldErrors, path: str, container: Container) 
         if codes is not None:
             if codes.operator not in ("In", "NotIn"):
                 errors.unsupported(f"{at}.exitCodes.operator", codes.operator or "", ("In", "NotIn"))
-            if len(codes.values) > _MOST_EXIT_CODES:
-                errors.too_many(f"{at}.exitCodes.values", len(codes.values), _MOST_EXIT_CODES)
+            if len(codes.values) > _MAX_EXIT_CODES:
+                errors.too_many(f"{at}.exitCodes.values", len(codes.values), _MAX_EXIT_CODES)

@@ -12,14 +12,14 @@ from ksched.objects.validation.values import check, read, search_domain
 if TYPE_CHECKING:
     from ksched.objects.core.pod import HostAlias, PodSpec
 
-_MOST_NAMESERVERS: Final = 3
-_MOST_SEARCHES: Final = 32
+_MAX_NAMESERVERS: Final = 3
+_MAX_SEARCHES: Final = 32
 _LONGEST_SEARCHES: Final = 2048
 _LONGEST_HOSTNAME: Final = 64
 
 
 def check_dns_config(errors: FieldErrors, path: str, written: Any, policy: str | None) -> None:
-    """The resolver's configuration."""
+    """Validate the resolver's configuration."""
     config = read(errors, path, PodDNSConfig, written)
     if config is None:
         if policy == "None" and written is None:
@@ -29,13 +29,13 @@ def check_dns_config(errors: FieldErrors, path: str, written: Any, policy: str |
         detail = "must provide at least one DNS nameserver when `dnsPolicy` is None"
         errors.required(f"{path}.nameservers", detail)
         return
-    if len(config.nameservers) > _MOST_NAMESERVERS:
-        detail = f"must not have more than {_MOST_NAMESERVERS} nameservers"
+    if len(config.nameservers) > _MAX_NAMESERVERS:
+        detail = f"must not have more than {_MAX_NAMESERVERS} nameservers"
         errors.invalid(f"{path}.nameservers", config.nameservers, detail)
     for index, server in enumerate(config.nameservers):
         check(errors, f"{path}.nameservers[{index}]", server, names.ip_address)
-    if len(config.searches) > _MOST_SEARCHES:
-        errors.invalid(f"{path}.searches", config.searches, f"must not have more than {_MOST_SEARCHES} search paths")
+    if len(config.searches) > _MAX_SEARCHES:
+        errors.invalid(f"{path}.searches", config.searches, f"must not have more than {_MAX_SEARCHES} search paths")
     if len(" ".join(config.searches)) > _LONGEST_SEARCHES:
         detail = f"must not have more than {_LONGEST_SEARCHES} characters (including spaces) in the search list"
         errors.invalid(f"{path}.searches", config.searches, detail)
@@ -48,7 +48,7 @@ def check_dns_config(errors: FieldErrors, path: str, written: Any, policy: str |
 
 
 def check_hostname_override(errors: FieldErrors, path: str, spec: PodSpec) -> None:
-    """A host name that takes the place of the one a pod would have."""
+    """Validate ``hostnameOverride``."""
     name = spec.hostname_override
     if name is None:
         return
@@ -62,7 +62,7 @@ def check_hostname_override(errors: FieldErrors, path: str, spec: PodSpec) -> No
 
 
 def check_host_aliases(errors: FieldErrors, path: str, aliases: tuple[HostAlias, ...]) -> None:
-    """Entries of the hosts file."""
+    """Validate entries of the hosts file."""
     for index, alias in enumerate(aliases):
         check(errors, f"{path}[{index}].ip", alias.ip or "", names.ip_address)
         for position, name in enumerate(alias.hostnames):

@@ -21,7 +21,7 @@ _MAX_HINTS: Final = 8
 
 
 def check_endpoint_slice(errors: FieldErrors, endpoints: EndpointSlice) -> None:
-    """A slice: its kind of addresses, its ports, and then every endpoint."""
+    """Validate the address type, ports and endpoints of a slice."""
     if not endpoints.address_type:
         errors.required("addressType")
     else:

@@ -59,7 +59,7 @@ _IN_BYTES: Final = {
 
 
 def check_variables(errors: FieldErrors, path: str, variables: tuple[EnvVar, ...]) -> None:
-    """Names and sources of variables."""
+    """Validate names and sources of variables."""
     for index, variable in enumerate(variables):
         at = f"{path}[{index}]"
         if not variable.name:
@@ -116,7 +116,7 @@ def _check_file_key(errors: FieldErrors, path: str, selector: FileKeySelector) -
 
 
 def check_field(errors: FieldErrors, path: str, selector: ObjectFieldSelector, known: Collection[str]) -> None:
-    """A field of the pod, or an entry of its labels or annotations: ``metadata.labels['app']``."""
+    """Validate a field of the pod, or an entry of its labels or annotations: ``metadata.labels['app']``."""
     field, version = selector.field_path, selector.api_version or "v1"
     if not field:
         errors.required(f"{path}.fieldPath")
@@ -141,7 +141,7 @@ def check_field(errors: FieldErrors, path: str, selector: ObjectFieldSelector, k
 def check_resource_field(
     errors: FieldErrors, path: str, selector: ResourceFieldSelector, *, needs_container: bool
 ) -> None:
-    """A request or limit of a container, divided by a unit."""
+    """Validate a request or limit of a container, divided by a unit."""
     resource = selector.resource or ""
     if needs_container and not selector.container_name:
         errors.required(f"{path}.containerName")
@@ -163,7 +163,7 @@ def _check_divisor(errors: FieldErrors, path: str, resource: str, divisor: str) 
 
 
 def check_variable_sources(errors: FieldErrors, path: str, sources: Iterable[Any]) -> None:
-    """ConfigMaps and Secrets whose keys all become variables."""
+    """Validate ConfigMaps and Secrets whose keys all become variables."""
     for index, written in enumerate(sources):
         at = f"{path}[{index}]"
         source = read(errors, at, EnvFromSource, written)

@@ -6,7 +6,7 @@ import re
 
 
 def count_indexes(text: str, completions: int) -> int:
-    """How many indexes a text names. ValueError when it is malformed, in upstream's words."""
+    """Count the indexes in a text. Raise ValueError with upstream's message if malformed."""
     total, last = 0, None
     for first, end in _intervals(text, completions):
         if last is not None and last >= first:
@@ -42,7 +42,7 @@ def _index(text: str, completions: int) -> int:
 
 
 def first_common(one: str, other: str, completions: int) -> int | None:
-    """The first index that both texts name; malformed parts are left out."""
+    """Return the first index in both texts, ignoring malformed parts."""
     found = [_readable(text, completions) for text in (one, other)]
     common = [max(a, c) for a, b in found[0] for c, d in found[1] if a <= d and c <= b]
     return min(common, default=None)

@@ -1,4 +1,4 @@
-"""Parts of pods as the api-server holds them: some of its messages show a value, or a difference, in that form.
+"""The API server's internal representation of pods, which some messages use for values and diffs.
 
 ``internal_types.json.gz`` is made of upstream's sources by ``docs/tools/write_internal_types.py``.
 """
@@ -20,12 +20,12 @@ _OF_HOST: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace",
 
 
 def internal(value: object, struct: str) -> Any:
-    """The JSON of a value of this struct, made of its form in the API: every field is there, by its Go name."""
+    """Convert an API value to the JSON of its internal struct, with all fields under their Go names."""
     return _converted(jsonable(value), struct)
 
 
 def differences(old: KubeModel, new: KubeModel, struct: str) -> str:
-    """How two values of a struct differ, as the lines of a unified diff."""
+    """Return a unified diff of two values of a struct."""
     texts = (json.dumps(internal(value, struct), indent=1, ensure_ascii=False) for value in (old, new))
     before, after = (f"{text}\n".splitlines(keepends=True) for text in texts)
     return "".join(list(unified_diff(before, after))[2:])

@@ -26,7 +26,7 @@ SUSPENDED: Final = "Suspended"
 
 
 def check_job_status(errors: FieldErrors, new: Job, old: Job) -> None:
-    """The status of ``new``, which is to replace that of ``old``."""
+    """Validate a status update."""
     status, before, spec = new.status, old.status, new.spec
     for field, count in (
         ("active", status.active),
@@ -57,7 +57,7 @@ def check_job_status(errors: FieldErrors, new: Job, old: Job) -> None:
 
 
 def _true(status: JobStatus) -> frozenset[str | None]:
-    """The conditions that hold."""
+    """Return the types of the true conditions."""
     return frozenset(condition.type for condition in status.conditions if condition.status == "True")
 
 
@@ -79,7 +79,7 @@ def _check_end(
     conditions: frozenset[str | None],
     changed: frozenset[str | None],
 ) -> None:
-    """Conditions that exclude or need each other, and the times of start and completion."""
+    """Validate the combination of conditions, and the start and completion times."""
     complete = COMPLETE in conditions
     if complete and FAILED in conditions and changed & {COMPLETE, FAILED}:
         omitted(errors, "status.conditions", "cannot set Complete=True and Failed=true conditions")
@@ -112,7 +112,7 @@ def _check_finished(
     conditions: frozenset[str | None],
     changed: frozenset[str | None],
 ) -> None:
-    """A Job that has finished has started, and has no pods left."""
+    """Require a finished Job to have a start time and no remaining pods."""
     if not conditions & {COMPLETE, FAILED}:
         return
     finished_now = (conditions ^ changed).isdisjoint((COMPLETE, FAILED))
@@ -169,7 +169,7 @@ def _check_lasting(
     conditions: frozenset[str | None],
     conditions_before: frozenset[str | None],
 ) -> None:
-    """What has been reached stays: the end, the counters, the times."""
+    """Forbid reverting terminal conditions, counters and times."""
     for condition in (FAILED, COMPLETE, FAILURE_TARGET):
         if condition in conditions_before - conditions:
             omitted(errors, "status.conditions", f"cannot disable the terminal {condition}=True condition")

@@ -1,4 +1,4 @@
-"""Rules for updates of Jobs: most of a Job stays."""
+"""Rules for Job updates. Most fields are immutable."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def check_job_update(errors: FieldErrors, new: Job, old: Job) -> None:
-    """A Job that is to replace ``old``. Upstream applies the rules of the spec a second time."""
+    """Validate a Job update. Like upstream, apply the spec rules a second time."""
     check_job(errors, new)
     spec, before = new.spec, old.spec
     _check_completions(errors, spec, before)
@@ -36,7 +36,7 @@ def check_job_update(errors: FieldErrors, new: Job, old: Job) -> None:
 
 
 def _check_completions(errors: FieldErrors, spec: JobSpec, before: JobSpec) -> None:
-    """An Indexed Job can be scaled: completions and parallelism together."""
+    """Allow completions to change only for an Indexed Job, together with parallelism."""
     completions = spec.completions
     if completions == before.completions:
         return
@@ -47,7 +47,7 @@ def _check_completions(errors: FieldErrors, spec: JobSpec, before: JobSpec) -> N
 
 
 def _check_template(errors: FieldErrors, spec: JobSpec, old: Job) -> None:
-    """Where pods run and what they request can change while the Job is suspended and has none."""
+    """Allow scheduling directives and resources to change while the Job is suspended and has no pods."""
     template, before = spec.template, old.spec.template
     suspended = any(condition.type == SUSPENDED and condition.status == "True" for condition in old.status.conditions)
     if old.spec.suspend and not old.status.active and (old.status.start_time is None or suspended):
@@ -59,7 +59,7 @@ def _check_template(errors: FieldErrors, spec: JobSpec, old: Job) -> None:
 
 
 def _with_directives(old: PodTemplateSpec, new: PodTemplateSpec) -> PodTemplateSpec:
-    """The old template with what the new one says about scheduling, and its labels and annotations."""
+    """Copy the new scheduling directives, labels and annotations into the old template."""
     spec = old.spec.replaced(
         affinity=_with_node_affinity(old.spec.affinity, new.spec.affinity),
         node_selector=new.spec.node_selector,
@@ -80,7 +80,7 @@ def _with_node_affinity(old: Affinity | None, new: Affinity | None) -> Affinity 
 
 
 def _with_resources(old: PodTemplateSpec, new: PodTemplateSpec) -> PodTemplateSpec:
-    """The old template with the resources of the new one's containers."""
+    """Copy the new container resources into the old template."""
 
     def merged(before: tuple[Container, ...], after: tuple[Container, ...]) -> tuple[Container, ...]:
         if len(before) != len(after):

@@ -27,13 +27,13 @@ if TYPE_CHECKING:
 
 INDEXED: Final = "Indexed"
 
-_MOST_INDEXES: Final = 100_000
+_MAX_INDEXES: Final = 100_000
 """Parallelism and failed indexes of an Indexed Job, whose status names its indexes."""
-_MOST_WITH_MANY_INDEXES: Final = 10_000
-"""The same when the Job has more than ``_MOST_INDEXES`` of them and limits failures by index."""
+_MAX_WITH_MANY_INDEXES: Final = 10_000
+"""The same when the Job has more than ``_MAX_INDEXES`` of them and limits failures by index."""
 _LONGEST_MANAGER: Final = 63
-_MOST_RULES: Final = 20
-_MOST_EXIT_CODES: Final = 255
+_MAX_RULES: Final = 20
+_MAX_EXIT_CODES: Final = 255
 _LONGEST_INDEXES: Final = 64 * 1024
 _ACTIONS: Final = ("Count", "FailIndex", "FailJob", "Ignore")
 _CONDITION_STATUS: Final = ("False", "True", "Unknown")
@@ -44,7 +44,7 @@ _PATH_OF_DOMAIN: Final = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 
 
 def check_job(errors: FieldErrors, job: Job) -> None:
-    """A Job whose selector has been generated, unless it is the user's own."""
+    """Validate a Job after selector generation."""
     spec = job.spec
     check_job_spec(errors, "spec", spec)
     if spec.selector is None:
@@ -57,7 +57,7 @@ def check_job(errors: FieldErrors, job: Job) -> None:
 
 
 def check_generated(errors: FieldErrors, job: Job, labels: dict[str, str | None]) -> None:
-    """The pods of a Job have ``labels`` by which it finds them, and its selector agrees."""
+    """Require the generated ``labels`` in the Job's template and selector."""
     there = job.spec.template.metadata.labels
     for key, value in labels.items():
         if there.get(key) != value:
@@ -68,7 +68,7 @@ def check_generated(errors: FieldErrors, job: Job, labels: dict[str, str | None]
 
 
 def check_hostnames(errors: FieldErrors, job: Job) -> None:
-    """The pods of an Indexed Job are named by index, too."""
+    """Check that an Indexed Job's host names remain valid with the index appended."""
     spec = job.spec
     if spec.completion_mode == INDEXED and (spec.completions or 0) > 0:
         last = f"{job.name}-{(spec.completions or 0) - 1}"
@@ -78,7 +78,7 @@ def check_hostnames(errors: FieldErrors, job: Job) -> None:
 
 
 def check_job_spec(errors: FieldErrors, path: str, spec: JobSpec) -> None:
-    """The spec of a Job, or of what a CronJob makes Jobs of; the selector apart."""
+    """Validate the spec of a Job or Job template, except for the selector."""
     for field, count in (
         ("parallelism", spec.parallelism),
         ("completions", spec.completions),
@@ -112,7 +112,7 @@ def check_job_spec(errors: FieldErrors, path: str, spec: JobSpec) -> None:
 
 
 def _check_manager(errors: FieldErrors, path: str, manager: str) -> None:
-    """The controller of the Job: ``example.com/name``."""
+    """Validate ``managedBy``, which has the form ``example.com/name``."""
     domain, _, rest = manager.partition("/")
     if not manager:
         errors.required(path)
@@ -130,24 +130,24 @@ def _check_indexed(errors: FieldErrors, path: str, spec: JobSpec) -> None:
     completions, parallelism, failed = spec.completions, spec.parallelism or 0, spec.max_failed_indexes
     if completions is None:
         errors.required(f"{path}.completions", f"when completion mode is {INDEXED}")
-    if parallelism > _MOST_INDEXES:
-        detail = f"must be less than or equal to {_MOST_INDEXES} when completion mode is {INDEXED}"
+    if parallelism > _MAX_INDEXES:
+        detail = f"must be less than or equal to {_MAX_INDEXES} when completion mode is {INDEXED}"
         errors.invalid(f"{path}.parallelism", parallelism, detail)
     if completions is not None and failed is not None and failed > completions:
         errors.invalid(f"{path}.maxFailedIndexes", failed, "must be less than or equal to completions")
-    if failed is not None and failed > _MOST_INDEXES:
-        errors.invalid(f"{path}.maxFailedIndexes", failed, f"must be less than or equal to {_MOST_INDEXES}")
-    if (completions or 0) <= _MOST_INDEXES or spec.backoff_limit_per_index is None:
+    if failed is not None and failed > _MAX_INDEXES:
+        errors.invalid(f"{path}.maxFailedIndexes", failed, f"must be less than or equal to {_MAX_INDEXES}")
+    if (completions or 0) <= _MAX_INDEXES or spec.backoff_limit_per_index is None:
         return
     if failed is None:
-        detail = f"must be specified when completions is above {_MOST_INDEXES}"
+        detail = f"must be specified when completions is above {_MAX_INDEXES}"
         errors.required(f"{path}.maxFailedIndexes", detail)
     detail = (
-        f"must be less than or equal to {_MOST_WITH_MANY_INDEXES} when completions are above {_MOST_INDEXES} and used "
+        f"must be less than or equal to {_MAX_WITH_MANY_INDEXES} when completions are above {_MAX_INDEXES} and used "
         "with backoff limit per index"
     )
     for field, count in (("parallelism", parallelism), ("maxFailedIndexes", failed)):
-        if count is not None and count > _MOST_WITH_MANY_INDEXES:
+        if count is not None and count > _MAX_WITH_MANY_INDEXES:
             errors.invalid(f"{path}.{field}", count, detail)
 
 
@@ -165,7 +165,7 @@ def _check_restart_policy(errors: FieldErrors, path: str, spec: JobSpec) -> None
 
 
 def check_cron_job(errors: FieldErrors, cron_job: CronJob) -> None:
-    """A CronJob, and what it makes Jobs of."""
+    """Validate a CronJob and its Job template."""
     spec = cron_job.spec
     if not spec.schedule:
         errors.required("spec.schedule")
@@ -213,7 +213,7 @@ def _check_time_zone(errors: FieldErrors, path: str, name: str) -> None:
 
 
 def _check_policies(errors: FieldErrors, path: str, spec: JobSpec) -> None:
-    """What failures and successes of single pods mean to the Job, and when a pod is replaced."""
+    """Validate the pod failure, success and pod replacement policies."""
     failures = read(errors, f"{path}.podFailurePolicy", PodFailurePolicy, spec.pod_failure_policy)
     if failures is not None:
         _check_failure_policy(errors, f"{path}.podFailurePolicy.rules", failures, spec)
@@ -229,8 +229,8 @@ def _check_policies(errors: FieldErrors, path: str, spec: JobSpec) -> None:
 
 
 def _check_failure_policy(errors: FieldErrors, path: str, policy: PodFailurePolicy, spec: JobSpec) -> None:
-    if len(policy.rules) > _MOST_RULES:
-        errors.too_many(path, len(policy.rules), _MOST_RULES)
+    if len(policy.rules) > _MAX_RULES:
+        errors.too_many(path, len(policy.rules), _MAX_RULES)
     pod = spec.template.spec
     containers = {container.name for container in (*pod.containers, *pod.init_containers)}
     for index, rule in enumerate(policy.rules):
@@ -257,8 +257,8 @@ def _check_action(errors: FieldErrors, path: str, rule: PodFailurePolicyRule, sp
 
 
 def _check_conditions(errors: FieldErrors, path: str, conditions: tuple[OnPodCondition, ...]) -> None:
-    if len(conditions) > _MOST_RULES:
-        errors.too_many(path, len(conditions), _MOST_RULES)
+    if len(conditions) > _MAX_RULES:
+        errors.too_many(path, len(conditions), _MAX_RULES)
     for index, condition in enumerate(conditions):
         check(errors, f"{path}[{index}].type", condition.type or "", names.qualified_name)
         errors.one_of(f"{path}[{index}].status", condition.status, _CONDITION_STATUS)
@@ -275,8 +275,8 @@ def _check_exit_codes(errors: FieldErrors, path: str, codes: OnExitCodes, contai
     values = codes.values
     if not values:
         errors.invalid(f"{path}.values", list(values) or None, "at least one value is required")
-    elif len(values) > _MOST_EXIT_CODES:
-        errors.too_many(f"{path}.values", len(values), _MOST_EXIT_CODES)
+    elif len(values) > _MAX_EXIT_CODES:
+        errors.too_many(f"{path}.values", len(values), _MAX_EXIT_CODES)
     for index, value in enumerate(values):
         if codes.operator == "In" and value == 0:
             errors.invalid(f"{path}.values[{index}]", value, "must not be 0 for the In operator")
@@ -287,7 +287,7 @@ def _check_exit_codes(errors: FieldErrors, path: str, codes: OnExitCodes, contai
 
 
 def _listed(values: tuple[str, ...]) -> str:
-    """As Go prints a list of texts."""
+    """Format a list of strings like Go."""
     quoted = " ".join(f'"{value}"' for value in values)
     return f"[{quoted}]"
 
@@ -295,8 +295,8 @@ def _listed(values: tuple[str, ...]) -> str:
 def _check_success_policy(errors: FieldErrors, path: str, policy: SuccessPolicy, completions: int) -> None:
     if not policy.rules:
         errors.required(path, "at least one rules must be specified when the successPolicy is specified")
-    if len(policy.rules) > _MOST_RULES:
-        errors.too_many(path, len(policy.rules), _MOST_RULES)
+    if len(policy.rules) > _MAX_RULES:
+        errors.too_many(path, len(policy.rules), _MAX_RULES)
     for index, rule in enumerate(policy.rules):
         _check_success_rule(errors, f"{path}[{index}]", rule, completions)
 

@@ -59,7 +59,7 @@ _ONLY_EXIST: Final = frozenset(_SCOPES) - {"PriorityClass", "VolumeAttributesCla
 
 
 def check_quota(errors: FieldErrors, quota: ResourceQuota) -> None:
-    """The spec of a quota."""
+    """Validate the spec of a quota."""
     spec = quota.spec
     _check_amounts(errors, "spec.hard", spec.hard)
     _check_scopes(errors, spec)
@@ -67,13 +67,13 @@ def check_quota(errors: FieldErrors, quota: ResourceQuota) -> None:
 
 
 def check_quota_update(errors: FieldErrors, new: ResourceQuota, old: ResourceQuota) -> None:
-    """The scopes of a quota stay."""
+    """Forbid changes to a quota's scopes."""
     if set(new.spec.scopes) != set(old.spec.scopes):
         errors.invalid("spec.scopes", new.spec.scopes, IMMUTABLE)
 
 
 def check_quota_status(errors: FieldErrors, new: ResourceQuota, old: ResourceQuota) -> None:
-    """What a controller says of a quota."""
+    """Validate the status of a quota."""
     _check_amounts(errors, "status.hard", new.status.hard)
     _check_amounts(errors, "status.used", new.status.used)
 
@@ -97,7 +97,7 @@ def _check_scopes(errors: FieldErrors, spec: ResourceQuotaSpec) -> None:
 
 
 def _outside(scope: str, spec: ResourceQuotaSpec) -> list[str]:
-    """What the quota limits, but not the scope."""
+    """Return the quota's resources that the scope does not support."""
     limited = _SCOPES.get(scope)
     standard = [name for name in spec.hard if name in _QUOTAS or name.startswith(_HUGE_PAGES)]
     return [] if limited is None else [name for name in standard if name not in limited]
@@ -116,7 +116,7 @@ _WITHOUT_VALUES: Final = (
 
 
 def _internal(rules: tuple[ScopeRequirement, ...]) -> dict[str, object]:
-    """A scope selector as the api-server holds it, which is how it is shown."""
+    """Convert a scope selector to the internal form that messages show."""
     shown = [{"ScopeName": r.scope_name, "Operator": r.operator, "Values": r.values or None} for r in rules]
     return {"MatchExpressions": shown}
 
@@ -150,7 +150,7 @@ def _check_scope_selector(errors: FieldErrors, spec: ResourceQuotaSpec) -> None:
 
 
 def check_limit_range(errors: FieldErrors, limit_range: LimitRange) -> None:
-    """The items of a range, one for each type."""
+    """Validate the items of a range, one for each type."""
     seen: set[str] = set()
     for index, item in enumerate(limit_range.spec.limits):
         path, kind = f"spec.limits[{index}]", item.type or ""
@@ -194,7 +194,7 @@ _ORDER: Final = (
     ("min", "default", "default", "min", "min value {} is greater than default value {}"),
     ("default", "max", "default", "max", "default value {} is greater than max value {}"),
 )
-"""(lower bound, upper bound, where it is told that they are not, which of the two is shown, in which words)."""
+"""(lower bound, upper bound, field of the error, value shown, message)."""
 
 
 def _check_order(errors: FieldErrors, path: str, resource: str, bounds: Mapping[str, Quantity]) -> None:
@@ -214,7 +214,7 @@ def _check_names(errors: FieldErrors, path: str, item: LimitRangeItem, amounts: 
 
 
 def _check_ratio(errors: FieldErrors, path: str, ratio: Quantity, bounds: Mapping[str, Quantity]) -> None:
-    """How many times the request a limit may be."""
+    """Validate the maximum ratio of limit to request."""
     if ratio.nano < 10**9:
         errors.invalid(path, ratio, f"ratio {ratio} is less than 1")
     if "min" in bounds and "max" in bounds and bounds["min"].nano:
@@ -227,7 +227,7 @@ def _check_ratio(errors: FieldErrors, path: str, ratio: Quantity, bounds: Mappin
 
 
 def check_runtime_class(errors: FieldErrors, runtime_class: RuntimeClass) -> None:
-    """The handler, and the nodes that have it."""
+    """Validate the handler and the scheduling constraints."""
     handler = runtime_class.handler or ""
     if not handler:
         errors.required("handler")

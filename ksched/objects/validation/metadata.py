@@ -22,7 +22,7 @@ NameRule = Callable[[str], names.Problems | None]
 
 
 def check_metadata(errors: FieldErrors, obj: KubeObject, name_rule: NameRule) -> None:
-    """Name (by the kind's own rule), namespace, labels, annotations, owners and finalizers (ValidateObjectMeta)."""
+    """Validate name (by ``name_rule``), namespace, labels, annotations, owners and finalizers (ValidateObjectMeta)."""
     meta = obj.metadata
     if meta.generate_name and (problems := name_rule(_as_name(meta.generate_name))) is not None:
         errors.invalid("metadata.generateName", meta.generate_name, problems)
@@ -46,7 +46,7 @@ def check_metadata(errors: FieldErrors, obj: KubeObject, name_rule: NameRule) ->
 
 
 def check_metadata_update(errors: FieldErrors, new: ObjectMeta, old: ObjectMeta) -> None:
-    """What an update may do to the metadata (ValidateObjectMetaUpdate)."""
+    """Validate a metadata update (ValidateObjectMetaUpdate)."""
     if old.deletion_timestamp is not None and new.finalizers != old.finalizers:
         added = sorted(set(new.finalizers) - set(old.finalizers))
         if added:
@@ -72,7 +72,7 @@ _FIXED: Final = (
 
 
 def _as_name(generate_name: str) -> str:
-    """A generateName in the form in which upstream checks it: letters will follow a dash at its end."""
+    """Mask a trailing dash of a generateName, as upstream does, because a suffix will follow it."""
     return f"{generate_name[:-2]}a" if len(generate_name) > 1 and generate_name[-1] == "-" else generate_name
 
 
@@ -86,7 +86,7 @@ def _check_maps(errors: FieldErrors, meta: ObjectMeta) -> None:
 
 
 def check_labels(errors: FieldErrors, path: str, labels: Mapping[str, str]) -> None:
-    """Keys and values of a label map."""
+    """Validate keys and values of a label map."""
     for key, value in labels.items():
         if (problems := names.qualified_name(key)) is not None:
             errors.invalid(path, key, problems)
@@ -95,7 +95,7 @@ def check_labels(errors: FieldErrors, path: str, labels: Mapping[str, str]) -> N
 
 
 def check_annotations(errors: FieldErrors, path: str, annotations: Mapping[str, str]) -> None:
-    """Keys, in which the case of letters does not matter, and the size of all."""
+    """Validate annotation keys, ignoring case, and the total size."""
     size = 0
     for key, value in annotations.items():
         size += len(key) + (len(value) if value.isascii() else len(value.encode()))
@@ -135,14 +135,14 @@ def _check_finalizers(errors: FieldErrors, finalizers: tuple[str, ...]) -> None:
 
 
 def check_finalizer_domains(errors: FieldErrors, meta: ObjectMeta) -> None:
-    """Finalizers without a domain are for Kubernetes alone (pkg/apis/core/validation)."""
+    """Reject non-standard finalizers without a domain (pkg/apis/core/validation)."""
     for index, finalizer in enumerate(meta.finalizers):
         if "/" not in finalizer and finalizer not in STANDARD_FINALIZERS:
             errors.invalid(f"metadata.finalizers[{index}]", finalizer, WITHOUT_DOMAIN)
 
 
 def check_label_selector(errors: FieldErrors, path: str, selector: LabelSelector) -> None:
-    """Keys, operators and values of a label selector."""
+    """Validate keys, operators and values of a label selector."""
     check_labels(errors, f"{path}.matchLabels", selector.match_labels)
     for index, requirement in enumerate(selector.match_expressions):
         at = f"{path}.matchExpressions[{index}]"
@@ -158,7 +158,7 @@ def check_label_selector(errors: FieldErrors, path: str, selector: LabelSelector
 
 
 def check_value_count(errors: FieldErrors, path: str, operator: str | None, values: tuple[str, ...]) -> None:
-    """In and NotIn need values, Exists and DoesNotExist have none: in label selectors and node selectors."""
+    """Require values for In and NotIn, and forbid them for Exists and DoesNotExist."""
     if operator in (IN, NOT_IN) and not values:
         errors.required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'")
     if operator in (EXISTS, DOES_NOT_EXIST) and values:

@@ -1,4 +1,4 @@
-"""Rules for where the volumes of a pod appear in a container."""
+"""Rules for the volume mounts and volume devices of containers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _RECURSIVE_READ_ONLY: Final = ("Disabled", "Enabled", "IfPossible")
 
 
 def check_mounts(errors: FieldErrors, path: str, container: Container, volumes: Mapping[str, Volume]) -> None:
-    """Volumes as directories."""
+    """Validate volume mounts."""
     devices = {device.name or "": device.device_path or "" for device in container.volume_devices}
     seen: set[str] = set()
     for index, mount in enumerate(container.volume_mounts):
@@ -40,7 +40,7 @@ def check_mounts(errors: FieldErrors, path: str, container: Container, volumes: 
 
 
 def _check_sub_paths(errors: FieldErrors, path: str, at: str, mount: VolumeMount) -> None:
-    """Upstream names the list of mounts, not the mount, where a path is wrong."""
+    """Validate subpaths. As upstream, a path error names the list instead of the mount."""
     if mount.sub_path:
         check_relative(errors, f"{path}.subPath", mount.sub_path)
     if mount.sub_path_expr:
@@ -67,7 +67,7 @@ def _check_propagation(errors: FieldErrors, path: str, mount: VolumeMount, secur
 
 
 def check_devices(errors: FieldErrors, path: str, container: Container, volumes: Mapping[str, Volume]) -> None:
-    """Volumes as raw block devices."""
+    """Validate raw block devices."""
     mounts = {mount.name or "": mount.mount_path or "" for mount in container.volume_mounts}
     names_seen: set[str] = set()
     places_seen: set[str] = set()

@@ -39,8 +39,8 @@ _SUBDOMAIN_RULE: Final = (
 )
 
 
-def _breaks(rule: str, pattern: str, *examples: str) -> str:
-    """A rule with the pattern it is checked by, as upstream words it."""
+def _regex_error(rule: str, pattern: str, *examples: str) -> str:
+    """Format upstream's message for a value that does not match a pattern."""
     shown = " or ".join(f"'{example}', " for example in examples)
     return f"{rule} (e.g. {shown}regex used for validation is '{pattern}')"
 
@@ -55,7 +55,7 @@ def _longer(text: str, most: int, unit: str = "characters") -> Problems:
 
 @functools.lru_cache(maxsize=8192)
 def dns_label(text: str) -> Problems | None:
-    """RFC 1123 label."""
+    """Validate an RFC 1123 label."""
     if len(text) <= 63 and _is_label(text):
         return None
     found = _longer(text, 63)
@@ -64,11 +64,11 @@ def dns_label(text: str) -> Problems | None:
     if _is_subdomain(text):
         return (*found, "must not contain dots")
     rule = f"a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', {_ALPHANUMERIC_ENDS}"
-    return (*found, _breaks(rule, _LABEL, "my-name", "123-abc"))
+    return (*found, _regex_error(rule, _LABEL, "my-name", "123-abc"))
 
 
 def dns_subdomain(text: str) -> Problems | None:
-    """RFC 1123 subdomain."""
+    """Validate an RFC 1123 subdomain."""
     if len(text) <= 253 and _is_subdomain(text):
         return None
     return _subdomain_problems(text, "characters")
@@ -76,11 +76,11 @@ def dns_subdomain(text: str) -> Problems | None:
 
 def _subdomain_problems(text: str, unit: str) -> Problems:
     found = _longer(text, 253, unit)
-    return found if _is_subdomain(text) else (*found, _breaks(_SUBDOMAIN_RULE, _SUBDOMAIN, "example.com"))
+    return found if _is_subdomain(text) else (*found, _regex_error(_SUBDOMAIN_RULE, _SUBDOMAIN, "example.com"))
 
 
 def path_segment(text: str) -> Problems | None:
-    """A name that can stand in a path: the least that is asked of any."""
+    """Validate a name as a URL path segment, the minimum for all kinds."""
     if text in (".", ".."):
         return (f"may not be '{text}'",)
     return tuple(f"may not contain '{part}'" for part in "/%" if part in text) or None
@@ -88,12 +88,12 @@ def path_segment(text: str) -> Problems | None:
 
 @functools.lru_cache(maxsize=8192)
 def qualified_name(text: str) -> Problems | None:
-    """A label key: ``name`` or ``dns.prefix/name``."""
+    """Validate a label key: ``name`` or ``dns.prefix/name``."""
     prefix, slash, name = text.partition("/")
     if not slash:
         name = text
     elif "/" in name:
-        rule = _breaks(f"a valid label key {_QUALIFIED_RULE}", _QUALIFIED, "MyName", "my.name", "123-abc")
+        rule = _regex_error(f"a valid label key {_QUALIFIED_RULE}", _QUALIFIED, "MyName", "my.name", "123-abc")
         return (f"{rule} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')",)
     found: list[str] = []
     if slash and not prefix:
@@ -104,24 +104,24 @@ def qualified_name(text: str) -> Problems | None:
         found.append("name part must be non-empty")
     found += (f"name part {problem}" for problem in _longer(name, 63, "bytes"))
     if not _is_qualified(name):
-        found.append(_breaks(f"name part {_QUALIFIED_RULE}", _QUALIFIED, "MyName", "my.name", "123-abc"))
+        found.append(_regex_error(f"name part {_QUALIFIED_RULE}", _QUALIFIED, "MyName", "my.name", "123-abc"))
     return tuple(found) or None
 
 
 @functools.lru_cache(maxsize=8192)
 def label_value(text: str) -> Problems | None:
-    """A label value; may be empty."""
+    """Validate a label value; may be empty."""
     if not text or (len(text) <= 63 and _is_qualified(text)):
         return None
     found = _longer(text, 63, "bytes")
     if _is_qualified(text):
         return found
     rule = f"a valid label must be an empty string or {_QUALIFIED_RULE.removeprefix('must ')}"
-    return (*found, _breaks(rule, f"({_QUALIFIED})?", "MyValue", "my_value", "12345"))
+    return (*found, _regex_error(rule, f"({_QUALIFIED})?", "MyValue", "my_value", "12345"))
 
 
 def env_name(text: str) -> Problems | None:
-    """The name of an environment variable."""
+    """Validate the name of an environment variable."""
     found = () if text else ("environment variable name must be non-empty",)
     if not _is_printable(text):
         rule = "a valid environment variable name must consist only of printable ASCII characters other than '='"
@@ -130,11 +130,11 @@ def env_name(text: str) -> Problems | None:
 
 
 def config_key(text: str) -> Problems | None:
-    """A key of a ConfigMap or Secret, which becomes the name of a file."""
+    """Validate a key of a ConfigMap or Secret, which becomes the name of a file."""
     found = _longer(text, 253)
     if not _is_config_key(text):
         rule = "a valid config key must consist of alphanumeric characters, '-', '_' or '.'"
-        found = (*found, _breaks(rule, _CONFIG_KEY, "key.name", "KEY_NAME", "key-name"))
+        found = (*found, _regex_error(rule, _CONFIG_KEY, "key.name", "KEY_NAME", "key-name"))
     if text in (".", ".."):
         found = (*found, f"must not be '{text}'")
     elif text.startswith(".."):
@@ -143,7 +143,7 @@ def config_key(text: str) -> Problems | None:
 
 
 def port_name(text: str) -> Problems | None:
-    """The name of a port (IANA service name)."""
+    """Validate the name of a port (IANA service name)."""
     found = list(_longer(text, 15))
     if not _is_port_name(text):
         found.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
@@ -161,7 +161,7 @@ LEADING_ZEROS: Final = "must not have leading 0s"
 
 @functools.lru_cache(maxsize=8192)
 def ip_address(text: str) -> Problems | None:
-    """An IPv4 or IPv6 address."""
+    """Validate an IPv4 or IPv6 address."""
     try:
         address = ipaddress.ip_address(text)
     except ValueError:
@@ -174,20 +174,20 @@ def ip_address(text: str) -> Problems | None:
 
 
 def _without_leading_zeros(text: str) -> bool:
-    """Whether it would be an IPv4 address if its numbers were shorter: 010.001.002.003."""
+    """Return whether the text is an IPv4 address apart from leading zeros: 010.001.002.003."""
     parts = text.split(".")
     return len(parts) == 4 and all(part.isascii() and part.isdecimal() and int(part) < 256 for part in parts)
 
 
 @functools.lru_cache(maxsize=1024)
 def rfc3339(text: str) -> str | None:
-    """A time stamp. An api-server reads none but these; in a file there may be others."""
+    """Validate a timestamp from a file. The API server rejects other formats while decoding."""
     return None if _is_rfc3339(text) else "must be an RFC 3339 time, like 2024-05-01T12:00:00Z"
 
 
 def percentage(text: str) -> Problems | None:
-    """A percentage like 25%."""
+    """Validate a percentage like 25%."""
     if _is_percent(text):
         return None
     rule = "a valid percent string must be a numeric string followed by an ending '%'"
-    return (_breaks(rule, _PERCENT, "1%", "93%"),)
+    return (_regex_error(rule, _PERCENT, "1%", "93%"),)

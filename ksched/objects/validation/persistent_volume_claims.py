@@ -32,7 +32,7 @@ _RESIZE_STATES: Final = (
 
 
 def check_claim(errors: FieldErrors, claim: PersistentVolumeClaim) -> None:
-    """What a claim asks for, and what its volume is filled with."""
+    """Validate a claim's spec and data source."""
     spec = claim.spec
     check_claim_spec(errors, "spec", spec)
     source, reference = spec.data_source, spec.data_source_ref
@@ -60,7 +60,7 @@ def _check_source(errors: FieldErrors, path: str, source: Mapping[str, Any]) -> 
 
 
 def check_claim_update(errors: FieldErrors, new: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
-    """A claim gets its volume and its class once; when it is bound, it can grow."""
+    """Validate a claim update: volume and class can be set once, and a bound claim can grow."""
     kept, wanted = (claim.metadata.annotations.get(_BETA_CLASS) for claim in (old, new))
     if kept != wanted:
         errors.invalid(f"metadata.annotations.{_BETA_CLASS}", wanted or "", IMMUTABLE)
@@ -80,7 +80,7 @@ def check_claim_update(errors: FieldErrors, new: PersistentVolumeClaim, old: Per
 def _comparable(
     old: PersistentVolumeClaim, new: PersistentVolumeClaim, beta_class: str | None
 ) -> tuple[PersistentVolumeClaimSpec, PersistentVolumeClaimSpec]:
-    """Both specs without the differences that an update may make."""
+    """Return both specs with the permitted differences removed."""
     before, after = old.spec, new.spec
     if not before.volume_name:
         before = before.replaced(volume_name=after.volume_name)
@@ -99,7 +99,7 @@ def _size(spec: PersistentVolumeClaimSpec) -> Quantity:
 
 
 def _check_attributes(errors: FieldErrors, new: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
-    """Attributes can be replaced, but not given up."""
+    """Allow the attributes class to be replaced but not removed."""
     wanted = new.spec.volume_attributes_class_name
     if wanted != old.spec.volume_attributes_class_name and old.status.current_volume_attributes_class_name is not None:
         target = "nil" if wanted is None else "empty string"
@@ -109,7 +109,7 @@ def _check_attributes(errors: FieldErrors, new: PersistentVolumeClaim, old: Pers
 
 
 def check_claim_status(errors: FieldErrors, new: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
-    """What the controllers of volumes say of a claim."""
+    """Validate the status of a claim."""
     status = new.status
     for name, quantity in status.capacity.items():
         _check_quantity(errors, f"status.capacity[{name}]", quantity)
@@ -128,7 +128,7 @@ def _check_quantity(errors: FieldErrors, path: str, quantity: Quantity) -> None:
 
 
 def _check_resource(errors: FieldErrors, path: str, name: str) -> bool:
-    """Claims are for storage; other names need a domain."""
+    """Require a resource name to be ``storage`` or to have a domain."""
     if (problems := names.qualified_name(name)) is not None:
         errors.invalid(path, name, problems)
         return False

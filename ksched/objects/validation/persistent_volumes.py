@@ -48,11 +48,11 @@ SOURCES: Final = {
     "storageos": "storageos",
     "csi": "csi",
 }
-"""What a volume can be made of, in the order in which upstream looks for it, and how errors call it."""
+"""The volume sources in upstream's order, with their names in errors."""
 
 
 def check_volume(errors: FieldErrors, volume: PersistentVolume) -> None:
-    """The spec of a volume."""
+    """Validate the spec of a volume."""
     spec = volume.spec
     if not spec.access_modes:
         errors.required("spec.accessModes")
@@ -79,7 +79,7 @@ def check_volume(errors: FieldErrors, volume: PersistentVolume) -> None:
 
 
 def check_volume_update(errors: FieldErrors, new: PersistentVolume, old: PersistentVolume) -> None:
-    """What a volume is made of, its mode and the nodes that reach it stay."""
+    """Forbid changes to a volume's source, mode and node affinity."""
     before, after = old.spec, new.spec
     if after is before:
         return
@@ -96,7 +96,7 @@ def check_volume_update(errors: FieldErrors, new: PersistentVolume, old: Persist
 
 
 def _renamed(affinity: VolumeNodeAffinity | None) -> str:
-    """The nodes as text, with the present names of labels."""
+    """Format a node affinity, replacing deprecated label names."""
     text = shown(affinity)
     for old, new in _RENAMED_LABELS.items():
         text = text.replace(f'"{old}"', f'"{new}"')
@@ -113,7 +113,7 @@ _RENAMED_LABELS: Final = {
 
 
 def _check_same_source(errors: FieldErrors, new: PersistentVolumeSpec, old: PersistentVolumeSpec) -> None:
-    """A secret for expanding a volume may still be added."""
+    """Forbid changes to the source, except for adding an expansion secret."""
     if old.csi is not None and new.csi is not None and old.csi.controller_expand_secret_ref is None:
         new = new.replaced(csi=new.csi.replaced(controller_expand_secret_ref=None))
     if difference := differences(old, new, "PersistentVolumeSource"):

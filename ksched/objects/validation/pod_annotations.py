@@ -23,7 +23,7 @@ _LOCALHOST: Final = "localhost/"
 
 
 def check_pod_annotations(errors: FieldErrors, path: str, annotations: Mapping[str, str], spec: PodSpec) -> None:
-    """Values of annotations, of a pod or of a template."""
+    """Validate the annotation values of a pod or template."""
     if MIRROR_POD in annotations and not spec.node_name:
         detail = "must set spec.nodeName if mirror pod annotation is set"
         errors.invalid(f"{path}[{MIRROR_POD}]", annotations[MIRROR_POD], detail)
@@ -50,7 +50,7 @@ def _is_int32(text: str) -> bool:
 
 
 def check_profiles_agree(errors: FieldErrors, path: str, annotations: Mapping[str, str], spec: PodSpec) -> None:
-    """An annotation and the field that took its place say the same."""
+    """Require deprecated profile annotations to match the fields that replaced them."""
     of_pod = _profile(spec.security_context, "seccompProfile")
     if _SECCOMP_OF_POD in annotations:
         _check_agrees(errors, f"{path}.securityContext.seccompProfile", annotations[_SECCOMP_OF_POD], of_pod, "seccomp")

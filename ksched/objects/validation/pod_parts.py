@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def check_ephemeral_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
-    """Ephemeral containers can be added, but neither changed nor removed."""
+    """Allow ephemeral containers to be added but not changed or removed."""
     check_annotation_changes(errors, new, old)
     if MIRROR_POD in old.metadata.annotations:
         errors.found.clear()
@@ -35,7 +35,7 @@ def check_ephemeral_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
 
 
 def check_resize(errors: FieldErrors, new: Pod, old: Pod, qos: tuple[str, str]) -> None:
-    """The cpu and memory of containers can change as long as the pod's QoS class stays; ``qos``: new and old."""
+    """Allow CPU and memory changes that preserve the QoS class. ``qos`` is (new, old)."""
     if MIRROR_POD in old.metadata.annotations:
         errors.found.clear()
         errors.forbidden("", "static pods cannot be resized")
@@ -55,7 +55,7 @@ def check_resize(errors: FieldErrors, new: Pod, old: Pod, qos: tuple[str, str]) 
 
 
 def _check_resized_pod(errors: FieldErrors, spec: PodSpec, before: PodSpec) -> PodSpec:
-    """What the pod may take as a whole. The spec with the old cpu and memory of the pod."""
+    """Validate a pod-level resize, and return the spec with the old pod-level CPU and memory."""
     new, old = spec.resources, before.resources
     if old is None:
         kept = None if new is None else _with_old_amounts(new, None)
@@ -118,7 +118,7 @@ def _check_resized(errors: FieldErrors, spec: PodSpec, before: PodSpec) -> None:
 
 
 def _before_resize(container: Container, other: Container) -> Container:
-    """The new container with the cpu and memory of the old one; without claims, so that one with claims has changed."""
+    """Restore a container's old CPU and memory. Claims are dropped, so having any counts as a change."""
     return container.replaced(resources=_with_old_amounts(container.resources, other.resources).replaced(claims=()))
 
 
@@ -134,7 +134,7 @@ def _check_nothing_removed(errors: FieldErrors, path: str, new: Container, old: 
 
 
 def _with_old_amounts(new: ResourceRequirements, old: ResourceRequirements | None) -> ResourceRequirements:
-    """The new requirements with the old cpu and memory."""
+    """Return the new requirements with the old cpu and memory."""
 
     def merged(entries: Mapping[str, Quantity], others: Mapping[str, Quantity]) -> dict[str, Quantity]:
         kept = {name: quantity for name, quantity in entries.items() if name not in (CPU, MEMORY)}

@@ -34,7 +34,7 @@ _UPDATABLE: Final = (
 
 
 def check_annotation_changes(errors: FieldErrors, new: Pod, old: Pod) -> None:
-    """Annotations that stay as they were when the pod was made."""
+    """Forbid changes to immutable annotations."""
     after, before = new.metadata.annotations, old.metadata.annotations
     if after == before:
         return
@@ -49,7 +49,7 @@ def check_annotation_changes(errors: FieldErrors, new: Pod, old: Pod) -> None:
 
 
 def check_pod_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
-    """Of a pod's spec a user can change images, deadlines, tolerations and gates, and little else."""
+    """Validate a pod update. Little besides images, deadlines, tolerations and gates is mutable."""
     check_annotation_changes(errors, new, old)
     spec, before = new.spec, old.spec
     if spec is before:
@@ -79,7 +79,7 @@ def check_pod_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
 
 
 def _check_deadline(errors: FieldErrors, seconds: int | None, before: int | None) -> bool:
-    """A deadline can be set and brought forward. Whether it is valid; if not, upstream checks nothing more."""
+    """Allow a deadline to be set or shortened. Return False if invalid, where upstream stops validating."""
     path = "spec.activeDeadlineSeconds"
     if seconds is None:
         if before is not None:
@@ -93,7 +93,7 @@ def _check_deadline(errors: FieldErrors, seconds: int | None, before: int | None
 
 
 def _check_tolerations(errors: FieldErrors, new: tuple[Toleration, ...], old: tuple[Toleration, ...]) -> None:
-    """Tolerations can be added, and last longer or shorter."""
+    """Allow only new tolerations and changes to ``tolerationSeconds``."""
 
     def without_time(tolerations: tuple[Toleration, ...]) -> list[Toleration]:
         return [toleration.replaced(toleration_seconds=None) for toleration in tolerations]
@@ -115,7 +115,7 @@ def _check_gates(errors: FieldErrors, new: tuple[PodSchedulingGate, ...], old: t
 
 
 def _with_old_values(spec: PodSpec, before: PodSpec) -> PodSpec:
-    """The new spec with the old values of what can be changed."""
+    """Return the new spec with its mutable fields reset to their old values."""
 
     def images(new: tuple[Container, ...], old: tuple[Container, ...]) -> tuple[Container, ...]:
         return tuple(a.replaced(image=b.image) for a, b in zip(new, old, strict=True))
@@ -136,7 +136,7 @@ def _with_old_values(spec: PodSpec, before: PodSpec) -> PodSpec:
 
 
 def _check_gated(errors: FieldErrors, spec: PodSpec, before: PodSpec) -> PodSpec:
-    """Until a pod is scheduled, more can be required of its node. The spec without such changes."""
+    """Allow a gated pod's node constraints to be tightened, and return the spec without these changes."""
     selector = spec.node_selector
     if any(selector.get(key) != value for key, value in before.node_selector.items()):
         detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
@@ -180,7 +180,7 @@ def _required_terms(affinity: NodeAffinity | None) -> tuple[NodeSelectorTerm, ..
 
 
 def _only_adds(new: NodeSelectorTerm, old: NodeSelectorTerm) -> bool:
-    """A term that matched nothing must not begin to match."""
+    """Return whether a term only gained requirements. An empty term matches nothing and must stay empty."""
     labels, fields = old.match_expressions, old.match_fields
     if not labels and not fields:
         return not new.match_expressions and not new.match_fields

@@ -38,7 +38,7 @@ _valid_specs: IdentityCache[PodSpec, bool] = IdentityCache()
 
 
 def check_pod(errors: FieldErrors, pod: Pod) -> None:
-    """A pod, its metadata apart."""
+    """Validate a pod, except for its standard metadata."""
     annotations, spec = pod.metadata.annotations, pod.spec
     if annotations:
         check_pod_annotations(errors, "metadata.annotations", annotations, spec)
@@ -61,7 +61,7 @@ def check_pod(errors: FieldErrors, pod: Pod) -> None:
 
 
 def _check_only_in_pods(errors: FieldErrors, spec: PodSpec) -> None:
-    """Rules that templates need not obey."""
+    """Apply the rules from which templates are exempt."""
     if not spec.service_account_name:
         for index, volume in enumerate(spec.volumes):
             sources = volume.projected.get("sources") if isinstance(volume.projected, dict) else None
@@ -75,7 +75,7 @@ def _check_only_in_pods(errors: FieldErrors, spec: PodSpec) -> None:
 
 
 def _check_new(errors: FieldErrors, spec: PodSpec) -> None:
-    """Rules that only hold when a pod is made."""
+    """Apply the rules that hold only on creation."""
     if spec.ephemeral_containers:
         errors.forbidden("spec.ephemeralContainers", "cannot be set on create")
     if spec.node_name and spec.scheduling_gates:
@@ -83,7 +83,7 @@ def _check_new(errors: FieldErrors, spec: PodSpec) -> None:
 
 
 def check_pod_spec(errors: FieldErrors, path: str, spec: PodSpec) -> None:
-    """Everything about a pod's spec, also that of a template."""
+    """Validate the spec of a pod or template."""
     before = len(errors)
     containers = dict(all_containers(path, spec))
     volumes = check_volumes(errors, f"{path}.volumes", spec.volumes)
@@ -125,7 +125,7 @@ def check_pod_spec(errors: FieldErrors, path: str, spec: PodSpec) -> None:
 
 
 def _check_names(errors: FieldErrors, path: str, spec: PodSpec) -> None:
-    """Names of other objects and of the pod's host, and what upstream checks among them."""
+    """Validate object references, host names and the fields that upstream checks between them."""
     for field, name in (("serviceAccountName", spec.service_account_name), ("nodeName", spec.node_name)):
         if name:
             check(errors, f"{path}.{field}", name, names.dns_subdomain)
@@ -176,7 +176,7 @@ def _check_scheduling_gates(errors: FieldErrors, path: str, gates: tuple[PodSche
 
 
 def _check_host_network(errors: FieldErrors, path: str, spec: PodSpec) -> None:
-    """On the host's network a container's port is the host's."""
+    """Require host and container ports to be equal on the host network."""
     for index, container in enumerate(spec.containers if spec.host_network else ()):
         for position, port in enumerate(container.ports):
             if port.host_port and port.host_port != port.container_port:
@@ -185,7 +185,7 @@ def _check_host_network(errors: FieldErrors, path: str, spec: PodSpec) -> None:
 
 
 def _check_variable_files(errors: FieldErrors, spec: PodSpec, containers: dict[str, Container]) -> None:
-    """Files of variables lie in emptyDir volumes."""
+    """Require environment files to be in emptyDir volumes."""
     volumes = {volume.name: volume for volume in spec.volumes}
     for at, container in containers.items():
         for index, variable in enumerate(container.env):
@@ -204,7 +204,7 @@ def _check_variable_files(errors: FieldErrors, spec: PodSpec, containers: dict[s
 
 
 def _check_resources(errors: FieldErrors, path: str, spec: PodSpec, claims: Collection[str]) -> None:
-    """What the pod asks for as a whole covers what its containers ask for."""
+    """Validate pod-level resources, which must cover the containers' requests."""
     resources = spec.resources
     if resources is None:
         return
@@ -233,7 +233,7 @@ def _check_resources(errors: FieldErrors, path: str, spec: PodSpec, claims: Coll
 
 
 def _check_total(errors: FieldErrors, path: str, spec: PodSpec) -> None:
-    """Rules of ksched alone: what arithmetic bears, and which shares of devices there are."""
+    """Apply ksched's own rules: totals must not overflow, and GPU shares must be valid."""
     for name, value in pod_requests(spec).items():
         if value > MAX_AMOUNT:
             errors.invalid(f"{path}.containers", value, f"the pod's {name} request must be at most {MAX_AMOUNT}")

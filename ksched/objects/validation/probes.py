@@ -1,4 +1,4 @@
-"""Rules for what a kubelet does to a container: probes and hooks."""
+"""Rules for container probes and lifecycle hooks."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _SCHEMES: Final = ("HTTP", "HTTPS")
 
 
 def check_probes(errors: FieldErrors, path: str, container: Container) -> None:
-    """All probes of a container."""
+    """Validate all probes of a container."""
     if container.liveness_probe is not None:
         _check_probe(errors, f"{path}.livenessProbe", container.liveness_probe)
         _check_successes(errors, f"{path}.livenessProbe", container.liveness_probe)
@@ -59,7 +59,7 @@ def _check_successes(errors: FieldErrors, path: str, probe: Probe) -> None:
 
 
 def check_lifecycle(errors: FieldErrors, path: str, written: Any, grace_seconds: int | None) -> None:
-    """The hooks of a container, which has this long to end."""
+    """Validate a container's hooks against its grace period."""
     lifecycle = read(errors, path, Lifecycle, written)
     if lifecycle is None:
         return

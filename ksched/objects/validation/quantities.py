@@ -25,13 +25,13 @@ COUNTED: Final = frozenset(
         "services.loadbalancers", "services.nodeports",
     }
 )  # fmt: skip
-"""What comes in whole numbers."""
+"""Resources that must be integers."""
 _STANDARD: Final = COUNTED | {
     *CONTAINER_RESOURCES,
     "storage",
     *(f"{part}.{name}" for part in ("requests", "limits") for name in CONTAINER_RESOURCES),
 }
-"""Names without a domain that have a meaning somewhere."""
+"""The standard resource names without a domain."""
 
 LIMIT_WANTED: Final = "Limit must be set for non overcommitable resources"
 
@@ -39,7 +39,7 @@ NameRule = Callable[[FieldErrors, str, str], None]
 
 
 def overcommit_allowed(resource: str) -> bool:
-    """Whether a limit may exceed the request."""
+    """Return whether a limit may exceed the request."""
     return is_native(resource) and not resource.startswith(HUGE_PAGES)
 
 
@@ -47,7 +47,7 @@ def overcommit_allowed(resource: str) -> bool:
 
 
 def check_resource_name(errors: FieldErrors, path: str, name: str) -> None:
-    """Any resource: one that Kubernetes knows, or a name with a domain."""
+    """Require a standard or domain-qualified resource name."""
     before = len(errors)
     check(errors, path, name, names.qualified_name)
     if len(errors) == before and "/" not in name and not _is_standard(name):
@@ -55,7 +55,7 @@ def check_resource_name(errors: FieldErrors, path: str, name: str) -> None:
 
 
 def check_container_resource_name(errors: FieldErrors, path: str, name: str) -> None:
-    """A resource that containers can ask for."""
+    """Validate the name of a container resource."""
     check_resource_name(errors, path, name)
     if "/" not in name:
         if name not in CONTAINER_RESOURCES and not name.startswith(HUGE_PAGES):
@@ -65,7 +65,7 @@ def check_container_resource_name(errors: FieldErrors, path: str, name: str) -> 
 
 
 def check_pod_resource_name(errors: FieldErrors, path: str, name: str) -> None:
-    """A resource that a pod can ask for as a whole."""
+    """Validate the name of a pod-level resource."""
     before = len(errors)
     check_resource_name(errors, path, name)
     if len(errors) == before and name not in (CPU, MEMORY) and not name.startswith(HUGE_PAGES):
@@ -84,14 +84,14 @@ def _is_extended(name: str) -> bool:
 
 
 def check_amounts(errors: FieldErrors, path: str, resources: Mapping[str, Quantity]) -> None:
-    """What a node has of each resource."""
+    """Validate a node's resource list."""
     for name, quantity in resources.items():
         check(errors, f"{path}.{name}", name, names.qualified_name)
         check_amount(errors, f"{path}.{name}", name, quantity)
 
 
 def check_amount(errors: FieldErrors, path: str, resource: str, quantity: Quantity) -> None:
-    """Not negative, not absurd, and whole where the resource cannot be divided."""
+    """Require an amount to be non-negative, within bounds, and an integer for indivisible resources."""
     if quantity.nano < 0:
         errors.invalid(path, quantity, "must be greater than or equal to 0")
     elif amount(resource, quantity) > MAX_AMOUNT:
@@ -108,7 +108,7 @@ def check_requirements(
     claims: Collection[str] = (),
     name_rule: NameRule = check_container_resource_name,
 ) -> None:
-    """Requests and limits of a container (or of a pod, with its own rule for names), and the claims it uses."""
+    """Validate the requests, limits and claims of a container, or of a pod with its own ``name_rule``."""
     for name, limit in resources.limits.items():
         _check_entry(errors, f"{path}.limits[{name}]", name, limit, name_rule)
     for name, request in resources.requests.items():
@@ -120,7 +120,7 @@ def check_requirements(
 
 
 def check_overhead(errors: FieldErrors, path: str, overhead: Mapping[str, Quantity]) -> None:
-    """What a pod takes beside its containers; upstream treats it as limits."""
+    """Validate the pod overhead, which upstream treats as limits."""
     for name, quantity in overhead.items():
         _check_entry(errors, f"{path}.limits[{name}]", name, quantity, check_container_resource_name)
     _check_huge_pages(errors, path, overhead.keys())
@@ -147,7 +147,7 @@ def _is_multiple(quantity: Quantity, page_size: str) -> bool:
 
 
 def _check_limit(errors: FieldErrors, path: str, name: str, request: Quantity, limit: Quantity | None) -> None:
-    """A request is at most the limit, and equal to it where nothing can be overcommitted."""
+    """Require a request to be at most the limit, and equal to it if overcommit is not allowed."""
     if limit is None:
         if not overcommit_allowed(name):
             errors.required(f"{path}.limits", LIMIT_WANTED)
@@ -160,7 +160,7 @@ def _check_limit(errors: FieldErrors, path: str, name: str, request: Quantity, l
 def _check_claims(
     errors: FieldErrors, path: str, references: tuple[ResourceClaimReference, ...], claims: Collection[str]
 ) -> None:
-    """Each claim of the pod, or each request of one, is used once."""
+    """Require references to the pod's claims, or to their requests, to be unique."""
     seen: set[str] = set()
     for index, reference in enumerate(references):
         at, name = f"{path}[{index}]", reference.name or ""

@@ -1,4 +1,4 @@
-"""Rules for as whom pods run and what they may do: security contexts, namespaces of the host, operating systems."""
+"""Rules for security contexts, host namespaces and operating systems."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _NOT_ON_WINDOWS: Final = "cannot be set for a windows pod"
 
 
 def check_container_security(errors: FieldErrors, path: str, written: Any, *, host_users: bool) -> None:
-    """A container's own security context."""
+    """Validate a container's own security context."""
     context = read(errors, path, SecurityContext, written)
     if context is None:
         return
@@ -50,7 +50,7 @@ def check_container_security(errors: FieldErrors, path: str, written: Any, *, ho
 
 
 def check_pod_security(errors: FieldErrors, path: str, spec: PodSpec) -> None:
-    """What holds for all containers of a pod."""
+    """Validate the pod's security context."""
     if not spec.security_context and not spec.share_process_namespace:
         return  # most pods
     context = read(errors, path, PodSecurityContext, spec.security_context)
@@ -138,7 +138,7 @@ def _check_sysctls(errors: FieldErrors, path: str, sysctls: tuple[Sysctl, ...], 
 
 
 def _namespace(sysctl: str) -> str | None:
-    """The kernel's namespace that a parameter belongs to (component-helpers node/util/sysctl)."""
+    """Return the kernel namespace of a sysctl (component-helpers node/util/sysctl)."""
     name = sysctl.replace("/", ".")
     if name in _IPC_SYSCTLS or name.startswith("fs.mqueue."):
         return "ipc"
@@ -149,7 +149,7 @@ def _namespace(sysctl: str) -> str | None:
 
 
 def check_host_users(errors: FieldErrors, path: str, spec: PodSpec, containers: Mapping[str, Container]) -> None:
-    """A pod with users of its own shares no other namespace with the host."""
+    """Forbid host namespaces for a pod with its own user namespace."""
     if spec.host_users is not False:
         return
     detail = "when `hostUsers` is false"
@@ -165,7 +165,7 @@ def check_host_users(errors: FieldErrors, path: str, spec: PodSpec, containers: 
 
 
 def check_os(errors: FieldErrors, path: str, spec: PodSpec, containers: Mapping[str, Container]) -> None:
-    """The settings fit the operating system that the pod names."""
+    """Reject settings that the pod's operating system does not support."""
     if spec.os is None:
         return
     system = spec.os.name
@@ -183,7 +183,7 @@ def check_os(errors: FieldErrors, path: str, spec: PodSpec, containers: Mapping[
 
 
 def _contexts(path: str, spec: PodSpec, containers: Mapping[str, Container]) -> Iterator[tuple[str, dict[str, Any]]]:
-    """The security contexts of the pod and its containers as they were written, with their paths."""
+    """Yield the raw security contexts of the pod and its containers, with their paths."""
     found = {path: spec.security_context} | {at: container.security_context for at, container in containers.items()}
     for at, context in found.items():
         if isinstance(context, dict):
@@ -226,7 +226,7 @@ def _check_windows(errors: FieldErrors, path: str, spec: PodSpec, containers: Ma
 
 
 def check_host_processes(errors: FieldErrors, path: str, spec: PodSpec, containers: Mapping[str, Container]) -> None:
-    """On Windows, either all containers of a pod are processes of the host or none is."""
+    """Require either all or none of a Windows pod's containers to be host processes."""
     of_pod = _is_host_process(spec.security_context)
     count = 0
     for at, container in containers.items():
@@ -272,7 +272,7 @@ def _check_windows_options(errors: FieldErrors, path: str, options: WindowsSecur
 
 
 def _user_name(text: str) -> Iterator[str]:
-    """What is wrong with a user of Windows: ``DOMAIN\\user``, or the user alone."""
+    """Yield the problems of a Windows user name: ``DOMAIN\\user`` or ``user``."""
     domain, backslash, user = text.rpartition("\\")
     if not text:
         yield " cannot be an empty string"

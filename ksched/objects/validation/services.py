@@ -32,7 +32,7 @@ _FIXED: Final = "may not change once set"
 
 
 def check_service(errors: FieldErrors, service: Service) -> None:
-    """A new service, or what an update makes of one."""
+    """Validate a new or updated Service."""
     spec = service.spec
     if not spec.ports and not _is_headless(spec) and spec.type != EXTERNAL_NAME:
         errors.required("spec.ports")
@@ -101,14 +101,14 @@ def _check_affinity(errors: FieldErrors, spec: ServiceSpec) -> None:
 
 
 def _affinity_timeout(config: Any) -> int | None:
-    """The setting of a configuration that the model keeps as it was written."""
+    """Read the timeout from a raw session affinity configuration."""
     client_ip = config.get("clientIP") if isinstance(config, dict) else None
     timeout = client_ip.get("timeoutSeconds") if isinstance(client_ip, dict) else None
     return timeout if isinstance(timeout, int) else None
 
 
 def _check_cluster_ips(errors: FieldErrors, spec: ServiceSpec) -> None:
-    """``clusterIP``, ``clusterIPs`` and ``ipFamilies`` agree."""
+    """Check that ``clusterIP``, ``clusterIPs`` and ``ipFamilies`` agree."""
     path, ips = "spec.clusterIPs", spec.cluster_ips
     if spec.cluster_ip and not ips:
         errors.required(path)
@@ -129,7 +129,7 @@ def _check_cluster_ips(errors: FieldErrors, spec: ServiceSpec) -> None:
 
 
 def _check_ips(errors: FieldErrors, path: str, ips: tuple[str, ...]) -> bool:
-    """Whether each is an address, or the only one says that there is none."""
+    """Validate cluster IPs; return whether all are addresses or the only one is "None"."""
     if ips and ips[0] == "None":
         if len(ips) > 1:
             errors.invalid(path, ips, "'None' must be the first and only value")
@@ -150,7 +150,7 @@ def _check_families(errors: FieldErrors, path: str, spec: ServiceSpec) -> None:
 
 
 def _check_port_numbers(errors: FieldErrors, spec: ServiceSpec) -> None:
-    """Node ports only where they are of use, and no number twice for a protocol."""
+    """Forbid node ports on a ClusterIP Service, and duplicate ports per protocol."""
     for index, port in enumerate(spec.ports):
         if spec.type == CLUSTER_IP and port.node_port:
             errors.forbidden(f"spec.ports[{index}].nodePort", "may not be used when `type` is 'ClusterIP'")
@@ -207,7 +207,7 @@ def _check_traffic(errors: FieldErrors, spec: ServiceSpec) -> None:
 
 
 def check_service_update(errors: FieldErrors, new: Service, old: Service) -> None:
-    """A service keeps its first address, and the first family of its addresses, unless it becomes an alias."""
+    """Forbid changes to the primary cluster IP and IP family, except to or from ExternalName."""
     if EXTERNAL_NAME not in (new.spec.type, old.spec.type):
         headless = _is_headless(new.spec), _is_headless(old.spec)
         if not all(headless):

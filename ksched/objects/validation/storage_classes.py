@@ -24,7 +24,7 @@ _MAX_PARAMETER_BYTES: Final = 256 * 1024
 
 
 def check_storage_class(errors: FieldErrors, storage_class: StorageClass) -> None:
-    """Provisioner, parameters, policies and topologies."""
+    """Validate provisioner, parameters, policies and topologies."""
     _check_provisioner(errors, "provisioner", storage_class.provisioner or "")
     _check_parameters(errors, storage_class.parameters)
     errors.one_of("reclaimPolicy", storage_class.reclaim_policy or None, ("Delete", "Retain"))
@@ -66,7 +66,7 @@ def _check_topology(errors: FieldErrors, path: str, term: TopologySelectorTerm) 
 
 
 def check_attributes_class(errors: FieldErrors, attributes: VolumeAttributesClass) -> None:
-    """The driver that knows the attributes, and at least one of them."""
+    """Require a valid driver and at least one parameter."""
     _check_provisioner(errors, "driverName", attributes.driver_name or "")
     _check_parameters(errors, attributes.parameters)
     if not attributes.parameters:
@@ -74,7 +74,7 @@ def check_attributes_class(errors: FieldErrors, attributes: VolumeAttributesClas
 
 
 def check_attributes_class_update(errors: FieldErrors, new: VolumeAttributesClass, old: VolumeAttributesClass) -> None:
-    """Driver and parameters are immutable."""
+    """Forbid changes to the driver and parameters."""
     if new.driver_name != old.driver_name:
         errors.forbidden("driverName", "updates to driverName are forbidden.")
     if new.parameters != old.parameters:
@@ -82,7 +82,7 @@ def check_attributes_class_update(errors: FieldErrors, new: VolumeAttributesClas
 
 
 def check_csi_node(errors: FieldErrors, csi_node: CSINode) -> None:
-    """Names of drivers are unique, and their limits are not negative."""
+    """Require unique driver names and non-negative limits."""
     seen: set[str] = set()
     for index, driver in enumerate(csi_node.spec.drivers):
         path = f"spec.drivers[{index}]"
@@ -96,13 +96,13 @@ def check_csi_node(errors: FieldErrors, csi_node: CSINode) -> None:
 
 
 def check_csi_driver_update(errors: FieldErrors, new: CSIDriver, old: CSIDriver) -> None:
-    """``attachRequired`` is immutable."""
+    """Forbid changes to ``attachRequired``."""
     if new.spec.attach_required != old.spec.attach_required:
         errors.invalid("spec.attachedRequired", new.spec.attach_required, IMMUTABLE)
 
 
 def check_attachment(errors: FieldErrors, attachment: VolumeAttachment) -> None:
-    """An attachment names its driver, its node and its volume."""
+    """Require a driver, a node and a volume."""
     spec = attachment.spec
     if not spec.attacher:
         errors.required("spec.attacher")

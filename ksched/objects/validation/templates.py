@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def check_template(errors: FieldErrors, path: str, template: PodTemplateSpec) -> None:
-    """Any pod template."""
+    """Validate any pod template."""
     annotations = template.metadata.annotations
     check_labels(errors, f"{path}.labels", template.metadata.labels)
     if annotations:
@@ -29,7 +29,7 @@ def check_template(errors: FieldErrors, path: str, template: PodTemplateSpec) ->
 
 
 def check_lasting(errors: FieldErrors, path: str, template: PodTemplateSpec, kind: str) -> None:
-    """Pods of this kind of controller always restart, and have no deadline."""
+    """Require the restart policy Always and no deadline."""
     policy = template.spec.restart_policy or ""
     if policy != "Always":
         errors.unsupported(f"{path}.spec.restartPolicy", policy, ("Always",))
@@ -38,7 +38,7 @@ def check_lasting(errors: FieldErrors, path: str, template: PodTemplateSpec, kin
 
 
 def check_selector(errors: FieldErrors, path: str, selector: LabelSelector, kind: str) -> bool:
-    """The selector of a controller, which must not select everything. Whether it can select at all."""
+    """Validate a controller's selector, which must not be empty. Return whether it is well-formed."""
     before = len(errors)
     check_label_selector(errors, path, selector)
     valid = len(errors) == before
@@ -50,7 +50,7 @@ def check_selector(errors: FieldErrors, path: str, selector: LabelSelector, kind
 def check_selected(
     errors: FieldErrors, path: str, selector: LabelSelector | dict[str, str] | None, template: PodTemplateSpec
 ) -> None:
-    """The selector matches the pods made of the template under ``path``; none matches nothing."""
+    """Require the selector to match the template's labels. A missing selector matches nothing."""
     meta = template.metadata
     if not LabelSelectorMatcher(selector).matches(meta.labels):
         labels = dict(sorted(meta.labels.items())) if "labels" in meta.model_fields_set else None
@@ -58,7 +58,7 @@ def check_selected(
 
 
 def as_written(selector: LabelSelector | None) -> dict[str, object] | None:
-    """A selector as messages show it: without what is empty."""
+    """Return a selector without its empty fields, as messages show it."""
     if selector is None:
         return None
     labels = dict(sorted(selector.match_labels.items()))
@@ -68,5 +68,5 @@ def as_written(selector: LabelSelector | None) -> dict[str, object] | None:
 
 
 def is_new(obj: KubeObject) -> bool:
-    """Whether the object is about to be made: all that are stored have a resourceVersion."""
+    """Return whether the object is being created, and so has no resourceVersion."""
     return not obj.metadata.resource_version

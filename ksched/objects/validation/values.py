@@ -24,7 +24,7 @@ _SEARCH_DOMAIN: Final = rf"{_SEARCH_LABEL}(\.{_SEARCH_LABEL})*"
 
 
 def read(errors: FieldErrors, path: str, model: type[_M], value: Any) -> _M | None:
-    """A setting that an object keeps as it was written; None when there is none, or when it is malformed."""
+    """Parse a raw setting into ``model``. Return None if it is absent or malformed."""
     if value is None:
         return None
     try:
@@ -37,13 +37,13 @@ def read(errors: FieldErrors, path: str, model: type[_M], value: Any) -> _M | No
 
 
 def check(errors: FieldErrors, path: str, value: str, rule: Callable[[str], names.Problems | None]) -> None:
-    """A text obeys a rule of :mod:`names`, or one below."""
+    """Apply a string rule from :mod:`names` or this module."""
     if (problems := rule(value)) is not None:
         errors.invalid(path, value, problems)
 
 
 def check_count(errors: FieldErrors, path: str, value: int | None) -> None:
-    """A number that is not negative. Manifests may hold larger ones than the int32 an api-server reads."""
+    """Require a non-negative int32. Manifests can hold larger numbers than the API server decodes."""
     if value is not None and value > MAX_INT32:
         errors.invalid(path, value, f"must be less than or equal to {MAX_INT32}")
     else:
@@ -51,12 +51,12 @@ def check_count(errors: FieldErrors, path: str, value: int | None) -> None:
 
 
 def check_id(errors: FieldErrors, path: str, value: int | None) -> None:
-    """A user or group of Linux."""
+    """Validate a Linux user or group ID."""
     errors.within(path, value, 0, MAX_INT32)
 
 
 def check_port(errors: FieldErrors, path: str, port: int | str | None) -> None:
-    """A port by number or name."""
+    """Validate a port by number or name."""
     if isinstance(port, str):
         check(errors, path, port, names.port_name)
     else:
@@ -64,13 +64,13 @@ def check_port(errors: FieldErrors, path: str, port: int | str | None) -> None:
 
 
 def check_mode(errors: FieldErrors, path: str, mode: int | None) -> None:
-    """Permissions of a file."""
+    """Validate file permissions."""
     if mode is not None and not 0 <= mode <= FILE_MODES:
         errors.invalid(path, mode, "must be a number between 0 and 0777 (octal), both inclusive")
 
 
 def omitted(errors: FieldErrors, path: str, detail: str) -> None:
-    """Something is invalid whose value says nothing."""
+    """Report an invalid field without its value."""
     errors.found.append(FieldError(path, "FieldValueInvalid", f"Invalid value: {detail}"))
 
 
@@ -78,20 +78,20 @@ def omitted(errors: FieldErrors, path: str, detail: str) -> None:
 
 
 def check_no_backsteps(errors: FieldErrors, path: str, value: str) -> None:
-    """A path that does not lead upwards."""
+    """Reject a path that contains ``..``."""
     if ".." in value.split("/"):
         errors.invalid(path, value, "must not contain '..'")
 
 
 def check_relative(errors: FieldErrors, path: str, value: str) -> None:
-    """A path below the one it is appended to."""
+    """Require a relative path without ``..``."""
     if value.startswith("/"):
         errors.invalid(path, value, "must be a relative path")
     check_no_backsteps(errors, path, value)
 
 
 def check_file_name(errors: FieldErrors, path: str, value: str) -> None:
-    """The same where names with two dots in front are the kubelet's own."""
+    """Require a relative path without the prefix ``..``, which the kubelet reserves."""
     check_relative(errors, path, value)
     if value.startswith("..") and not value.startswith("../"):
         errors.invalid(path, value, "must not start with '..'")
@@ -101,7 +101,7 @@ def check_file_name(errors: FieldErrors, path: str, value: str) -> None:
 
 
 def http_header(text: str) -> names.Problems | None:
-    """The name of an HTTP header."""
+    """Validate the name of an HTTP header."""
     if re.fullmatch(_HTTP_HEADER, text):
         return None
     rule = "a valid HTTP header must consist of alphanumeric characters or '-'"
@@ -109,7 +109,7 @@ def http_header(text: str) -> names.Problems | None:
 
 
 def search_domain(text: str) -> names.Problems | None:
-    """A domain in which hosts are searched for; underscores are allowed."""
+    """Validate a DNS search domain; underscores are allowed."""
     found = ("must be no more than 253 characters",) if len(text) > 253 else ()
     if re.fullmatch(_SEARCH_DOMAIN, text):
         return found or None

@@ -67,7 +67,7 @@ _AZURE_BLOB: Final = ("https://{account-name}.blob.core.windows.net/{container-n
 
 
 def check_volumes(errors: FieldErrors, path: str, volumes: tuple[Volume, ...]) -> dict[str, Volume]:
-    """The valid volumes by name."""
+    """Validate volumes and return the valid ones by name."""
     valid: dict[str, Volume] = {}
     for index, volume in enumerate(volumes):
         at, name, before = f"{path}[{index}]", volume.name or "", len(errors)
@@ -84,7 +84,7 @@ def check_volumes(errors: FieldErrors, path: str, volumes: tuple[Volume, ...]) -
 
 
 def _check_source(errors: FieldErrors, path: str, volume: Volume) -> None:
-    """Exactly one source, and that complete."""
+    """Require exactly one valid source."""
     found = False
     fields = dict(json_names(type(volume)))
     for name, rule in _RULES.items():
@@ -108,7 +108,7 @@ def _empty_dir(errors: FieldErrors, path: str, written: Any) -> None:
 
 
 def check_host_path(errors: FieldErrors, path: str, written: Any) -> None:
-    """A path of the node, of a pod's volume or of a PersistentVolume."""
+    """Validate the hostPath source of a pod volume or PersistentVolume."""
     source = read(errors, path, HostPathVolumeSource, written)
     if source is None:
         return
@@ -176,7 +176,7 @@ def _check_files(errors: FieldErrors, path: str, mode: int | None, items: tuple[
 
 
 def check_nfs(errors: FieldErrors, path: str, written: Any) -> None:
-    """A directory of an NFS server, of either."""
+    """Validate the NFS source of a pod volume or PersistentVolume."""
     source = read(errors, path, NFSVolumeSource, written)
     if source is None:
         return
@@ -230,7 +230,7 @@ def _downward_api(errors: FieldErrors, path: str, written: Any) -> None:
 
 
 def _check_pod_file(errors: FieldErrors, path: str, file: DownwardAPIVolumeFile) -> None:
-    """A field of the pod as a file. Upstream gives no index."""
+    """Validate a downward API file. As upstream, errors have no index."""
     if not file.path:
         errors.required(f"{path}.path")
     check_file_name(errors, f"{path}.path", file.path or "")
@@ -296,7 +296,7 @@ def _csi(errors: FieldErrors, path: str, source: CSIVolumeSource) -> None:
 
 
 def check_csi_driver(errors: FieldErrors, path: str, driver: str) -> None:
-    """The name of a CSI driver, in which the case of letters does not matter."""
+    """Validate a CSI driver name, ignoring case."""
     if not driver:
         errors.required(path)
         return
@@ -318,7 +318,7 @@ def _image(errors: FieldErrors, path: str, source: ImageVolumeSource) -> None:
 
 
 def _having(*required: str) -> Callable[[FieldErrors, str, Any], None]:
-    """The rule for a source of which only these texts are looked at."""
+    """Build a rule that only requires the given string fields of a source."""
 
     def rule(errors: FieldErrors, path: str, written: Any) -> None:
         source = written if isinstance(written, Mapping) else {}

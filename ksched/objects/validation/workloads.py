@@ -39,11 +39,11 @@ _STATEFUL_SET_FIELDS: Final = (
     *("replicas", "ordinals", "template", "update_strategy", "revision_history_limit"),
     *("persistent_volume_claim_retention_policy", "min_ready_seconds"),
 )
-"""What an update may change."""
+"""The mutable fields of a StatefulSet."""
 
 
 def check_deployment(errors: FieldErrors, spec: DeploymentSpec) -> None:
-    """The spec of a Deployment."""
+    """Validate the spec of a Deployment."""
     check_count(errors, "spec.replicas", spec.replicas)
     _check_replica_template(errors, spec.selector, spec.template)
     _check_deployment_strategy(errors, "spec.strategy", spec.strategy)
@@ -56,14 +56,14 @@ def check_deployment(errors: FieldErrors, spec: DeploymentSpec) -> None:
 
 
 def check_replica_set(errors: FieldErrors, spec: ReplicaSetSpec) -> None:
-    """The spec of a ReplicaSet."""
+    """Validate the spec of a ReplicaSet."""
     check_count(errors, "spec.replicas", spec.replicas)
     errors.at_least("spec.minReadySeconds", spec.min_ready_seconds, 0)
     _check_replica_template(errors, spec.selector, spec.template)
 
 
 def _check_replica_template(errors: FieldErrors, selector: LabelSelector | None, template: PodTemplateSpec) -> None:
-    """Selector and template of a ReplicaSet, or of the Deployment that makes it."""
+    """Validate the selector and template of a ReplicaSet or Deployment."""
     if selector is None:
         errors.required("spec.selector")
     elif not check_selector(errors, "spec.selector", selector, "deployment"):
@@ -75,7 +75,7 @@ def _check_replica_template(errors: FieldErrors, selector: LabelSelector | None,
 
 
 def check_replication_controller(errors: FieldErrors, spec: ReplicationControllerSpec) -> None:
-    """The spec of a ReplicationController. Its template may be left out: spreading reads the selector alone."""
+    """Validate a ReplicationController. The template is optional, since spreading reads only the selector."""
     errors.at_least("spec.minReadySeconds", spec.min_ready_seconds, 0)
     if not spec.selector:
         errors.required("spec.selector")
@@ -90,7 +90,7 @@ def check_replication_controller(errors: FieldErrors, spec: ReplicationControlle
 
 
 def _amount(value: int | str | None) -> int:
-    """A number or percentage as a number, to be compared with 0."""
+    """Convert a number or percentage to an int for comparison with 0."""
     if isinstance(value, str):
         return int(value[:-1]) if names.percentage(value) is None else 0
     return value or 0
@@ -124,7 +124,7 @@ def _check_daemon_set_strategy(errors: FieldErrors, path: str, strategy: UpdateS
 
 
 def _check_one_way(errors: FieldErrors, path: str, rolling: RollingUpdate) -> None:
-    """Exactly one of ``maxSurge`` and ``maxUnavailable`` is above 0."""
+    """Check that exactly one of ``maxSurge`` and ``maxUnavailable`` is above 0."""
     fields = (("maxUnavailable", rolling.max_unavailable), ("maxSurge", rolling.max_surge))
     for field, value in fields:
         errors.number_or_percent(f"{path}.{field}", value)
@@ -155,7 +155,7 @@ def _check_stateful_set_strategy(errors: FieldErrors, path: str, strategy: Updat
 
 
 def check_daemon_set(errors: FieldErrors, spec: DaemonSetSpec) -> None:
-    """The spec of a DaemonSet."""
+    """Validate the spec of a DaemonSet."""
     selector, before = spec.selector, len(errors)
     if selector is not None:
         check_label_selector(errors, "spec.selector", selector)
@@ -174,9 +174,9 @@ def check_daemon_set(errors: FieldErrors, spec: DaemonSetSpec) -> None:
 
 
 def check_stateful_set(errors: FieldErrors, stateful_set: StatefulSet, template: PodTemplateSpec) -> None:
-    """The spec of a StatefulSet, and the template its pods are made of, which has a volume for each claim.
+    """Validate a StatefulSet and its pod template, which includes a volume per claim.
 
-    What no update can change is only checked when the set is made.
+    Immutable fields are checked only on creation.
     """
     spec = stateful_set.spec
     if spec.pod_management_policy not in (None, "OrderedReady", "Parallel"):
@@ -209,7 +209,7 @@ def check_stateful_set(errors: FieldErrors, stateful_set: StatefulSet, template:
 
 
 def check_stateful_set_update(errors: FieldErrors, new: StatefulSet, old: StatefulSet) -> None:
-    """Most of a StatefulSet stays."""
+    """Forbid changes to the immutable fields of a StatefulSet."""
     kept = {field: getattr(old.spec, field) for field in _STATEFUL_SET_FIELDS}
     if new.spec.replaced(**kept) != old.spec:
         fields = "'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit'"
@@ -229,10 +229,10 @@ class StatusRules:
     parts: tuple[str, ...] = ()
     """Those that are at most ``replicas``."""
     ready: str = "readyReplicas"
-    """How a message names the upper bound of ``available_replicas``."""
+    """The name used in messages for the upper bound of ``available_replicas``."""
 
     def __call__(self, errors: FieldErrors, new: Any, old: Any) -> None:
-        """A status that is to replace another."""
+        """Validate a status update."""
         status = new.status
         for name in self.counts:
             errors.at_least(f"status.{camel(name)}", getattr(status, name), 0)

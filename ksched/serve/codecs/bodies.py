@@ -45,9 +45,9 @@ def _checked(found: Any, wanted: str, body: bytes) -> dict[str, Any]:
     if not isinstance(found, dict):
         raise _unreadable(wanted, f"json: cannot unmarshal {go_kind(found)} into Go value of type {_HEADER}", body)
     for name in ("apiVersion", "kind"):
-        said = found.get(name)
-        if said is not None and not isinstance(said, str):
-            message = f"json: cannot unmarshal {go_kind(said)} into Go struct field .{name} of type string"
+        declared = found.get(name)
+        if declared is not None and not isinstance(declared, str):
+            message = f"json: cannot unmarshal {go_kind(declared)} into Go struct field .{name} of type string"
             raise _unreadable(wanted, message, body)
     if (found.get("apiVersion") or "").count("/") > 1:
         raise _unrecognized(wanted, f"unexpected GroupVersion string: {found['apiVersion']}", body)
@@ -63,7 +63,7 @@ def read_body(request: Request, wanted: str) -> dict[str, Any]:
         try:
             found = next((data for data, _ in yaml_dialect.load(request.body.decode())), None)
         except (yaml.YAMLError, ValueError) as error:
-            raise _unrecognized(wanted, f"yaml: {_yaml_complaint(error)}", request.body) from None
+            raise _unrecognized(wanted, f"yaml: {_format_yaml_error(error)}", request.body) from None
         return _checked(found, wanted, request.body)
     if content_type == PROTOBUF:
         try:
@@ -85,10 +85,13 @@ def decode_as(
     document: dict[str, Any], kind: str, api_version: str, go_type: Type, validation: str
 ) -> tuple[dict[str, Any], list[str]]:
     """Return the stored form of a document and warnings. ``validation`` of unknown fields: Ignore, Warn or Strict."""
-    said_kind, said_version = _said(document, "kind", kind), _said(document, "apiVersion", api_version)
-    refused = f'{said_kind} in version "{said_version.rpartition("/")[2]}" cannot be handled as a {kind}: '
-    if (said_kind, said_version) != (kind, api_version):
-        _refuse_type(said_kind, said_version, kind, api_version, refused)
+    body_kind, body_version = (
+        _declared_type(document, "kind", kind),
+        _declared_type(document, "apiVersion", api_version),
+    )
+    refused = f'{body_kind} in version "{body_version.rpartition("/")[2]}" cannot be handled as a {kind}: '
+    if (body_kind, body_version) != (kind, api_version):
+        _refuse_type(body_kind, body_version, kind, api_version, refused)
     if go_type.nature == ANY:
         go_type, whole = type_of("meta/v1.PartialObjectMetadata"), document
         document = {"metadata": document.get("metadata")}
@@ -103,23 +106,23 @@ def decode_as(
     return whole | value, [] if validation == "Ignore" else strict_errors
 
 
-def _said(document: dict[str, Any], name: str, default: str) -> str:
+def _declared_type(document: dict[str, Any], name: str, default: str) -> str:
     """Return the declared kind or apiVersion. A non-string value is left for decoding to reject."""
-    said = document.get(name)
-    return said if said and isinstance(said, str) else default
+    declared = document.get(name)
+    return declared if declared and isinstance(declared, str) else default
 
 
-def _refuse_type(said_kind: str, said_version: str, kind: str, api_version: str, refused: str) -> None:
+def _refuse_type(body_kind: str, body_version: str, kind: str, api_version: str, refused: str) -> None:
     """Raise the error for a body of another type than the resource's."""
     if kind == _OPTIONS:
-        raise bad_request(unregistered(said_kind, said_version, _OPTIONS_SCHEME))
-    if not _is_registered(said_kind, said_version):
-        raise bad_request(refused + unregistered(said_kind, said_version))
-    if said_kind != kind:
-        version, internal = said_version.rpartition("/")[2], package_of(api_version.rpartition("/")[0])
-        raise bad_request(f"{refused}converting ({version}.{said_kind}) to ({internal}.{kind}): unknown conversion")
+        raise bad_request(unregistered(body_kind, body_version, _OPTIONS_SCHEME))
+    if not _is_registered(body_kind, body_version):
+        raise bad_request(refused + unregistered(body_kind, body_version))
+    if body_kind != kind:
+        version, internal = body_version.rpartition("/")[2], package_of(api_version.rpartition("/")[0])
+        raise bad_request(f"{refused}converting ({version}.{body_kind}) to ({internal}.{kind}): unknown conversion")
     raise bad_request(
-        f"the API version in the data ({said_version}) does not match the expected API version ({api_version})"
+        f"the API version in the data ({body_version}) does not match the expected API version ({api_version})"
     )
 
 
@@ -135,7 +138,7 @@ def _is_registered(kind: str, api_version: str) -> bool:
     return go_type.nature == STRUCT and "metadata" in go_type.fields
 
 
-def _yaml_complaint(error: Exception) -> str:
+def _format_yaml_error(error: Exception) -> str:
     """Format a YAML error like go-yaml: scanner errors count lines from 1, others from 0."""
     if not isinstance(error, yaml.MarkedYAMLError):
         return str(error)

@@ -81,14 +81,14 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 def decode(document: Any, go_type: Type) -> Decoded:
     """Decode ``document`` as ``go_type``, or raise GoError."""
-    reading = _Reading()
-    value = reading.read(document, go_type)
-    if reading.mismatch is not None:
-        raise GoError(reading.mismatch)
-    return Decoded(value, reading.strict_errors)
+    decoder = _Decoder()
+    value = decoder.read(document, go_type)
+    if decoder.mismatch is not None:
+        raise GoError(decoder.mismatch)
+    return Decoded(value, decoder.strict_errors)
 
 
-class _Reading:
+class _Decoder:
     """Decoder state. Go continues after a type mismatch and reports the first one; other errors abort."""
 
     def __init__(self) -> None:

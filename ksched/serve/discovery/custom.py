@@ -38,7 +38,7 @@ def groups(specs: Iterable[Spec]) -> list[dict[str, Any]]:
             "metadata": {"name": group},
             "versions": [
                 {"version": version, "resources": versions[version], "freshness": "Current"}
-                for version in sorted(versions, key=_age)
+                for version in sorted(versions, key=_version_priority)
             ],
         }
         for group, versions in sorted(found.items())
@@ -91,7 +91,7 @@ def _entry(spec: Spec, version: dict[str, Any]) -> Entry:
     return entry | ({"subresources": described} if described else {})
 
 
-def _age(version: str) -> tuple[int, int, int, str]:
+def _version_priority(version: str) -> tuple[int, int, int, str]:
     """Return the sort key for version priority: v2, v1, v2beta1, v1alpha3, then other names."""
     match = re.fullmatch(r"v(\d+)(?:(alpha|beta)(\d+))?", version)
     if match is None:

@@ -23,7 +23,7 @@ from ksched.serve.handlers.selectors import parse_labels
 from ksched.serve.messages import Request, Response, failure
 from ksched.serve.registry.resources import Served
 
-_MOST = 64
+_MAX_SNAPSHOTS = 64
 """Maximum number of cached paginated lists. The least recently read is evicted first."""
 _EXPIRED = (
     "The provided continue parameter is too old to display a consistent list result. You must start a new list without "
@@ -40,7 +40,7 @@ class Page(NamedTuple):
     remaining: int = 0
 
 
-class _UnderWay(NamedTuple):
+class _ListSnapshot(NamedTuple):
     items: Sequence[Any]
     """All objects of the resource and namespace, in order."""
     resource_version: str
@@ -50,50 +50,50 @@ class Pages:
     """Snapshots of paginated lists, which keep later pages consistent with the first even after etcd compacts."""
 
     def __init__(self) -> None:
-        self._under_way: OrderedDict[str, _UnderWay] = OrderedDict()
+        self._snapshots: OrderedDict[str, _ListSnapshot] = OrderedDict()
 
     def first(self, items: Sequence[Any], resource_version: str, selection: Selection, limit: int) -> Page:
         """Return the first page of a list that was read whole."""
-        return self._cut(_UnderWay(items, resource_version), 0, selection, limit)
+        return self._cut(_ListSnapshot(items, resource_version), 0, selection, limit)
 
     async def following(
         self, token: str, selection: Selection, limit: int, read: Callable[[int], Awaitable[Any]]
     ) -> Page:
         """Return the page for a continue token. ``read(revision)`` reloads an evicted list."""
         revision, start = _read(token)
-        under_way = self._under_way.pop(token, None)
-        if under_way is None:
+        snapshot = self._snapshots.pop(token, None)
+        if snapshot is None:
             try:
                 found = await read(revision)
             except ApiError as error:
                 if "compacted" in error.message:
                     raise ApiError(410, "Expired", _EXPIRED) from None
                 raise
-            under_way = _UnderWay(found.items, found.resource_version)
+            snapshot = _ListSnapshot(found.items, found.resource_version)
         else:
-            self._keep(token, under_way)  # the client may ask again
-        offset = next((i for i, item in enumerate(under_way.items) if _place(item) > start), len(under_way.items))
-        return self._cut(under_way, offset, selection, limit)
+            self._keep(token, snapshot)  # the client may ask again
+        offset = next((i for i, item in enumerate(snapshot.items) if _sort_key(item) > start), len(snapshot.items))
+        return self._cut(snapshot, offset, selection, limit)
 
-    def _cut(self, under_way: _UnderWay, offset: int, selection: Selection, limit: int) -> Page:
-        items, version = under_way
+    def _cut(self, snapshot: _ListSnapshot, offset: int, selection: Selection, limit: int) -> Page:
+        items, version = snapshot
         found: list[Any] = []
         for index in range(offset, len(items)):
             if limit and len(found) == limit:
-                token = _write(version, _place(items[index - 1]))
-                self._keep(token, under_way)
+                token = _write(version, _sort_key(items[index - 1]))
+                self._keep(token, snapshot)
                 return Page(found, version, token, len(items) - index)
             if selection.matches(items[index]):
                 found.append(items[index])
         return Page(found, version)
 
-    def _keep(self, token: str, under_way: _UnderWay) -> None:
-        self._under_way[token] = under_way
-        if len(self._under_way) > _MOST:
-            self._under_way.popitem(last=False)
+    def _keep(self, token: str, snapshot: _ListSnapshot) -> None:
+        self._snapshots[token] = snapshot
+        if len(self._snapshots) > _MAX_SNAPSHOTS:
+            self._snapshots.popitem(last=False)
 
 
-def _place(obj: Any) -> str:
+def _sort_key(obj: Any) -> str:
     """Return an object's sort key in a list."""
     meta = obj.metadata
     return f"{meta.namespace}/{meta.name}" if meta.namespace else str(meta.name)
@@ -125,7 +125,7 @@ def _read(text: str) -> tuple[int, str]:
 MOST_WAITING = 10_000
 """Maximum event backlog of a watch. Beyond it the watch is closed, as upstream, and the client restarts it."""
 _LONGEST_WATCH_S = 3600
-_PATIENCE_S = 3
+_REVISION_TIMEOUT_S = 3
 """Timeout for a revision that the API server has not reached."""
 _BOOKMARK_PERIOD_S = 60
 
@@ -179,7 +179,7 @@ class Reader:
         current = self._backend.cluster.etcd.store.revision
         if revision <= current:
             return
-        await self._backend.pace.wait(_PATIENCE_S)
+        await self._backend.pace.wait(_REVISION_TIMEOUT_S)
         current = self._backend.cluster.etcd.store.revision
         if revision > current:
             message = f"Timeout: Too large resource version: {revision}, current: {current}"

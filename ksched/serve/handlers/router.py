@@ -18,7 +18,7 @@ from ksched.serve.registry import pod_groups
 from ksched.serve.registry.definitions import Definitions
 from ksched.serve.registry.resources import Catalogue, Served
 
-_MOST_BYTES = 3 * 1024 * 1024
+_MAX_BYTES = 3 * 1024 * 1024
 """Larger bodies are refused, as upstream's api-server does."""
 
 
@@ -156,8 +156,8 @@ class RequestHandler:
 
 def check_size(body: int) -> None:
     """Raise ApiError 413 if a body exceeds the size limit."""
-    if body > _MOST_BYTES:
-        raise too_large(f"limit is {_MOST_BYTES}")
+    if body > _MAX_BYTES:
+        raise too_large(f"limit is {_MAX_BYTES}")
 
 
 def _published(document: Document, request: Request) -> Response:

@@ -134,10 +134,10 @@ class Writer:
         """Handle a POST to a collection."""
         form, options = Form(request), write_options(request, "CreateOptions")
         document, warnings = self.read(served, request, options)
-        _put_into(document, served, namespace)
-        warnings += _join_owners(document)
+        _set_namespace(document, served, namespace)
+        warnings += _deduplicate_owners(document)
         obj = tracked(served, None, document, self._author(request, None))
-        with _told(warnings):
+        with _attach_warnings(warnings):
             stored = await self._backend.ask(self._backend.writing(dry_run=options.dry_run).create, obj)
         return self.answered(form, served, 201, stored, warnings + warnings_of(stored))
 
@@ -149,9 +149,9 @@ class Writer:
         document, warnings = self.read(served, request, options)
         place = Place(served, namespace, name, subresource)
         _check_place(document, place)
-        warnings += _join_owners(document)
+        warnings += _deduplicate_owners(document)
         author = self._author(request, subresource)
-        with _told(warnings):
+        with _attach_warnings(warnings):
             stored = await self._change(place, options, lambda current: tracked(served, current, document, author))
         return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
 
@@ -207,10 +207,10 @@ class Writer:
         def change(current: Any) -> Any:
             document, warnings[:] = patch.applied(served.encode(current), served, options.validation)
             _check_place(document, place)
-            warnings.extend(_join_owners(document, " after mutating admission happens"))
+            warnings.extend(_deduplicate_owners(document, " after mutating admission happens"))
             return tracked(served, current, document, author)
 
-        with _told(warnings):
+        with _attach_warnings(warnings):
             stored = await self._change(place, options, change)
         return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
 
@@ -246,7 +246,7 @@ class Writer:
         options, dry_run = delete_options(request)
         api = self._backend.writing(dry_run=dry_run)
         warnings = _orphans(served, options)
-        with _told(warnings):
+        with _attach_warnings(warnings):
             last = await self._backend.ask(api.delete, served.model, namespace, name, options)
         resource = served.resource
         if resource.plural in _RETURNED or (last.metadata.deletion_timestamp and not ready_to_remove(last)):
@@ -281,7 +281,7 @@ def _patch_options(request: Request, *, is_apply: bool) -> WriteOptions:
     return write_options(request, "PatchOptions")
 
 
-def _put_into(document: dict[str, Any], served: Served, namespace: str | None) -> None:
+def _set_namespace(document: dict[str, Any], served: Served, namespace: str | None) -> None:
     """Put the object into the namespace of the path, unless it names another one."""
     metadata = document.setdefault("metadata", {})
     if not served.resource.namespaced:
@@ -294,7 +294,7 @@ def _put_into(document: dict[str, Any], served: Served, namespace: str | None) -
 
 def _check_place(document: dict[str, Any], place: Place) -> None:
     """Reject an object whose name or namespace differs from the request path."""
-    _put_into(document, place.served, place.namespace)
+    _set_namespace(document, place.served, place.namespace)
     name = place.name
     given = document["metadata"].get("name")
     if not given:
@@ -304,7 +304,7 @@ def _check_place(document: dict[str, Any], place: Place) -> None:
         raise bad_request(f"the name of the object ({given}) does not match the name on the URL ({name})")
 
 
-def _join_owners(document: dict[str, Any], when: str = "") -> list[str]:
+def _deduplicate_owners(document: dict[str, Any], when: str = "") -> list[str]:
     """Remove duplicate owner references and return warnings about them."""
     given = document["metadata"].get("ownerReferences") or []
     kept = [owner for index, owner in enumerate(given) if owner not in given[:index]]
@@ -319,7 +319,7 @@ def _join_owners(document: dict[str, Any], when: str = "") -> list[str]:
 
 
 @contextmanager
-def _told(warnings: list[str]) -> Iterator[None]:
+def _attach_warnings(warnings: list[str]) -> Iterator[None]:
     """Attach the warnings to any ApiError raised."""
     try:
         yield

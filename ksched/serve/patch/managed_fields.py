@@ -12,7 +12,7 @@ from ksched.serve.registry.resources import Served
 APPLY = "Apply"
 UPDATE = "Update"
 
-_MOST_UPDATERS = 10
+_MAX_UPDATERS = 10
 _OLD_UPDATERS = "ancient-changes"
 
 
@@ -187,7 +187,7 @@ _SCALE_VERSION = "autoscaling/v1"
 def _without_old_updaters(managers: Managers) -> Managers:
     """Merge the oldest update managers, per version, until their number is within the limit."""
     updaters = [who for who in managers if who.operation == UPDATE]
-    excess = len(updaters) - _MOST_UPDATERS
+    excess = len(updaters) - _MAX_UPDATERS
     if excess <= 0:
         return managers
     managers = dict(managers)

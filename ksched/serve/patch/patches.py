@@ -27,7 +27,7 @@ _FORMS = {
     MERGE_PATCH: type_of("map[string]interface {}"),
     STRATEGIC_PATCH: type_of("map[string]interface {}"),
 }
-_MOST_OPERATIONS = 10_000
+_MAX_OPERATIONS = 10_000
 
 
 def form_of(request: Request, go_type: Type) -> str:
@@ -59,8 +59,8 @@ class Patch:
             return
         self._strict_errors = [f"json patch {error}" for error in self._strict_errors]
         operations = len(self.value or ())
-        if operations > _MOST_OPERATIONS:
-            most = f"The allowed maximum operations in a JSON patch is {_MOST_OPERATIONS}, got {operations}"
+        if operations > _MAX_OPERATIONS:
+            most = f"The allowed maximum operations in a JSON patch is {_MAX_OPERATIONS}, got {operations}"
             raise too_large(most)
 
     def _unreadable(self, why: str) -> ApiError:
@@ -86,13 +86,13 @@ class Patch:
         try:
             value, unknown = _read(found, served)
         except GoError as error:
-            raise self._invalid(found, self._complaint(found, served.go_type, error)) from None
+            raise self._invalid(found, self._describe_error(found, served.go_type, error)) from None
         strict_errors = self._strict_errors + (sorted(unknown) if self._form == STRATEGIC_PATCH else unknown)
         if strict_errors and validation == "Strict":
             raise self._invalid(found, f"strict decoding error: {', '.join(strict_errors)}")
         return value, [] if validation == "Ignore" else strict_errors
 
-    def _complaint(self, found: dict[str, Any], go_type: Type, error: GoError) -> str:
+    def _describe_error(self, found: dict[str, Any], go_type: Type, error: GoError) -> str:
         """Describe why a patched object is invalid. Strategic patches are converted without going through JSON."""
         return (self._form == STRATEGIC_PATCH and conversion_error(found, go_type)) or str(error)
 

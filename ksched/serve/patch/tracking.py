@@ -75,7 +75,9 @@ def tracked(served: Served, current: Any, document: Document, author: Author) ->
     wanted = default(served.model_of(document | {"metadata": metadata}))
     after = served.encode(wanted)
     if current is None:
-        managers = _after_update(managed_fields.known(None, given), _nothing(served.go_type), after, served, author)
+        managers = _after_update(
+            managed_fields.known(None, given), _empty_object(served.go_type), after, served, author
+        )
         return managed(wanted, managers)
     before = served.encode(current)
     managers = managed_fields.known(current.metadata.managed_fields, given)
@@ -107,7 +109,7 @@ def _after_update(managers: Managers, before: Document, after: Document, served:
 
 def applied(served: Served, current: Any, application: Application) -> tuple[Document | None, Managers]:
     """Apply a configuration and return (the result or None if unchanged, the managers)."""
-    nothing = _nothing(served.go_type)
+    nothing = _empty_object(served.go_type)
     if current is None:
         return application.apply(nothing, {}, None)
     try:
@@ -126,7 +128,7 @@ def scaled(served: Served, current: Any, replicas: int, manager: str) -> Any:
 
 
 @cache
-def _nothing(go_type: Type) -> Document:
+def _empty_object(go_type: Type) -> Document:
     """Return the empty object that a new object is compared with."""
     return encode({}, go_type)
 

@@ -61,8 +61,8 @@ def from_v2(document: Document) -> Document:
         if _is_cpu(metric) and (percent := metric["resource"]["current"].get("averageUtilization")) is not None:
             status["currentCPUUtilizationPercentage"] = percent
     written = {
-        _METRICS: [_older(metric, "target") for metric in metrics if _cpu_utilization(metric) is None],
-        _CURRENT_METRICS: [_older(metric, "current") for metric in current],
+        _METRICS: [_metric_to_v1(metric, "target") for metric in metrics if _cpu_utilization(metric) is None],
+        _CURRENT_METRICS: [_metric_to_v1(metric, "current") for metric in current],
         _BEHAVIOR: behavior and _capitalized(behavior),
         _CONDITIONS: conditions,
     }
@@ -74,18 +74,21 @@ def from_v2(document: Document) -> Document:
 def to_v2(document: Document) -> Document:
     """Convert an autoscaler from v1 to v2, ignoring malformed annotations."""
     spec, status = dict(document.get("spec") or {}), dict(document.get("status") or {})
-    said = (document.get("metadata") or {}).get("annotations") or {}
-    metrics = [_newer(metric, "target") for metric in _read(said, _METRICS, list)]
+    source_annotations = (document.get("metadata") or {}).get("annotations") or {}
+    metrics = [_metric_to_v2(metric, "target") for metric in _read(source_annotations, _METRICS, list)]
     utilization = spec.pop("targetCPUUtilizationPercentage", None)
     if utilization is not None:
         target = {"type": "Utilization", "averageUtilization": utilization}
         metrics.append({"type": "Resource", "resource": {"name": "cpu", "target": target}})
-    behavior = _read(said, _BEHAVIOR, dict)
+    behavior = _read(source_annotations, _BEHAVIOR, dict)
     spec |= {"metrics": metrics} | ({"behavior": _uncapitalized(behavior)} if behavior else {})
     status.pop("currentCPUUtilizationPercentage", None)
-    current, conditions = _read(said, _CURRENT_METRICS, list), _read(said, _CONDITIONS, list)
+    current, conditions = (
+        _read(source_annotations, _CURRENT_METRICS, list),
+        _read(source_annotations, _CONDITIONS, list),
+    )
     if current:
-        status["currentMetrics"] = [_newer(metric, "current") for metric in current]
+        status["currentMetrics"] = [_metric_to_v2(metric, "current") for metric in current]
     if conditions:
         status["conditions"] = conditions
     converted = _with_annotations(document, _without(document, _ANNOTATIONS))
@@ -104,7 +107,7 @@ def _cpu_utilization(metric: Document) -> int | None:
     return percent
 
 
-def _older(metric: Document, what: str) -> Document:
+def _metric_to_v1(metric: Document, what: str) -> Document:
     """Convert a metric to v1; ``what`` is target or current."""
     converted: Document = {"type": metric.get("type")}
     for source, fields in _FIELDS.items():
@@ -120,25 +123,25 @@ def _older(metric: Document, what: str) -> Document:
     return encode(converted, type_of(f"autoscaling/v1.Metric{'Spec' if what == 'target' else 'Status'}"))
 
 
-def _newer(metric: Document, what: str) -> Document:
+def _metric_to_v2(metric: Document, what: str) -> Document:
     """Convert a metric to v2."""
     converted: Document = {"type": metric.get("type")}
     for source, fields in _FIELDS.items():
         if metric.get(source) is None:
             continue
-        made: Document = {what: {}}
+        converted_source: Document = {what: {}}
         for name, path in fields.items():
             value = metric[source].get(_named(name, what))
             if value is None:
                 continue
             *parents, last = (what if step == "target" else step for step in path)
-            inside = made
+            inside = converted_source
             for step in parents:
                 inside = inside.setdefault(step, {})
             inside[last] = value
         if what == "target":
-            made[what]["type"] = _target_type(made[what])
-        converted[source] = made
+            converted_source[what]["type"] = _target_type(converted_source[what])
+        converted[source] = converted_source
     return converted
 
 

@@ -34,7 +34,7 @@ _ACCESS_MODES = {
     "ReadWriteMany": "RWX",
     "ReadWriteOncePod": "RWOP",
 }
-_MOST_ENDPOINTS = 3
+_MAX_ENDPOINTS = 3
 
 
 @PRINTERS.prints(
@@ -123,7 +123,7 @@ def _endpoints(obj: Object, ages: Ages) -> Cells:
         for port in subset.get("ports") or [None]
         for address in subset.get("addresses") or ()
     ]
-    return [name_of(obj), first(found, _MOST_ENDPOINTS) if subsets else NONE, ages.of(obj)]
+    return [name_of(obj), first(found, _MAX_ENDPOINTS) if subsets else NONE, ages.of(obj)]
 
 
 def _endpoint(address: str, port: Object | None) -> str:

@@ -22,7 +22,7 @@ from ksched.serve.tables.printers import (
 
 NETWORKING = Printers("networking.k8s.io/v1")
 _IS_DEFAULT = "ingressclass.kubernetes.io/is-default-class"
-_MOST_HOSTS = 3
+_MAX_HOSTS = 3
 
 
 @NETWORKING.prints("Ingress", NAME, Column("Class"), Column("Hosts"), Column("Address"), Column("Ports"), AGE)
@@ -41,8 +41,8 @@ def _ingress(obj: Object, ages: Ages) -> Cells:
 def _hosts(rules: list[Object]) -> str:
     hosts: list[str] = []
     for rule in rules:
-        if len(hosts) == _MOST_HOSTS:
-            return f"{','.join(hosts)} + {len(rules) - _MOST_HOSTS} more..."
+        if len(hosts) == _MAX_HOSTS:
+            return f"{','.join(hosts)} + {len(rules) - _MAX_HOSTS} more..."
         if rule.get("host"):
             hosts.append(rule["host"])
     return ",".join(hosts) or "*"

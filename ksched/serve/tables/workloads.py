@@ -204,7 +204,7 @@ def _cron_job(obj: Object, ages: Ages) -> Cells:
 
 
 AUTOSCALING = Printers("autoscaling/v2")
-_MOST_METRICS = 2
+_MAX_METRICS = 2
 
 
 @AUTOSCALING.prints(
@@ -232,7 +232,7 @@ def _horizontal_pod_autoscaler(obj: Object, ages: Ages) -> Cells:
 
 def _metrics(wanted: list[Object], measured: list[Object]) -> str:
     texts = [_metric(metric, measured[i] if i < len(measured) else {}) for i, metric in enumerate(wanted)]
-    return first(texts, _MOST_METRICS, separator=", ") or NONE
+    return first(texts, _MAX_METRICS, separator=", ") or NONE
 
 
 _SOURCES = {
