@@ -36,7 +36,7 @@ class AffinityTerm:
         self._hash = hash(self._identity())
 
     def matches(self, namespace: str, labels: Mapping[str, str], namespaces: Namespaces) -> bool:
-        """Whether the term means a pod with these labels; its namespace's labels are looked up in ``namespaces``."""
+        """Return whether the term matches a pod; ``namespaces`` supplies its namespace's labels."""
         if namespace not in self.namespaces:
             selector = self.namespace_selector
             if selector is None or not selector.matches(namespaces.labels(namespace)):
@@ -44,7 +44,7 @@ class AffinityTerm:
         return self.matcher.matches(labels)
 
     def selected_namespaces(self, namespaces: Namespaces) -> frozenset[str] | None:
-        """The namespaces the term covers now, None for all.
+        """Return the namespaces the term covers now, None for all.
 
         Unlike :meth:`matches` a namespaceSelector that is not empty covers only namespaces that exist as objects
         (upstream: mergeAffinityTermNamespacesIfNotEmpty, used for the incoming pod's own terms).
@@ -80,7 +80,7 @@ _compiled: OrderedDict[tuple[SpecInfo, str], PodTerms] = OrderedDict()
 
 
 def terms_of(pod: PodView) -> PodTerms:
-    """The compiled terms of a pod, shared by pods of one spec and namespace."""
+    """Return the compiled terms of a pod, shared by pods of one spec and namespace."""
     if not pod.info.pod_affinity:
         return NO_TERMS
     key = (pod.info, pod.namespace)

@@ -1,4 +1,4 @@
-"""Array type names used throughout, and the two ways to make an array read-only or larger."""
+"""Array type aliases and helpers."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ S = TypeVar("S", bound=np.generic)
 
 
 def readonly(array: npt.NDArray[S]) -> npt.NDArray[S]:
-    """A view of ``array`` that refuses to be written through; slices of it refuse as well."""
+    """Return a read-only view of ``array``."""
     view = array.view()
     view.flags.writeable = False
     return view
 
 
 def grown(array: npt.NDArray[S], capacity: int, fill: int = 0) -> npt.NDArray[S]:
-    """A copy of ``array`` whose last axis holds ``capacity`` entries, new ones set to ``fill``."""
+    """Return a copy of ``array`` whose last axis holds ``capacity`` entries, new ones set to ``fill``."""
     larger = np.full((*array.shape[:-1], capacity), fill, dtype=array.dtype)
     larger[..., : array.shape[-1]] = array
     return larger

@@ -1,4 +1,4 @@
-"""Which rows changed since a position in the log: the basis of incremental evaluation.
+"""The log of changed rows that drives incremental evaluation.
 
 A reader remembers the log's ``position`` when it computed something and later asks for the rows touched ``since``
 then. One change costs one append; a reader pays for what changed, never for the size of the table.
@@ -43,12 +43,12 @@ class ChangeLog:
             self._highest = row
 
     def touch_all(self) -> None:
-        """Record that every row may have changed: no older position can be served any more."""
+        """Mark all rows as changed, invalidating older positions."""
         self.position += 1
         self._start = self.position
 
     def touched(self, position: int) -> list[int] | IntArray | None:
-        """Distinct rows touched after ``position``, in no particular order: a list of few, an array of many (intp[k]).
+        """Return the distinct rows changed after ``position``, unordered: a list if few, otherwise intp[k].
 
         None means all rows.
         """
@@ -64,6 +64,6 @@ class ChangeLog:
         return distinct if len(distinct) > _FEW else distinct.tolist()
 
     def since(self, position: int) -> IntArray | None:
-        """:meth:`touched` as an array, intp[k]."""
+        """Return :meth:`touched` as an array, intp[k]."""
         rows = self.touched(position)
         return None if rows is None else np.asarray(rows, dtype=np.intp)

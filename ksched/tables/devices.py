@@ -24,7 +24,7 @@ NO_DEVICE = -1
 
 
 class DeviceState:
-    """``model`` and ``free`` milli of a node's devices, ascending: what decides which pods they could take.
+    """The ``model`` of a node's devices and their ``free`` milli, ascending.
 
     ``idle`` is all that is free together, ``used`` the rest of the devices' milli.
 
@@ -41,7 +41,7 @@ class DeviceState:
         self._choices: dict[tuple[int, int], dict[int, DeviceState]] = {}
 
     def choices(self, request: GpuRequest) -> dict[int, DeviceState]:
-        """The states after a pod with ``request``, by the free milli of the devices it takes; {} if it has no room.
+        """Return the possible states after ``request``, keyed by the free milli of the devices used; {} if none fit.
 
         All of its devices have equally much free: a pod either shares one, or takes whole ones.
         """
@@ -55,7 +55,7 @@ class DeviceState:
         return found
 
     def taking(self, free: int, milli: int, count: int = 1) -> DeviceState:
-        """The state once ``milli`` is taken of ``count`` devices with ``free``; ValueError if there are too few."""
+        """Return the state after allocating ``milli`` on ``count`` devices with ``free``; ValueError if too few."""
         left = list(self.free)
         for _ in range(count):
             left[left.index(free)] -= milli
@@ -69,7 +69,7 @@ _states: Memo[tuple[str, tuple[int, ...]], DeviceState] = Memo()
 
 
 def device_state(model: str, free: Iterable[int]) -> DeviceState:
-    """The one object for devices of ``model`` with so much ``free`` each, in any order."""
+    """Return the interned state for ``model`` and the ``free`` amounts, in any order."""
     key = (model, tuple(sorted(free)))
     found = _states.get(key)
     if found is None:
@@ -108,7 +108,7 @@ class DeviceColumns:
         self._room, self.room = array, readonly(array)
 
     def set_row(self, row: int, devices: NodeDevices | None) -> None:
-        """Write what the Node says of its devices; when their number changed all of them become free."""
+        """Read a row's devices from its Node. If their number changed, all become free."""
         count = devices.count if devices else 0
         if count > self._free.shape[0]:
             extra = np.full((count - self._free.shape[0], self._free.shape[1]), NO_DEVICE, dtype=np.int64)
@@ -124,7 +124,7 @@ class DeviceColumns:
             self.reset(row)
 
     def reset(self, row: int) -> None:
-        """All devices of ``row`` wholly free and without pods."""
+        """Free all devices of ``row``."""
         count = self.count.item(row)
         self._free[:count, row] = WHOLE
         self._free[count:, row] = NO_DEVICE
@@ -139,7 +139,7 @@ class DeviceColumns:
         self._states.pop(row, None)
 
     def hold(self, row: int, request: GpuRequest | None, devices: tuple[int, ...], sign: int) -> None:
-        """A pod on ``row`` takes (sign +1) or gives back (-1) its share of each of ``devices``."""
+        """Allocate (sign +1) or release (-1) a pod's share of ``devices`` on ``row``."""
         if request is None or not devices:
             return
         free = self._list(row)
@@ -154,7 +154,7 @@ class DeviceColumns:
         self._free_changed(row, free)
 
     def free_on(self, row: int) -> list[int]:
-        """Free milli of each device of one row."""
+        """Return the free milli of each device of a row."""
         return self._list(row).copy()
 
     def _list(self, row: int) -> list[int]:
@@ -164,25 +164,25 @@ class DeviceColumns:
         return free
 
     def held(self, rows: IntArray) -> tuple[Int64Array, Int32Array, Int64Array]:
-        """What is held on ``rows``, for :meth:`restore`."""
+        """Snapshot the allocations on ``rows`` for :meth:`restore`."""
         return self._free[:, rows], self._holders[:, rows], self._room[:, rows]
 
     def restore(self, rows: IntArray, held: tuple[Int64Array, Int32Array, Int64Array]) -> None:
-        """Make what is held on ``rows`` what it was."""
+        """Restore the allocations on ``rows``."""
         self._free[:, rows], self._holders[:, rows], self._room[:, rows] = held
         for row in rows.tolist():
             self._lists.pop(row, None)
             self._states.pop(row, None)
 
     def states(self, rows: Sequence[int]) -> list[DeviceState]:
-        """The devices of each row: the same object for all rows whose devices are alike."""
+        """Return the interned device state of each row."""
         found = list(map(self._states.get, rows))
         if None in found:
             return [self.state(row) for row in rows]
         return cast("list[DeviceState]", found)
 
     def state(self, row: int) -> DeviceState:
-        """The devices of one row."""
+        """Return the device state of a row."""
         found = self._states.get(row)
         if found is None:
             model = self.models.values[self.model_ids.item(row)]
@@ -190,14 +190,14 @@ class DeviceColumns:
         return found
 
     def fullest_with_room(self, row: int, request: GpuRequest) -> tuple[int, ...]:
-        """``request.count`` devices of ``row`` with ``request.milli`` free each, least free first; () if too few."""
+        """Return the ``request.count`` fullest devices with ``request.milli`` free each; () if there are too few."""
         fitting = [(free, device) for device, free in enumerate(self._list(row)) if free >= request.milli]
         if len(fitting) < request.count:
             return ()
         return tuple(device for _, device in sorted(fitting)[: request.count])
 
     def grow(self, capacity: int) -> None:
-        """Make room for ``capacity`` rows."""
+        """Grow to ``capacity`` rows."""
         self._set_free(grown(self._free, capacity, NO_DEVICE))
         self._set_holders(grown(self._holders, capacity))
         self._set_room(grown(self._room, capacity))
@@ -206,7 +206,7 @@ class DeviceColumns:
         self.model_ids = grown(self.model_ids, capacity)
 
     def delete_row(self, row: int, count: int) -> None:
-        """Close the gap row ``row`` leaves among ``count`` rows."""
+        """Delete ``row`` of ``count`` rows and shift the later ones up."""
         self._free[:, row : count - 1] = self._free[:, row + 1 : count]
         self._free[:, count - 1] = NO_DEVICE
         self._holders[:, row : count - 1] = self._holders[:, row + 1 : count]

@@ -9,7 +9,7 @@ from ksched.tables.label_columns import ABSENT, LabelColumn
 
 
 class Domains:
-    """Which domain each node of the table is in. Compared by identity: a changed node makes new ones.
+    """The domain of each node. Compared by identity; a node change creates a new instance.
 
     ``ids`` intp[n] are below ``size``, 0 for a node without the label (or left out); ``empty`` is the id of "".
     """
@@ -23,25 +23,25 @@ class Domains:
 
     @property
     def labelled(self) -> BoolArray:
-        """bool[n]: the node is in a domain."""
+        """The nodes that are in a domain, bool[n]."""
         labelled: BoolArray = self.ids != ABSENT
         return labelled
 
     def only(self, nodes: BoolArray) -> Domains:
-        """The same ids, with nodes outside ``nodes`` in no domain."""
+        """Return the same domains restricted to ``nodes``."""
         return self if nodes.all() else Domains(np.where(nodes, self.ids, ABSENT), self.size, self.empty)
 
     def members(self) -> Int64Array:
-        """int64[size]: number of nodes per domain; the first entry counts nodes in none."""
+        """Count nodes per domain, int64[size]; entry 0 is for nodes in no domain."""
         return np.bincount(self.ids, minlength=self.size)
 
     def sums(self, per_node: AnyArray) -> Int64Array:
-        """int64[size]: ``per_node`` summed by domain; the first entry is the sum over nodes in none."""
+        """Sum ``per_node`` by domain, int64[size]; entry 0 is for nodes in no domain."""
         return np.bincount(self.ids, weights=per_node, minlength=self.size).astype(np.int64)
 
 
 def domains_of(column: LabelColumn, n: int) -> Domains:
-    """The domains of the first ``n`` rows of a label column."""
+    """Return the domains of the first ``n`` rows of a label column."""
     ids = column.ids[:n].astype(np.intp)
     values = column.values
     empty = values.get("")

@@ -1,4 +1,4 @@
-"""Nodes and pods in one line, for tests.
+"""Node and pod factories for tests.
 
 They go through the same parsing and defaulting as a manifest, so a test cannot build what a user could not.
 """
@@ -29,7 +29,7 @@ def make_node(
     images: Mapping[str, int] | None = None,
     resources: Mapping[str, Amount] | None = None,
 ) -> Node:
-    """A Node with this allocatable; None leaves a resource out.
+    """Create a Node with these allocatable resources; None omits a resource.
 
     ``taints`` as kubectl writes them ("key=value:NoSchedule", "key:NoExecute"), ``images`` name -> bytes, ``gpus``
     whole devices of ``gpu_model``, ``resources`` everything else allocatable.
@@ -72,7 +72,7 @@ def make_pod(
     node_name: str | None = None,
     **spec: Any,
 ) -> Pod:
-    """A Pod whose first container asks for these resources; None asks for none.
+    """Create a Pod whose first container requests these resources; None omits a request.
 
     ``tolerations`` as "key=value:Effect", "key:Effect" (operator Exists), either without ":Effect" for all effects, or
     "*" for everything; ``affinity`` and any further ``spec`` field (camelCase) as in a manifest.
@@ -104,7 +104,7 @@ def make_pod(
 
 
 def make_table(nodes: Iterable[Node], placed: Iterable[tuple[Pod, str]] = ()) -> NodeTable:
-    """A table of ``nodes`` with ``placed`` pods on the nodes named beside them."""
+    """Create a table of ``nodes`` with the ``placed`` pods on their named nodes."""
     table = NodeTable()
     for node in nodes:
         table.add_node(node)
@@ -116,7 +116,7 @@ def make_table(nodes: Iterable[Node], placed: Iterable[tuple[Pod, str]] = ()) ->
 def node_affinity(
     *required: Mapping[str, Any], preferred: Iterable[tuple[int, Mapping[str, Any]]] = ()
 ) -> dict[str, Any]:
-    """An ``affinity`` of node selector terms: ``required`` ones are ORed, ``preferred`` are (weight, term)."""
+    """Build an ``affinity`` of node selector terms: ``required`` ones are ORed, ``preferred`` are (weight, term)."""
     rules: dict[str, Any] = {}
     if required:
         rules["requiredDuringSchedulingIgnoredDuringExecution"] = {
@@ -129,7 +129,7 @@ def node_affinity(
 
 
 def term(*expressions: str, fields: Iterable[str] = ()) -> dict[str, Any]:
-    """A node selector term of requirements written "key In a,b", "key NotIn a", "key Exists", "key Gt 3"."""
+    """Build a node selector term from "key In a,b", "key NotIn a", "key Exists", "key Gt 3"."""
     out: dict[str, Any] = {}
     if expressions:
         out["matchExpressions"] = [_requirement(text) for text in expressions]

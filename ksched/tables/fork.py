@@ -1,4 +1,4 @@
-"""What-if on a NodeTable without copying it: pods of touched nodes are recorded and restored."""
+"""Reversible changes to a NodeTable, recorded per node instead of copying the table."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class Fork:
-    """An open what-if; as a context manager it reverts at the end unless committed.
+    """An open transaction. As a context manager it reverts on exit unless committed.
 
     Only the pods of touched nodes are remembered, so a fork costs nothing until something changes in it and its
     cost does not depend on the size of the cluster. The order of a node's pods is restored too: preemption reads it.
@@ -27,12 +27,12 @@ class Fork:
         self._open = True
 
     def before(self, node_name: str) -> None:
-        """Called by the table before the pods of ``node_name`` change."""
+        """Snapshot the pods of ``node_name`` before the table changes them."""
         if node_name not in self._before:
             self._before[node_name] = dict(self._table._pods.get(node_name, {}))
 
     def commit(self) -> None:
-        """Keep what was done; an outer fork can still undo it."""
+        """Keep the changes; an outer fork can still undo it."""
         if self.quiet and (self._outer is None or not self._outer.quiet):
             raise RuntimeError("a quiet fork can only be reverted: the change logs do not know what changed in it")
         self._close()

@@ -1,4 +1,4 @@
-"""Fragmentation: how much of a node's free GPU capacity the usual pods of a workload could not use.
+"""Fragmentation: how much of a node's free GPU capacity the typical pods of a workload could not use.
 
 Source: Weng et al., Beware of Fragmentation, USENIX ATC 2023, sections 3.1 and 3.2. Each typical pod judges all idle
 GPU milli of a node; weighted by how usual the pod is they fall into seven buckets, of which only ``q3_satisfied`` is no
@@ -44,7 +44,7 @@ POPULARITY = 0.95
 
 @dataclass(frozen=True, slots=True)
 class TypicalPod:
-    """A usual shape of pods: cpu in millicores, devices x milli of each, allowed models (() any).
+    """A common pod shape: cpu in millicores, devices x milli of each, allowed models (() any).
 
     ``count`` is how many pods have it, ``share`` their share of all typical pods.
     """
@@ -58,7 +58,7 @@ class TypicalPod:
 
 
 def typical_pods(expected: Iterable[ExpectedPod]) -> tuple[TypicalPod, ...]:
-    """The most usual shapes, most usual first, until they make up :data:`POPULARITY` of the pods expected."""
+    """Return the most frequent shapes, descending, that cover :data:`POPULARITY` of the expected pods."""
     counts: Counter[tuple[int, int, int, tuple[str, ...]]] = Counter()
     for pod in expected:
         gpu = pod.info.gpu
@@ -78,7 +78,7 @@ def typical_pods(expected: Iterable[ExpectedPod]) -> tuple[TypicalPod, ...]:
 
 
 class ModelSeen(NamedTuple):
-    """A model of devices as the typical pods see it.
+    """A device model's compatibility with the typical pods.
 
     ``usable`` bool[typical pods]: which pods may use it. ``with_room``, ``without_room`` intp[levels, typical pods]:
     the bucket of what a pod cannot use, by whether it finds room.
@@ -90,7 +90,7 @@ class ModelSeen(NamedTuple):
 
 
 class Fragmentation:
-    """The buckets of a node as a function of its devices and its free cpu, remembered.
+    """A node's fragmentation buckets as a memoized function of its devices and free cpu.
 
     Free cpu matters only in which typical pods it is enough for: its ``level`` is the number of distinct cpu requests
     among the typical pods that it covers. Make one with :func:`fragmentation`.
@@ -115,18 +115,18 @@ class Fragmentation:
         self._buckets: Memo[tuple[DeviceState, int], tuple[int, ...]] = Memo()
 
     def level(self, cpu_free: int) -> int:
-        """The level of so many free millicores."""
+        """Return the level for an amount of free millicores."""
         return bisect_right(self._requests, cpu_free)
 
     def levels(self, cpu_free: Int64Array) -> list[int]:
-        """The level of each of several amounts."""
+        """Return the level for each amount."""
         if len(cpu_free) <= _FEW:
             return [bisect_right(self._requests, free) for free in cpu_free.tolist()]
         levels: list[int] = self._requests_array.searchsorted(cpu_free, "right").tolist()
         return levels
 
     def fragments(self, state: DeviceState) -> list[float]:
-        """By level: idle milli of a node that are fragments, averaged over typical pods by their share.
+        """Return a node's fragmented idle milli per level, averaged over the typical pods by their share.
 
         Terms are added in the order of the published simulator: equal to the last bit, which its scores depend on.
         """
@@ -138,7 +138,7 @@ class Fragmentation:
         return found
 
     def buckets(self, state: DeviceState, level: int) -> tuple[int, ...]:
-        """Idle milli of a node by :data:`BUCKETS`, summed over all :attr:`pods`: whole numbers, so sums are exact."""
+        """Return a node's idle milli per :data:`BUCKETS`, summed over :attr:`pods` as exact integers."""
         key = (state, level)
         found = self._buckets.get(key)
         if found is None:
@@ -148,7 +148,7 @@ class Fragmentation:
         return found
 
     def _masses(self, weights: Int64Array | FloatArray, state: DeviceState, levels: slice = slice(None)) -> FloatArray:
-        """float64[levels, buckets], of those ``levels`` only; _SATISFIED, which is what remains, is left at 0."""
+        """Return float64[levels, buckets] for ``levels``; the remainder, _SATISFIED, is left at 0."""
         free, idle = state.free, state.idle
         if not idle:
             return np.zeros((len(self._enough), len(BUCKETS)))
@@ -168,7 +168,7 @@ class Fragmentation:
         wrong &= ~without_gpu
 
         def buckets(enough: int, short: int) -> IntArray:
-            """The places of the buckets for pods that may use the model when those of all levels stand in one row."""
+            """Return the bucket indices, flattened over levels, of the pods that may use the model."""
             with_cpu = np.where(without_gpu, _NO_GPU_FITS, np.where(wrong, _NO_ACCESS, enough))
             without_cpu = np.where(without_gpu, _NO_GPU_LACKS_CPU, np.where(wrong, _NO_ACCESS, short))
             of_level = np.where(self._enough, with_cpu, without_cpu)
@@ -182,5 +182,5 @@ class Fragmentation:
 
 @lru_cache(maxsize=1)
 def fragmentation(typical: tuple[TypicalPod, ...]) -> Fragmentation:
-    """The fragmentation as these pods see it; runs of one workload share what they computed of it."""
+    """Return the fragmentation measure for these pods, shared between runs of one workload."""
     return Fragmentation(typical)

@@ -12,7 +12,7 @@ from ksched.tables.interning import Interner
 
 
 class ImageState(NamedTuple):
-    """An image somewhere in the cluster: ``size`` in bytes as the first node with it said, nodes that have it."""
+    """An image's ``size`` in bytes, as first reported, and the nodes that have it."""
 
     size: int
     num_nodes: int
@@ -51,10 +51,10 @@ class ImageColumns:
         self.ids[row] = 0
 
     def grow(self, capacity: int) -> None:
-        """Make room for ``capacity`` rows."""
+        """Grow to ``capacity`` rows."""
         self.ids = grown(self.ids, capacity)
 
     def delete_row(self, row: int, count: int) -> None:
-        """Close the gap row ``row`` leaves among ``count`` rows."""
+        """Delete ``row`` of ``count`` rows and shift the later ones up."""
         self.ids[row : count - 1] = self.ids[row + 1 : count]
         self.ids[count - 1] = 0

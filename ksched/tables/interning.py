@@ -9,7 +9,7 @@ T = TypeVar("T", bound=Hashable)
 
 
 class Interner(Generic[T]):
-    """Dense ids, given in first-seen order (deterministic), never taken back."""
+    """Dense, permanent ids assigned in first-seen order."""
 
     __slots__ = ("_ids", "values")
 
@@ -20,7 +20,7 @@ class Interner(Generic[T]):
             self.id(value)
 
     def id(self, value: T) -> int:
-        """The id of ``value``, a new one if it was never seen."""
+        """Return the id of ``value``, a new one if it was never seen."""
         found = self._ids.get(value)
         if found is None:
             found = self._ids[value] = len(self.values)
@@ -28,7 +28,7 @@ class Interner(Generic[T]):
         return found
 
     def get(self, value: T) -> int | None:
-        """The id of ``value`` or None if it was never seen."""
+        """Return the id of ``value`` or None if it was never seen."""
         return self._ids.get(value)
 
     def __contains__(self, value: T) -> bool:

@@ -26,20 +26,20 @@ class LabelColumn:
         self._text: StrArray = np.array([""])
 
     def text(self, rows: IntArray | slice) -> StrArray:
-        """Label values of ``rows``, "" where absent."""
+        """Return the label values of ``rows``, "" where absent."""
         if len(self._text) != len(self.values):
             self._text = np.array([value or "" for value in self.values.values])
         return self._text[self.ids[rows]]
 
     def map(self, rows: IntArray | slice, fn: Callable[[str | None], object], dtype: npt.DTypeLike) -> AnyArray:
-        """``fn`` of each row's value, called once per distinct value (None where absent)."""
+        """Return ``fn`` of each row's value, called once per distinct value (None where absent)."""
         return map_distinct(self.ids[rows], self.values.values, fn, dtype)
 
 
 def map_distinct(
     ids: Int32Array, values: Sequence[object], fn: Callable[..., object], dtype: npt.DTypeLike
 ) -> AnyArray:
-    """``fn(values[id])`` for each id, calling ``fn`` once per distinct value or once per id, whichever is less."""
+    """Return ``fn(values[id])`` for each id, calling ``fn`` once per distinct value or once per id, whichever is less."""
     if len(ids) < len(values):
         return np.array([fn(values[i]) for i in ids.tolist()], dtype=dtype)
     return np.array([fn(value) for value in values], dtype=dtype)[ids]
@@ -64,7 +64,7 @@ class LabelColumns:
         return key in self._columns
 
     def keys(self) -> Iterable[str]:
-        """Every key that a node has or had."""
+        """Return every key that a node has or had."""
         return self._columns.keys()
 
     def set_row(self, row: int, labels: Mapping[str, str]) -> None:
@@ -78,13 +78,13 @@ class LabelColumns:
             column.ids[row] = column.values.id(value)
 
     def grow(self, capacity: int) -> None:
-        """Make room for ``capacity`` rows."""
+        """Grow to ``capacity`` rows."""
         self._capacity = capacity
         for column in (*self._columns.values(), self._nowhere):
             column.ids = grown(column.ids, capacity)
 
     def delete_row(self, row: int, count: int) -> None:
-        """Close the gap row ``row`` leaves among ``count`` rows."""
+        """Delete ``row`` of ``count`` rows and shift the later ones up."""
         for column in self._columns.values():
             column.ids[row : count - 1] = column.ids[row + 1 : count]
             column.ids[count - 1] = ABSENT

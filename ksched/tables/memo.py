@@ -24,7 +24,7 @@ class Memo(dict[K, V]):
         super().__setitem__(key, value)
 
     def each(self, keys: Sequence[K], compute: Callable[[K], V]) -> list[V]:
-        """The result (never None) for each of ``keys``; what is not known is computed, once for equal keys."""
+        """Return the result (never None) for each key, computing missing ones once."""
         results: list[V | None] = list(map(self.get, keys))
         for i, result in enumerate(results):
             if result is None:

@@ -17,20 +17,20 @@ class Namespaces:
         self.version = 0
 
     def put(self, name: str, labels: Mapping[str, str]) -> None:
-        """A namespace appeared or changed."""
+        """Add or update a namespace."""
         if self._labels.get(name) != labels:
             self._labels[name] = labels
             self.version += 1
 
     def remove(self, name: str) -> None:
-        """A namespace went away; an unknown one is ignored."""
+        """Remove a namespace if it is known."""
         if self._labels.pop(name, None) is not None:
             self.version += 1
 
     def labels(self, name: str) -> Mapping[str, str]:
-        """Labels of a namespace; none for an unknown one."""
+        """Return a namespace's labels; empty if it is unknown."""
         return self._labels.get(name, _NONE)
 
     def selected(self, selector: LabelSelectorMatcher) -> frozenset[str]:
-        """Names of the known namespaces that ``selector`` matches."""
+        """Return the names of the known namespaces that ``selector`` matches."""
         return frozenset(name for name, labels in self._labels.items() if selector.matches(labels))

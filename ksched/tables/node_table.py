@@ -1,4 +1,4 @@
-"""NodeTable: the scheduler's picture of the cluster as a struct of arrays.
+"""NodeTable: the scheduler's view of the cluster as a struct of arrays.
 
 One row per node, in the order nodes were added; one column per resource, label key and so on. Pods are added to and
 removed from rows in O(resources of the pod). Readers look through :class:`~ksched.tables.node_view.NodeView` and
@@ -65,30 +65,30 @@ class Served(Protocol):
 
     @property
     def classes(self) -> Mapping[str, object]:
-        """What serves each resource."""
+        """The device class that backs each resource."""
 
     def refresh(self) -> None:
-        """Follow what drivers and claims say; before a pod is looked at."""
+        """Synchronize with drivers and claims before a pod is evaluated."""
 
     def devices(self, resource: str) -> Int64Array:
-        """How many devices serve a resource, and how many of them are taken, int64[2, n]."""
+        """Return the total and allocated numbers of devices that back a resource, int64[2, n]."""
 
 
 class Metrics(Protocol):
-    """What a metrics server says of nodes, by their names: float64[n], NaN where it has nothing to say."""
+    """Node usage from a metrics server, by node name, float64[n]; NaN where unknown."""
 
     @property
     def scraped_at(self) -> int:
-        """When it asked them last (ns)."""
+        """The time of the last scrape (ns)."""
 
     def latest(self, resource: str, names: StrArray) -> FloatArray:
-        """At the last scrape."""
+        """Return the usage at the last scrape."""
 
     def mean(self, resource: str, names: StrArray) -> FloatArray:
-        """Over a longer window."""
+        """Return the mean usage over the window."""
 
     def deviation(self, resource: str, names: StrArray) -> FloatArray:
-        """Standard deviation over that window."""
+        """Return the standard deviation over the window."""
 
 
 class NodeTable:
@@ -157,7 +157,7 @@ class NodeTable:
         self._neighbours.clear()
 
     def resource_row(self, resource: str) -> int:
-        """Index of ``resource`` in the resource-major arrays; a row of zeros is made for one never seen."""
+        """Return the index of ``resource`` in the resource-major arrays, adding a zero row if it is new."""
         found = self.resources.get(resource)
         if found is not None:
             return found
@@ -168,11 +168,11 @@ class NodeTable:
         return row
 
     def offered(self) -> list[str]:
-        """The resources of which some node has any."""
+        """Return the resources that any node offers."""
         return [name for name, row in zip(self.resources.values, self.allocatable, strict=True) if row.any()]
 
     def resource_rows(self, resources: tuple[str, ...]) -> IntArray | slice | None:
-        """Indices of ``resources`` in the resource-major arrays, None if one was never seen.
+        """Return the indices of ``resources`` in the resource-major arrays, None if one was never seen.
 
         Neighbours are a slice, which copies nothing: 7 % of a decision in SchedulingBasic
         (tests/benchmarks/test_scheduler_perf.py).
@@ -188,7 +188,7 @@ class NodeTable:
         return found
 
     def neighbours(self, resources: tuple[str, ...]) -> tuple[Int64Array, Int64Array] | None:
-        """``allocatable`` and ``requested`` of ``resources``, int64[k, capacity] each; None unless they stand together.
+        """Return ``allocatable`` and ``requested``, int64[k, capacity] each, if ``resources`` are adjacent; else None.
 
         Views, which follow every change, and the same ones until there are more resources or nodes: 2 % of a decision
         with all pods distinct and 5000 nodes (tests/benchmarks/test_node_count.py).
@@ -200,19 +200,19 @@ class NodeTable:
         return self._neighbours[resources]
 
     def row(self, node_name: str) -> IntArray:
-        """The row of a node as an array, intp[1]; KeyError where there is no such node."""
+        """Return the row of a node as an array, intp[1]; KeyError where there is no such node."""
         row = self.index[node_name]
         return self._every_row[row : row + 1]
 
     def names(self) -> StrArray:
-        """Node names, U[n], in row order."""
+        """Return node names, U[n], in row order."""
         if self._names[0] != self.structure:
             names = np.array([node.metadata.name for node in self.nodes], dtype=np.str_)
             self._names = (self.structure, readonly(names))
         return self._names[1]
 
     def name_ranks(self) -> IntArray:
-        """The place of each row when nodes are sorted by name, intp[n]."""
+        """Return each row's rank by node name, intp[n]."""
         if self._name_ranks[0] != self.structure:
             ranks = np.empty(self.n, dtype=np.intp)
             ranks[np.argsort(self.names(), kind="stable")] = np.arange(self.n)
@@ -241,7 +241,7 @@ class NodeTable:
         return row
 
     def update_node(self, node: Node) -> int:
-        """Replace what the Node object says about its row; the pods on it stay. Returns the row."""
+        """Update a node's row, keeping its pods, and return the row."""
         row = self.index[_name(node)]
         before = self.nodes[row]
         self.nodes[row] = node
@@ -449,34 +449,34 @@ class NodeTable:
             self.counts.hold(row, node_name, pod, sign)
 
     def node_of(self, uid: str) -> str | None:
-        """Name of the node a pod is counted on, None if on none."""
+        """Return name of the node a pod is counted on, None if on none."""
         return self._node_of.get(uid)
 
     def pods_on(self, node_name: str) -> Iterable[PlacedPod]:
-        """Pods of a node in the order they came."""
+        """Return a node's pods in insertion order."""
         return self._pods.get(node_name, {}).values()
 
     def pods(self) -> Iterator[tuple[str, PlacedPod]]:
-        """(node name, placed pod) of every pod on a node of the table, in row order."""
+        """Iterate over (node name, placed pod) in row order."""
         for node in self.nodes:
             for placed in self.pods_on(_name(node)):
                 yield _name(node), placed
 
     @property
     def pods_version(self) -> tuple[int, ...] | None:
-        """The same while :meth:`pods` is; None inside a quiet fork, which leaves no trace of what it changes."""
+        """A version that changes with :meth:`pods`; None inside a quiet fork, whose changes are not logged."""
         if self._fork is not None and self._fork.quiet:
             return None
         return self.structure, self._usage.position, self.renewed.position
 
     def pod_counts(self) -> Counter[str]:
-        """Number of pods by node name, nodes of the table only."""
+        """Return the number of pods on each node of the table, by name."""
         return Counter({name: len(self._pods.get(name, ())) for name in self.index})
 
     # -- pods by selector and domain --------------------------------------------------------------------------
 
     def domains(self, key: str) -> Domains:
-        """The topology domains that label ``key`` makes: the same object until some Node changes."""
+        """Return the cluster's topology domains for label ``key``, cached until a Node changes."""
         position = self.logs[NODE].position
         if self._domains[0] != position:
             self._domains = (position, {})
@@ -486,11 +486,11 @@ class NodeTable:
         return found
 
     def pods_matching(self, selector: PodSelector) -> SelectorColumn:
-        """The column that counts the pods ``selector`` matches, made on first use and kept current from then on."""
+        """Return the count column for ``selector``, created on first use and then kept current."""
         return self.counts.column(selector, ((name, placed.pod) for name, placed in self.pods()))
 
     def per_domain(self, column: CountColumn, domains: Domains) -> Int64Array:
-        """int64[domains.size]: a column's counts summed by domain."""
+        """Sum a column by domain, int64[domains.size]; treat the result as read-only."""
         return self.counts.per_domain(column, domains)
 
     # -- what-if --------------------------------------------------------------------------------------------
@@ -504,7 +504,7 @@ class NodeTable:
         self._held[: held.shape[1], rows] += held.T
 
     def held_by(self, pod: PodView) -> Int64Array:
-        """What a pod adds to the first rows of ``held`` where it runs, int64[h]; must not be written to."""
+        """Return a pod's contribution to the first rows of ``held``, int64[h]; treat it as read-only."""
         info = pod.info
         held = self._held_by.get(info)
         if held is None:
@@ -517,7 +517,7 @@ class NodeTable:
         return held
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:
-        """What the pods of each group hold together, in the form :meth:`shift` takes."""
+        """Return the total contribution of each group of pods, in the form that :meth:`shift` takes."""
         each = [[self.held_by(pod) for pod in pods] for pods in groups]
         together = np.zeros((len(each), len(self._held)), dtype=np.int64)
         for total, held_by_group in zip(together, each, strict=True):
@@ -526,7 +526,7 @@ class NodeTable:
         return together
 
     def fork(self, *, quiet: bool = False) -> Fork:
-        """Start a what-if: what pods do from now on can be undone with ``revert()`` or kept with ``commit()``.
+        """Start a transaction on pod placements, ended by ``revert()`` or ``commit()``.
 
         Forks nest; nodes must not change while one is open. ``quiet`` leaves the change logs alone (:class:`Fork`).
         """

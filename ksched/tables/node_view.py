@@ -1,4 +1,4 @@
-"""What a plugin sees of the nodes: read-only arrays over some rows of the table.
+"""The plugins' view of nodes: read-only arrays over rows of the table.
 
 Every accessor returns an array with one entry per row of the view. The view also notes which groups of columns were
 read: that, not a declaration by the author, tells the framework after which changes a cached result must be
@@ -69,7 +69,7 @@ class NodeView:
 
     @property
     def numbers(self) -> Sequence[int]:
-        """:attr:`rows` as plain numbers: faster to go through where they are few."""
+        """:attr:`rows` as Python integers, which iterate faster when there are few."""
         rows = self._rows
         if isinstance(rows, np.ndarray):
             numbers: list[int] = rows.tolist()
@@ -84,7 +84,7 @@ class NodeView:
 
     @property
     def name_ranks(self) -> IntArray:
-        """The place of each node when all nodes of the cluster are sorted by name, intp[n]; faster than names."""
+        """Each node's rank by name in the cluster, intp[n]; faster than names."""
         self.reads |= ELSEWHERE
         return self._table.name_ranks()[self.select]
 
@@ -96,12 +96,12 @@ class NodeView:
         return list(nodes) if self._rows is None else [nodes[row] for row in self.numbers]
 
     def any_priority_below(self, priority: int) -> bool:
-        """Whether a pod on any node of the cluster has a lower priority, and so could be evicted."""
+        """Return whether any pod in the cluster has a lower priority."""
         self.reads |= ELSEWHERE
         return any(count and held < priority for held, count in self._table.priorities.items())
 
     def pods(self, where: BoolArray | None = None) -> Iterator[PodView]:
-        """The pods on the nodes, or on those for which ``where`` holds: for messages that name them.
+        """Return the pods on the nodes, optionally filtered by ``where``, for use in messages.
 
         Columns are faster for decisions.
         """
@@ -112,23 +112,23 @@ class NodeView:
     # -- labels and taints ----------------------------------------------------------------------------------
 
     def label(self, key: str) -> StrArray:
-        """Value of label ``key``, U[n]; "" where the node has none."""
+        """Return the value of label ``key``, U[n]; "" where the node has none."""
         self.reads |= NODE
         return self._table.labels[key].text(self.select)
 
     @property
     def label_keys(self) -> frozenset[str]:
-        """The label keys that any node of the cluster has."""
+        """The label keys present on any node of the cluster."""
         self.reads |= ELSEWHERE
         return frozenset(self._table.labels.keys())
 
     def per_label(self, key: str, fn: Callable[[str | None], object], dtype: npt.DTypeLike) -> AnyArray:
-        """``fn(value)`` per node, called once per distinct value of label ``key`` (None: absent); dtype[n]."""
+        """Return ``fn(value)`` per node, called once per distinct value of label ``key`` (None: absent); dtype[n]."""
         self.reads |= NODE
         return self._table.labels[key].map(self.select, fn, dtype)
 
     def per_taints(self, fn: Callable[[tuple[Taint, ...]], object], dtype: npt.DTypeLike) -> AnyArray:
-        """``fn(taints)`` per node, called once per distinct tuple of taints; dtype[n]."""
+        """Return ``fn(taints)`` per node, called once per distinct tuple of taints; dtype[n]."""
         self.reads |= NODE
         taints = self._table.taints
         return map_distinct(taints.ids[self.select], taints.lists, fn, dtype)
@@ -142,7 +142,8 @@ class NodeView:
     def per_labels(
         self, keys: Sequence[str], fn: Callable[[tuple[str | None, ...]], object], dtype: npt.DTypeLike
     ) -> AnyArray:
-        """``fn(values of keys)`` per node, called once per distinct combination of values (None: absent); dtype[n]."""
+        """Return ``fn(values of keys)`` per node, called once per distinct combination of values (None: absent);
+        dtype[n]."""
         self.reads |= NODE
         ids = np.zeros(self.n, dtype=np.int64)
         columns = [self._table.labels[key] for key in keys]
@@ -157,25 +158,26 @@ class NodeView:
 
     @property
     def structure(self) -> int:
-        """Counts how often nodes came or went: what is kept by row of the table holds while it stays the same."""
+        """A counter of node additions and removals. Row indices are stable while it is unchanged."""
         self.reads |= ELSEWHERE
         return self._table.structure
 
     def row_of(self, name: str) -> int | None:
-        """The row in the table of the node ``name``, None if there is no such node."""
+        """Return the row in the table of the node ``name``, None if there is no such node."""
         self.reads |= ELSEWHERE
         return self._table.index.get(name)
 
     # -- resources ------------------------------------------------------------------------------------------
 
     def allocatable(self, resource: str) -> Int64Array:
-        """status.allocatable, int64[n]: cpu in millicores, memory and storage in bytes, else units; 0 where absent."""
+        """Return status.allocatable, int64[n]: cpu in millicores, memory and storage in bytes, else units; 0 where
+        absent."""
         self.reads |= NODE
         row = self._table.resources.get(resource)
         return self._unknown(resource) if row is None else self._table.allocatable[row][self.select]
 
     def declares(self, resource: str) -> BoolArray:
-        """Where status.allocatable names ``resource`` at all, be it with 0, bool[n]."""
+        """Return whether status.allocatable lists ``resource``, even as 0, bool[n]."""
         self.reads |= NODE
         row = self._table.resources.get(resource)
         if row is None:
@@ -186,26 +188,26 @@ class NodeView:
         return declared
 
     def served(self, resource: str) -> bool:
-        """Whether devices serve ``resource`` on nodes without it in allocatable."""
+        """Return whether devices back ``resource`` on nodes that lack it in allocatable."""
         self.reads |= NODE
         served = self._table.served
         return served is not None and resource in served.classes
 
     def devices_serving(self, resource: str) -> Int64Array:
-        """How many devices serve ``resource``, and how many of them are taken, int64[2, n]."""
+        """Return the total and allocated numbers of devices that back a resource, int64[2, n]."""
         self.reads |= NODE | USAGE
         served = self._table.served
         assert served is not None, "ask served() first"
         return self._selected(served.devices(resource))
 
     def requested(self, resource: str) -> Int64Array:
-        """Sum of the requests of the pods on the node, int64[n]; "pods" is their number."""
+        """Return the sum of the requests of the pods on the node, int64[n]; "pods" is their number."""
         self.reads |= USAGE
         row = self._table.resources.get(resource)
         return self._unknown(resource) if row is None else self._table.requested[row][self.select]
 
     def free(self, resource: str) -> Int64Array:
-        """allocatable - requested, int64[n]: without the incoming pod; negative on an overcommitted node."""
+        """Return allocatable - requested, int64[n]: without the incoming pod; negative on an overcommitted node."""
         self.reads |= NODE | USAGE
         table, select = self._table, self.select
         row = table.resources.get(resource)
@@ -215,13 +217,13 @@ class NodeView:
         return free
 
     def nonzero_requested(self, resource: str) -> Int64Array:
-        """Requested cpu or memory where containers that request none count 100m / 200 MiB, int64[n]."""
+        """Return requested cpu or memory, counting 100m / 200 MiB for containers without requests, int64[n]."""
         self.reads |= USAGE
         requested: Int64Array = self._table.nonzero[_NONZERO_ROW[resource]][self.select]
         return requested
 
     def allocatable_of(self, resources: tuple[str, ...]) -> Int64Array:
-        """:meth:`allocatable` of each of ``resources``, int64[k, n]."""
+        """Return :meth:`allocatable` of each of ``resources``, int64[k, n]."""
         self.reads |= NODE
         rows = self._table.resource_rows(resources)
         if rows is None:
@@ -229,7 +231,7 @@ class NodeView:
         return self._selected(self._table.allocatable)[rows]
 
     def requested_of(self, resources: tuple[str, ...]) -> Int64Array:
-        """:meth:`requested` of each of ``resources``, int64[k, n]."""
+        """Return :meth:`requested` of each of ``resources``, int64[k, n]."""
         self.reads |= USAGE
         rows = self._table.resource_rows(resources)
         if rows is None:
@@ -237,7 +239,7 @@ class NodeView:
         return self._selected(self._table.requested)[rows]
 
     def free_of(self, resources: tuple[str, ...]) -> Int64Array:
-        """:meth:`free` of each of ``resources``, int64[k, n]."""
+        """Return :meth:`free` of each of ``resources``, int64[k, n]."""
         self.reads |= NODE | USAGE
         table, select = self._table, self.select
         together = table.neighbours(resources)
@@ -253,7 +255,7 @@ class NodeView:
         return free
 
     def nonzero_requested_of(self, resources: tuple[str, ...]) -> Int64Array:
-        """:meth:`nonzero_requested` of cpu and memory, :meth:`requested` of others, int64[k, n]."""
+        """Return :meth:`nonzero_requested` of cpu and memory, :meth:`requested` of others, int64[k, n]."""
         self.reads |= USAGE
         if resources == _NONZERO_RESOURCES:
             return self._selected(self._table.nonzero)
@@ -261,7 +263,7 @@ class NodeView:
         return np.array(each, dtype=np.int64).reshape(len(each), self.n)
 
     def usage(self, resource: str) -> FloatArray:
-        """What the node really uses of cpu (millicores) or memory (bytes), float64[n], as a metrics server says it.
+        """Return the measured usage of cpu (millicores) or memory (bytes) from the metrics server, float64[n].
 
         It is as old as the last scrape. NaN: nothing is known, as the node is new or did not answer, or the cluster has
         no metrics server (the key ``usage``). Pods that started since the last scrape are not in it.
@@ -269,16 +271,16 @@ class NodeView:
         return self._metric("latest", resource)
 
     def usage_mean(self, resource: str) -> FloatArray:
-        """The mean of :meth:`usage` over the last 15 minutes, or as ``usage: {window: ...}`` says, float64[n]."""
+        """Return the mean of :meth:`usage` over the last 15 minutes or the ``usage: {window: ...}``, float64[n]."""
         return self._metric("mean", resource)
 
     def usage_deviation(self, resource: str) -> FloatArray:
-        """Its standard deviation over the same time, float64[n]."""
+        """Return the standard deviation of :meth:`usage` over the same window, float64[n]."""
         return self._metric("deviation", resource)
 
     @property
     def usage_time(self) -> int | None:
-        """When nodes were asked for their usage last, on the clock of ``cycle.now`` (ns); None without any."""
+        """The time of the last scrape on the clock of ``cycle.now`` (ns); None if there was none."""
         self.reads |= ELSEWHERE
         metrics = self._table.metrics
         return None if metrics is None else metrics.scraped_at
@@ -293,7 +295,7 @@ class NodeView:
         return found[self.select]
 
     def _selected(self, amounts: Int64Array) -> Int64Array:
-        """The part of int64[k, capacity] that belongs to this view's rows."""
+        """Return the part of int64[k, capacity] that belongs to this view's rows."""
         if isinstance(self.select, slice):
             return amounts[:, self.select]
         return amounts.take(self.select, 1)  # much faster than an index in the second place
@@ -305,12 +307,12 @@ class NodeView:
     # -- pods by selector and domain ------------------------------------------------------------------------
 
     def pods_matching(self, selector: PodSelector) -> Int32Array:
-        """Number of pods on the node that ``selector`` matches, int32[n]."""
+        """Count the pods on the node that ``selector`` matches, int32[n]."""
         self.reads |= USAGE | COUNTED
         return readonly(self._table.pods_matching(selector).counts[self.select])
 
     def pods_per_domain(self, selector: PodSelector, domains: Domains) -> Int64Array:
-        """Number of pods that ``selector`` matches per domain of the whole cluster, int64[domains.size]."""
+        """Count the pods that ``selector`` matches per domain of the whole cluster, int64[domains.size]."""
         self.reads |= ELSEWHERE
         return readonly(self._table.per_domain(self._table.pods_matching(selector), domains))
 
@@ -321,22 +323,22 @@ class NodeView:
         return self._table.counts.any_terms
 
     def existing_terms(self, kind: TermKind, pod: PodView) -> list[TermColumn]:
-        """Affinity terms of placed pods anywhere that mean ``pod``; hand one to :meth:`terms_per_domain`."""
+        """Return the placed pods' affinity terms that match ``pod``, for :meth:`terms_per_domain`."""
         self.reads |= ELSEWHERE
         return self._table.counts.terms(kind, pod)
 
     def terms_per_domain(self, column: CountColumn, domains: Domains) -> Int64Array:
-        """Number of placed pods with a term per domain of the whole cluster, int64[domains.size]."""
+        """Count the placed pods with a term per domain of the whole cluster, int64[domains.size]."""
         self.reads |= ELSEWHERE
         return readonly(self._table.per_domain(column, domains))
 
     def domains(self, key: str) -> Domains:
-        """The topology domains label ``key`` makes of the whole cluster: the same object until some Node changes."""
+        """Return the cluster's topology domains for label ``key``, cached until a Node changes."""
         self.reads |= ELSEWHERE
         return self._table.domains(key)
 
     def of_rows(self, per_node: AnyArray) -> AnyArray:
-        """The part of an array over all nodes of the cluster that belongs to this view's rows."""
+        """Return the part of an array over all nodes of the cluster that belongs to this view's rows."""
         return per_node if self._rows is None else per_node[self.select]
 
     @property
@@ -348,7 +350,7 @@ class NodeView:
     # -- ports, images, devices -----------------------------------------------------------------------------
 
     def port_conflicts(self, ports: Iterable[HostPort]) -> BoolArray:
-        """Where one of ``ports`` is already taken, bool[n]."""
+        """Return whether any of ``ports`` is in use, bool[n]."""
         self.reads |= USAGE
         return self._table.ports.conflicts(ports, None if self._rows is None else self.rows, self.n)
 
@@ -359,12 +361,12 @@ class NodeView:
         return self._table.volumes
 
     def image(self, name: str) -> ImageState:
-        """Size (bytes) of an image and on how many nodes of the cluster it is; (0, 0) for an unknown one."""
+        """Return an image's size in bytes and the number of nodes that have it; (0, 0) if unknown."""
         self.reads |= IMAGES
         return self._table.images.states.get(name, NO_IMAGE)
 
     def per_image_set(self, fn: Callable[[frozenset[str]], object], dtype: npt.DTypeLike) -> AnyArray:
-        """``fn(image names)`` per node, called once per distinct set of images; dtype[n]."""
+        """Return ``fn(image names)`` per node, called once per distinct set of images; dtype[n]."""
         self.reads |= IMAGES
         images = self._table.images
         return map_distinct(images.ids[self.select], images.sets.values, fn, dtype)

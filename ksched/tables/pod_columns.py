@@ -1,4 +1,4 @@
-"""Several pods as columns: what a policy reads that looks at more than one pod."""
+"""A columnar view of pods, for policies that consider several at once."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class PodColumns:
         return f"<{type(self).__name__}: {len(self)} pods>"
 
     def column(self, name: str, of_pod: Callable[[PodView], object], dtype: npt.DTypeLike) -> AnyArray:
-        """``of_pod(pod)`` of each pod, dtype[n]; kept under ``name``."""
+        """Return ``of_pod(pod)`` of each pod, dtype[n]; kept under ``name``."""
         made = self._made.get(name)
         return self._keep(name, [of_pod(pod) for pod in self.pods], dtype) if made is None else made
 
@@ -47,7 +47,7 @@ class PodColumns:
         return made
 
     def request(self, resource: str) -> Int64Array:
-        """Effective requests, int64[n]: cpu in millicores, memory and storage in bytes, else units; 0 where absent."""
+        """Return effective requests, int64[n]: cpu in millicores, memory and storage in bytes, else units; 0 if absent."""
         asked = self.column(f"request {resource}", lambda pod: pod.info.requests.get(resource, 0), np.int64)
         if not asked.any():
             note("resource", resource)
@@ -55,7 +55,7 @@ class PodColumns:
 
     @property
     def gpu_milli(self) -> Int64Array:
-        """Thousandths of GPUs over all devices a pod wants, by whichever resource it asks for them, int64[n]."""
+        """Total requested milli-GPU, under any GPU resource name, int64[n]."""
         return self.column("gpu_milli", lambda pod: pod.gpu.total_milli if pod.gpu is not None else 0, np.int64)
 
     @property
@@ -65,7 +65,7 @@ class PodColumns:
 
     @property
     def user(self) -> StrArray:
-        """Who submitted the pod, U[n]; "" where unknown, as in all columns of texts."""
+        """The submitting user, U[n]; "" where unknown, as in all text columns."""
         return self._texts("user")
 
     @property
@@ -95,7 +95,7 @@ class PodColumns:
 
     @property
     def deadline_s(self) -> FloatArray:
-        """When the pod should be done, in seconds of the clock of ``cycle.now``, float64[n]; NaN without a deadline."""
+        """The deadline in seconds on the clock of ``cycle.now``, float64[n]; NaN if there is none."""
         return self._numbers("deadline_s")
 
     @property
@@ -105,7 +105,7 @@ class PodColumns:
 
     @property
     def estimated_run_s(self) -> FloatArray:
-        """How long the pod is expected to run, in seconds, float64[n]; NaN where unknown."""
+        """The estimated run time in seconds, float64[n]; NaN where unknown."""
         return self._numbers("estimated_run_s")
 
     def _texts(self, name: str) -> StrArray:

@@ -1,4 +1,4 @@
-"""How many pods on each node match a selector, and how many have an affinity term, kept current as pods come and go.
+"""Incremental per-node counts of the pods that match a selector or have an affinity term.
 
 This is what makes inter-pod rules cost nothing per placed pod: a selector is matched once per *pod class* (pods no
 selector can tell apart), and its column of counts, with the sums per topology domain that were asked for, is adjusted
@@ -30,7 +30,7 @@ LabelKey = tuple[tuple[str, str], ...]
 
 
 class PodSelector:
-    """Which pods to count: those of ``namespaces`` (None: all) that every one of ``matchers`` matches.
+    """A selector for pods in ``namespaces`` (None: all) that match all ``matchers``.
 
     ``terminating`` says whether pods being deleted count.
     """
@@ -47,7 +47,7 @@ class PodSelector:
         self._hash = hash((self.matchers, namespaces, terminating))
 
     def matches(self, namespace: str, labels: Mapping[str, str], terminating: bool) -> bool:
-        """Whether a pod like that is counted."""
+        """Return whether the selector matches such a pod."""
         if terminating and not self.terminating:
             return False
         if self.namespaces is not None and namespace not in self.namespaces:
@@ -67,7 +67,7 @@ class PodSelector:
 
 
 class TermKind(IntEnum):
-    """What a placed pod's affinity term asks for."""
+    """The kind of a placed pod's affinity term."""
 
     REQUIRED = 0
     REQUIRED_ANTI = 1
@@ -84,17 +84,15 @@ A = TypeVar("A", bound=_Anchored)
 
 
 class AnchorIndex(Generic[A]):
-    """Selecting things by a label that every pod they select has, so that a pod meets only those that may match it."""
+    """An index of selectors by a label that they require, so that a pod is tested only against candidates."""
 
     def __init__(self) -> None:
         self._by_anchor: dict[tuple[str, str] | None, dict[A, None]] = {}
 
     def add(self, item: A) -> None:
-        """Index ``item``."""
         self._by_anchor.setdefault(item.anchor, {})[item] = None
 
     def remove(self, item: A) -> None:
-        """Forget ``item``."""
         bucket = self._by_anchor[item.anchor]
         del bucket[item]
         if not bucket:
@@ -104,7 +102,7 @@ class AnchorIndex(Generic[A]):
         return bool(self._by_anchor)
 
     def candidates(self, labels: LabelKey) -> Iterator[A]:
-        """Everything that may select a pod with these labels."""
+        """Return the items that may select a pod with these labels."""
         by_anchor = self._by_anchor
         for pair in labels:
             yield from by_anchor.get(pair, ())
@@ -112,7 +110,7 @@ class AnchorIndex(Generic[A]):
 
 
 class CountColumn:
-    """A number per node, and its sums per domain as far as they were asked for; ``total`` is the sum over all nodes."""
+    """Per-node counts with their ``total`` and lazily computed sums per domain."""
 
     __slots__ = ("_sums", "anchor", "total")
 
@@ -122,13 +120,12 @@ class CountColumn:
         self._sums: dict[Domains, Int64Array] = {}
 
     def adjust(self, row: int, node_name: str, amount: int) -> None:
-        """``amount`` pods came, or went where it is negative."""
         self.total += amount
         for domains, sums in self._sums.items():
             sums[domains.ids[row]] += amount
 
     def per_domain(self, domains: Domains) -> Int64Array:
-        """int64[domains.size]; the first entry is the sum over nodes in no domain."""
+        """Sum the counts by domain, int64[domains.size]; entry 0 is for nodes in no domain."""
         sums = self._sums.get(domains)
         if sums is None:
             if len(self._sums) >= _SUMS_PER_COLUMN:
@@ -137,7 +134,7 @@ class CountColumn:
         return sums
 
     def forget_sums(self) -> None:
-        """The nodes' labels changed, or room is needed."""
+        """Drop the cached sums, after a label change or to save memory."""
         self._sums.clear()
 
     def _summed(self, domains: Domains) -> Int64Array:
@@ -155,7 +152,6 @@ class SelectorColumn(CountColumn):
         self.counts: Int32Array = np.zeros(capacity, dtype=np.int32)
 
     def adjust(self, row: int, node_name: str, amount: int) -> None:
-        """``amount`` pods came, or went where it is negative."""
         self.counts[row] += amount
         super().adjust(row, node_name, amount)
 
@@ -177,7 +173,7 @@ class TermColumn(CountColumn):
         self._index = index
 
     def adjust(self, row: int, node_name: str, amount: int) -> None:
-        """``amount`` pods came, or went where it is negative."""
+        """Add ``amount`` pods, or remove them if it is negative."""
         _adjust(self.nodes, node_name, amount)
         super().adjust(row, node_name, amount)
 
@@ -234,7 +230,7 @@ class PodCounts:
     # -- what the table tells -------------------------------------------------------------------------------
 
     def hold(self, row: int, node_name: str, pod: PodView, sign: int) -> None:
-        """A pod came to (+1) or left (-1) a row."""
+        """Add (+1) or remove (-1) a pod on a row."""
         if self._classes is not None:
             self._count(row, node_name, pod, sign)
         if pod.info.pod_affinity:
@@ -247,18 +243,18 @@ class PodCounts:
                 self._count_term(TermKind.PREFERRED, term, weight, row, node_name, sign)
 
     def nodes_changed(self) -> None:
-        """Before labels or the set of nodes change: sums per domain are void."""
+        """Invalidate the sums per domain before nodes or their labels change."""
         for column in self._used:
             column.forget_sums()
 
     def grow(self, capacity: int) -> None:
-        """Make room for ``capacity`` rows."""
+        """Grow to ``capacity`` rows."""
         self._capacity = capacity
         for column in self._selectors.values():
             column.counts = grown(column.counts, capacity)
 
     def delete_row(self, row: int, count: int) -> None:
-        """Close the gap row ``row`` leaves among ``count`` rows."""
+        """Delete ``row`` of ``count`` rows and shift the later ones up."""
         for column in self._selectors.values():
             column.counts[row : count - 1] = column.counts[row + 1 : count]
             column.counts[count - 1] = 0
@@ -266,7 +262,7 @@ class PodCounts:
     # -- selectors ------------------------------------------------------------------------------------------
 
     def column(self, selector: PodSelector, pods: Iterable[tuple[str, PodView]]) -> SelectorColumn:
-        """The column of ``selector``; ``pods`` (node name, pod) are looked at the very first time only."""
+        """Return the column for ``selector``; ``pods`` (node name, pod) is read on the first call only."""
         column = self._selectors.get(selector)
         if column is None:
             column = self._add(selector, pods)
@@ -274,7 +270,7 @@ class PodCounts:
         return column
 
     def per_domain(self, column: CountColumn, domains: Domains) -> Int64Array:
-        """int64[domains.size]: the column summed by domain; must not be written to."""
+        """Sum a column by domain, int64[domains.size]; treat the result as read-only."""
         self._use(column)
         return column.per_domain(domains)
 
@@ -332,7 +328,7 @@ class PodCounts:
         return bool(self._terms)
 
     def terms(self, kind: TermKind, pod: PodView) -> list[TermColumn]:
-        """Columns of the terms of this kind that placed pods have and that mean ``pod``, in the order they came."""
+        """Return the columns of placed pods' terms of this kind that match ``pod``, in insertion order."""
         if not self._term_index[kind]:
             return []
         key = (kind, pod.namespace, pod.label_key)

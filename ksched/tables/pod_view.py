@@ -1,4 +1,4 @@
-"""What a scheduler knows of a pod, compiled once per distinct spec.
+"""The scheduler's view of a pod, compiled once per distinct spec.
 
 Thousands of pods share a handful of specs, so everything that derives from the spec alone is computed once and
 kept in a :class:`SpecInfo`; a :class:`PodView` adds the pod's own metadata.
@@ -48,7 +48,7 @@ _ANY_IP = "0.0.0.0"
 
 
 class HostPort(NamedTuple):
-    """A port a pod wants on its node."""
+    """A host port that a pod requests."""
 
     ip: str
     protocol: str
@@ -57,7 +57,7 @@ class HostPort(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class SpecInfo:
-    """Everything schedulers read that follows from a PodSpec alone. Compared and hashed by identity.
+    """The scheduling data derived from a PodSpec alone. Compared and hashed by identity.
 
     ``requests`` is the effective request (cpu in millicores, memory and storage in bytes, the rest in units),
     ``nonzero_requests`` the cpu and memory with upstream's scoring defaults for an incoming pod, ``held_nonzero`` the
@@ -85,7 +85,7 @@ class SpecInfo:
 
 @dataclass(frozen=True, slots=True)
 class ExpectedPod:
-    """A shape of pods that is usual in a workload, and how many pods had it."""
+    """A common pod shape in a workload, with its number of pods."""
 
     info: SpecInfo
     count: int
@@ -168,12 +168,12 @@ class PodView:
         return None if value is None else self._texts().get(key, value)
 
     def _texts(self) -> Mapping[str, str]:
-        """Texts in full, by the label that has only what a label can hold."""
+        """Return the full values of the labels that had to be shortened or sanitized."""
         return self.pod.metadata.annotations
 
     @property
     def deadline_s(self) -> float | None:
-        """When the pod should be done, in seconds of the clock that ``cycle.now`` reads in ns; None without one."""
+        """The deadline in seconds on the clock of ``cycle.now`` (which is in ns); None if there is none."""
         return _number(self.pod.metadata.annotations.get(DEADLINE))
 
     @property
@@ -206,7 +206,7 @@ class PodView:
 
     @property
     def gang_min(self) -> int:
-        """How many pods of its gang must be able to start before any does; 1 for a pod that starts alone."""
+        """The number of gang members that must start together; 1 without a gang."""
         least = self.pod.metadata.annotations.get(GANG_MIN)
         return int(least) if least and least.isdecimal() else 1
 
@@ -286,7 +286,7 @@ class PodView:
         return device_indices(self.pod)
 
     def request(self, resource: str) -> int:
-        """Effective request of one resource, 0 where absent."""
+        """Return the effective request of one resource, 0 where absent."""
         amount = self.info.requests.get(resource)
         if amount is None:
             note("resource", resource)
@@ -301,24 +301,24 @@ _specs: IdentityCache[PodSpec, SpecInfo] = IdentityCache(_SPEC_CACHE_SIZE)
 
 
 def compile_spec(spec: PodSpec) -> SpecInfo:
-    """The compiled form of ``spec``, the same object for the same spec."""
+    """Return the compiled form of ``spec``, the same object for the same spec."""
     compiled = _specs.entries.get(id(spec))
     return compiled[1] if compiled is not None else _specs.put(spec, _compile(spec))
 
 
 def pairing_id(annotations: Mapping[str, str], key: str) -> str:
-    """The trace workload that the pod with these annotations belongs to, or its own ``key`` where it names none."""
+    """Return the trace workload named in the annotations, or else the pod's ``key``."""
     return annotations.get(WORKLOAD_ANNOTATION) or key
 
 
 def completion_index(annotations: Mapping[str, str]) -> int:
-    """Which of its Job's pods the pod with these annotations is, 0 where absent."""
+    """Return the Job completion index in the annotations; 0 if absent."""
     index = annotations.get(COMPLETION_INDEX)
     return int(index) if index and index.isdecimal() else 0
 
 
 def _number(text: str | None) -> float | None:
-    """The number an annotation holds; None where there is none."""
+    """Return the number an annotation holds; None where there is none."""
     try:
         return None if text is None else float(text)
     except ValueError:
@@ -362,5 +362,5 @@ def _host_ports(containers: Iterable[Container]) -> tuple[HostPort, ...]:
 
 
 def normalized_image(name: str) -> str:
-    """``name`` with ":latest" where no tag follows the last "/" (upstream: imagelocality.normalizedImageName)."""
+    """Return ``name`` with ":latest" where no tag follows the last "/" (upstream: imagelocality.normalizedImageName)."""
     return name if name.rfind(":") > name.rfind("/") else f"{name}:latest"

@@ -19,7 +19,7 @@ class PortColumns:
         self._used: dict[tuple[str, int], dict[str, dict[int, int]]] = {}
 
     def hold(self, row: int, ports: Iterable[HostPort], sign: int) -> None:
-        """A pod on ``row`` takes (sign +1) or gives back (-1) ``ports``."""
+        """Allocate (sign +1) or release (-1) ``ports`` on ``row``."""
         for ip, protocol, port in ports:
             rows = self._used.setdefault((protocol, port), {}).setdefault(ip, {})
             count = rows.get(row, 0) + sign
@@ -29,7 +29,7 @@ class PortColumns:
                 rows.pop(row, None)
 
     def conflicts(self, wanted: Iterable[HostPort], rows: IntArray | None, n: int) -> BoolArray:
-        """Which rows already use a wanted port; 0.0.0.0 conflicts with every IP (upstream: HostPortInfo)."""
+        """Return the rows with a port conflict; 0.0.0.0 conflicts with every IP (upstream: HostPortInfo)."""
         holders = [
             used_rows
             for ip, protocol, port in wanted
@@ -44,7 +44,7 @@ class PortColumns:
         return np.array([any(row in holder for holder in holders) for row in rows.tolist()], dtype=np.bool_)
 
     def delete_row(self, row: int) -> None:
-        """Forget ``row`` and move the rows behind it up."""
+        """Delete ``row`` and shift the later ones up."""
         for by_ip in self._used.values():
             for ip, rows in by_ip.items():
                 by_ip[ip] = {r - (r > row): count for r, count in rows.items() if r != row}

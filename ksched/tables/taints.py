@@ -28,10 +28,10 @@ class TaintColumn:
         self.ids[row] = found
 
     def grow(self, capacity: int) -> None:
-        """Make room for ``capacity`` rows."""
+        """Grow to ``capacity`` rows."""
         self.ids = grown(self.ids, capacity)
 
     def delete_row(self, row: int, count: int) -> None:
-        """Close the gap row ``row`` leaves among ``count`` rows."""
+        """Delete ``row`` of ``count`` rows and shift the later ones up."""
         self.ids[row : count - 1] = self.ids[row + 1 : count]
         self.ids[count - 1] = 0

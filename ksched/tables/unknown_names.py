@@ -38,7 +38,7 @@ class UnknownName(NamedTuple):
     """Function, file and line, as "MyPolicy.score, my_policy.py:12"."""
 
     def sentence(self, table: NodeTable) -> str:
-        """What to tell the author of the plugin, on a cluster with the nodes of ``table``."""
+        """Return the warning for the plugin's author, given the nodes of ``table``."""
         if self.kind == "usage":
             why = "metrics servers know cpu and memory alone" if table.metrics else "the cluster lacks the key usage"
             return f'usage of "{self.name}" reads as NaN everywhere: {why} ({self.place})'
@@ -70,7 +70,7 @@ def noting_unknown_names() -> Iterator[dict[tuple[Kind, str], UnknownName]]:
 
 
 def note(kind: Kind, name: str) -> None:
-    """``name`` was asked for and is not there."""
+    """Record a read of the unknown ``name``."""
     if _noted is None or (kind, name) in _noted:
         return
     frame = sys._getframe(1)
@@ -93,7 +93,7 @@ def _module(frame: FrameType) -> str:
 
 
 def _meant(name: str, known: Iterable[str]) -> str | None:
-    """The known name whose part after the domain is most like that of ``name``."""
+    """Return the known name most similar to ``name``, ignoring the domain."""
     by_ending = {_ending(other): other for other in sorted(known, reverse=True)}
     ending = _ending(name)
     within = [other for other in by_ending if len(ending) > 2 and (ending in other or other in ending)]

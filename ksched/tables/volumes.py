@@ -37,17 +37,17 @@ class VolumeUse(NamedTuple):
 
 
 def relevant_volumes(volumes: Iterable[Volume]) -> tuple[Volume, ...]:
-    """Those volumes of a pod a scheduler has to look into."""
+    """Return the pod's volumes that affect scheduling."""
     return tuple(v for v in volumes if v.persistent_volume_claim or v.ephemeral or _disk_use(v) is not None)
 
 
 def volume_uses(volumes: Iterable[Volume], namespace: str, pod_name: str) -> tuple[VolumeUse, ...]:
-    """The uses of a pod's relevant volumes, in order."""
+    """Return the uses of a pod's relevant volumes, in order."""
     return tuple(_use(volume, namespace, pod_name) for volume in volumes)
 
 
 def claim_name(volume: Volume, pod_name: str) -> str | None:
-    """The claim a volume stands for, None if for none (upstream: ephemeral.VolumeClaimName)."""
+    """Return the name of a volume's claim, or None (upstream: ephemeral.VolumeClaimName)."""
     if volume.persistent_volume_claim is not None:
         return volume.persistent_volume_claim.claim_name or ""
     return f"{pod_name}-{volume.name}" if volume.ephemeral is not None else None
@@ -69,7 +69,7 @@ def _disk_use(volume: Volume) -> VolumeUse | None:
 
 
 def _other(kind: str) -> Callable[[Any], VolumeUse]:
-    """A source of which only the presence counts; its fields are not read."""
+    """Handle a volume source by its presence alone, without reading its fields."""
     return lambda source: VolumeUse(kind, None)
 
 
@@ -92,7 +92,7 @@ Users = Mapping[Hashable, Mapping[int, int]]
 
 
 class VolumeColumns:
-    """Which rows use which volumes.
+    """The volumes in use on each row.
 
     ``log`` names the rows where a use came or went. Unlike the other logs it also records changes in quiet
     forks, so that its readers are right inside one.
@@ -104,7 +104,7 @@ class VolumeColumns:
         self._users: dict[tuple[str, Hashable], dict[Hashable, dict[int, int]]] = {}
 
     def hold(self, row: int, uses: Iterable[VolumeUse], sign: int) -> None:
-        """A pod on ``row`` begins (sign +1) or ends (-1) its ``uses``."""
+        """Add (sign +1) or remove (-1) a pod's ``uses`` on ``row``."""
         on_row = self._on.setdefault(row, {})
         for use in uses:
             _count(on_row, use, sign)
@@ -120,19 +120,19 @@ class VolumeColumns:
         self.log.touch(row)
 
     def users(self, source: str, identity: Hashable) -> Users:
-        """Who uses one volume: how, on which rows, how often."""
+        """Return a volume's use counts, by kind of use and row."""
         return self._users.get((source, identity), _NOBODY)
 
     def on(self, row: int) -> Iterable[VolumeUse]:
-        """The distinct uses on a row, in the order they came."""
+        """Return the distinct uses on a row in insertion order."""
         return self._on.get(row, {})
 
     def rows(self) -> list[int]:
-        """Rows with any use, ascending."""
+        """Return the rows that use any volume, ascending."""
         return sorted(self._on)
 
     def delete_row(self, row: int) -> None:
-        """Forget ``row`` and move the rows behind it up."""
+        """Delete ``row`` and shift the later ones up."""
         self._on = {r - (r > row): uses for r, uses in self._on.items() if r != row}
         for by_detail in self._users.values():
             for detail, rows in by_detail.items():

@@ -28,7 +28,7 @@ def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
 
 
 def capacity_shortfall(pod: PodView, count: int, nodes: NodeView, among: frozenset[str] | None = None) -> str:
-    """Why so many pods like this one cannot start together, by the free resources alone; "" if they may.
+    """Return why free resources cannot hold ``count`` such pods together; "" if they may.
 
     ``among`` are the names of the only nodes that count; None: all.
     """
@@ -39,7 +39,7 @@ def capacity_shortfall(pod: PodView, count: int, nodes: NodeView, among: frozens
 
 
 def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) -> int:
-    """For how many such pods the nodes have room at most."""
+    """Return an upper bound on the number of such pods that fit on the nodes."""
     names = [name for name in (CPU, MEMORY, EPHEMERAL_STORAGE, GPU_MILLI) if pod.requests.get(name)]
     free = np.array([nodes.free(name) for name in (PODS, *names)])
     fitting = count_fitting(free, np.array([1, *(pod.requests[name] for name in names)]))
@@ -73,13 +73,13 @@ class FreeCapacity:
         self._wanted: dict[SpecInfo, Int64Array] = {}
 
     def copy(self) -> FreeCapacity:
-        """The same room, to be filled in another way."""
+        """Return an independent copy for an alternative plan."""
         other = copy.copy(self)
         other.free, other.devices = self.free.copy(), self.devices.copy()
         return other
 
     def request_of(self, pod: PodView) -> Int64Array:
-        """What a pod takes of each resource, int64[resources]."""
+        """Return the pod's request vector, int64[resources]."""
         wanted = self._wanted.get(pod.info)
         if wanted is None:
             amounts = [1 if resource == PODS else pod.requests.get(resource, 0) for resource in self._resources]
@@ -87,14 +87,14 @@ class FreeCapacity:
         return wanted
 
     def takes(self, pod: PodView) -> BoolArray:
-        """Which nodes have room for the pod, bool[nodes]."""
+        """Return the nodes on which the pod fits, bool[nodes]."""
         enough: BoolArray = count_fitting(self.free, self.request_of(pod)) > 0
         if pod.gpu is not None and self.has_devices:
             enough &= (self.devices >= pod.gpu.milli).sum(axis=1) >= pod.gpu.count
         return enough
 
     def put(self, pod: PodView, row: int, device: int | None = None) -> tuple[int, ...]:
-        """Put the pod on a node that has room for it; the GPUs it gets there.
+        """Allocate the pod on a node where it fits and return its GPUs.
 
         A share goes to ``device``, or to the fullest that has room.
         """
@@ -107,15 +107,15 @@ class FreeCapacity:
         return devices
 
     def wholly_free(self, row: int) -> int:
-        """How many GPUs of a node are free for a pod that takes whole ones."""
+        """Count a node's completely free GPUs."""
         return int((self.devices[row] == WHOLE).sum())
 
     def size(self, pod: PodView) -> float:
-        """The largest share of the largest node that the pod requests of any resource."""
+        """Return the pod's dominant share of the largest node."""
         return float((self.request_of(pod) / self._largest).max())
 
     def left(self, pod: PodView) -> FloatArray:
-        """What would remain free on each node with the pod there, float64[nodes].
+        """Return the capacity that would remain on each node after adding the pod, float64[nodes].
 
         The mean over the resources the pod requests, as fractions of the largest node.
         """

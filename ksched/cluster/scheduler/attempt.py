@@ -1,4 +1,4 @@
-"""An attempt to place one pod, from its scheduling cycle to the answer to its Binding."""
+"""One scheduling attempt, from the scheduling cycle to the response to its Binding."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ksched.tables import PodView
 
 @dataclass(slots=True, eq=False)
 class Attempt:
-    """One attempt; as the ``handle`` of Bind plugins it is all that they may do to the cluster."""
+    """A scheduling attempt. It also serves as the ``handle`` of Bind plugins."""
 
     framework: Framework
     cycle: Cycle

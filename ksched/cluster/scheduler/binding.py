@@ -1,4 +1,4 @@
-"""Binding pods to the nodes that were reserved for them: PreBind, Bind and PostBind, beside the scheduling cycles."""
+"""The binding cycle: PreBind, Bind and PostBind, concurrent with the scheduling cycles."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class BindingCycles:
         self._due: list[Attempt] = []
 
     def add(self, attempt: Attempt) -> None:
-        """Let the binding cycle begin when the scheduling cycles of this instant are over.
+        """Queue a binding cycle to start after this instant's scheduling cycles.
 
         Upstream it runs beside them, so neither has to wait for the other. One kind of work after the other is faster
         than both in turns: each fills the processor's caches with code of its own.
@@ -65,20 +65,20 @@ class BindingCycles:
             attempt.awaits_answer = True
 
     def announce(self, attempt: Attempt) -> None:
-        """Binding takes time: write the node to the pod's status, for other readers."""
+        """Publish the reserved node as the pod's nominated node while binding is pending."""
         if attempt.announced or not self._features.nominated_node_name_for_expectation:
             return
         attempt.announced = True
         self._scheduler.cluster.nominate(attempt.pod, attempt.node)
 
     def _answered(self, attempt: Attempt) -> None:
-        """The api-server answered a call that a PreBind plugin may wait for."""
+        """Resume PreBind if it is waiting for an API response."""
         if attempt.awaits_answer:
             attempt.awaits_answer = False
             self._kernel.call_at(self._kernel.now, self._continue, attempt, priority=SCHEDULE)
 
     def _continue(self, attempt: Attempt) -> None:
-        """Go on after the wait PreBind asked for, unless the pod has been deleted."""
+        """Resume after PreBind's delay, unless the pod has been deleted."""
         if self._scheduler.still_wanted(attempt.pod):
             self._run(attempt)
         else:
@@ -86,14 +86,14 @@ class BindingCycles:
         self._scheduler.wake()
 
     def post(self, attempt: Attempt) -> None:
-        """Send the Binding to the api-server."""
+        """Send the Binding to the cluster."""
         pod, devices = attempt.queued.pod, attempt.cycle.devices
         annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else {}
         attempt.posted = True
         self._scheduler.cluster.bind(pod, attempt.node, annotations, partial(self._posted, attempt))
 
     def _posted(self, attempt: Attempt, result: object, error: Exception | None) -> None:
-        """The api-server has bound the pod or refused to: the binding cycle is over."""
+        """Finish the binding cycle when the Binding is accepted or rejected."""
         scheduler = self._scheduler
         if error is not None:
             scheduler.unreserve(attempt, Status.error(f"binding failed: {error}"))

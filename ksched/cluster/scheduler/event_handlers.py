@@ -1,6 +1,4 @@
-"""What nodes and pods that come, change and go mean for the scheduler's cache and queue (upstream:
-pkg/scheduler/eventhandlers.go).
-"""
+"""Handlers that update the cache and queue on node and pod events (upstream: pkg/scheduler/eventhandlers.go)."""
 
 from __future__ import annotations
 
@@ -38,7 +36,7 @@ if TYPE_CHECKING:
 
 
 def changed(old: Pod, new: Pod) -> bool:
-    """Whether anything but a pending pod's status changed (upstream: isPodUpdated), or its claims have been made."""
+    """Return whether a pending pod's spec, metadata or generated claims changed (upstream: isPodUpdated)."""
     before, after = old.metadata, new.metadata
     return (
         old.spec is not new.spec
@@ -50,7 +48,7 @@ def changed(old: Pod, new: Pod) -> bool:
 
 
 def pod_change(old: Pod, new: Pod) -> Action:
-    """What changed of a pending pod that can matter to its scheduling (upstream: PodSchedulingPropertiesChange)."""
+    """Return the changes to a pending pod that affect scheduling (upstream: PodSchedulingPropertiesChange)."""
     action = Action(0)
     if old.metadata.labels != new.metadata.labels:
         action |= Action.UPDATE_POD_LABEL
@@ -68,7 +66,7 @@ def pod_change(old: Pod, new: Pod) -> Action:
 
 
 def preemption_looks_at(old: Pod, new: Pod) -> bool:
-    """Whether a bound pod's start time or DisruptionTarget changed: the order of eviction depends on both."""
+    """Return whether a bound pod's start time or DisruptionTarget changed: the order of eviction depends on both."""
     before, after = old.status, new.status
     return before.start_time != after.start_time or (
         before.conditions is not after.conditions
@@ -77,7 +75,7 @@ def preemption_looks_at(old: Pod, new: Pod) -> bool:
 
 
 def counts_differently(old: Pod, new: Pod) -> bool:
-    """Whether the table must look at a bound pod again: its spec, labels or deletion changed, not its status."""
+    """Return whether a bound pod's spec, labels or deletion state changed."""
     before, after = old.metadata, new.metadata
     return (
         old.spec is not new.spec
@@ -87,7 +85,7 @@ def counts_differently(old: Pod, new: Pod) -> bool:
 
 
 def node_change(old: Node, new: Node) -> Action:
-    """What changed that can matter to scheduling (upstream: nodeSchedulingPropertiesChange)."""
+    """Return the changes to a node that affect scheduling (upstream: nodeSchedulingPropertiesChange)."""
     action = Action(0)
     if old.status.allocatable != new.status.allocatable:
         action |= Action.UPDATE_NODE_ALLOCATABLE
@@ -158,12 +156,10 @@ class EventHandlers:
         self._has_hints = has_hints
 
     def node_added(self, node: Node) -> None:
-        """A node has joined."""
         self._cache.add_node(node)
         self.moved(NODE_ADD, None, node, check=self._fits_on)
 
     def node_updated(self, old: Node, new: Node) -> None:
-        """A node has changed."""
         self._cache.update_node(new)
         action = node_change(old, new)
         if action:
@@ -171,16 +167,14 @@ class EventHandlers:
             self.moved(event, old, new, check=self._fits_on)
 
     def _fits_on(self, pod: PodView, node: Node) -> bool:
-        """Whether a waiting pod could be helped by this node (upstream: preCheckForNode)."""
+        """Return whether a waiting pod could be helped by this node (upstream: preCheckForNode)."""
         table = self._cache.table
         return admits(table, table.index[node.metadata.name or ""], pod)
 
     def node_deleted(self, node: Node) -> None:
-        """A node has left."""
         self._cache.remove_node(node.metadata.name or "")
 
     def pod_added(self, pod: Pod) -> None:
-        """A pod has come, with a node or without."""
         if GANG in pod.metadata.annotations:
             self._gangs.put(pod)
         if pod.spec.node_name:
@@ -194,7 +188,6 @@ class EventHandlers:
             self._scheduler.wake()
 
     def pod_updated(self, old: Pod, new: Pod) -> None:
-        """A pod has changed, or has been bound."""
         if GANG in new.metadata.annotations:
             self._gangs.put(new)
         if not new.spec.node_name:
@@ -209,8 +202,8 @@ class EventHandlers:
             self._cache.renew_pod(new)
 
     def _wants_near(self, pod: PodView, other: Pod) -> bool:
-        """Whether a waiting pod's required affinity means ``other``: no pod is helped in another way by one that comes
-        (upstream: getUnschedulablePodsWithMatchingAffinityTerm)."""
+        """Return whether a pending pod's required affinity matches ``other`` (upstream:
+        getUnschedulablePodsWithMatchingAffinityTerm)."""
         namespace, labels, namespaces = other.namespace, other.metadata.labels, self._cache.table.namespaces
         return any(term.matches(namespace, labels, namespaces) for term in terms_of(pod).required)
 
@@ -231,7 +224,7 @@ class EventHandlers:
         self.moved(ASSIGNED_POD_ADD, None, pod, check=self._wants_near)
 
     def pod_gone(self, pod: Pod) -> None:
-        """A pod was deleted or has finished: release its resources."""
+        """Release the resources of a finished or deleted pod."""
         uid = pod.metadata.uid or ""
         self._scheduler.reject_waiting(uid, "removed")
         self._progress.forget(uid)
@@ -254,7 +247,7 @@ class EventHandlers:
     def moved(
         self, event: ClusterEvent, old: object, new: object, *, check: Callable[[PodView, Any], bool] | None = None
     ) -> None:
-        """Have the pods tried again that an event may help.
+        """Requeue the pods that an event may make schedulable.
 
         ``check`` says it of a pod; where plugins have hints, those alone do.
         """
@@ -274,7 +267,7 @@ class EventHandlers:
 
 
 def tell_of_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) -> None:
-    """Call ``pod_ended`` of those plugins that have it. Without any, nothing is watched.
+    """Subscribe the plugins' ``pod_ended`` hooks, if there are any.
 
     The scheduler's own watch leaves out finished pods, as upstream's does, and so never learns how they ended.
     """
@@ -299,7 +292,7 @@ def tell_of_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) ->
 
 
 def pod_handlers(events: EventHandlers, groups: PodGroups | None) -> Handlers:
-    """The scheduler's event handlers for pods, after which ``groups`` is up to date.
+    """Return the pod event handlers, which also keep ``groups`` current.
 
     A pod without a node that comes is an event for those that wait for it (upstream: addPodToSchedulingQueue).
     """

@@ -1,4 +1,4 @@
-"""What kube-scheduler writes events about. Replays write none, served and real clusters do."""
+"""The scheduler's Kubernetes events. Served and real clusters record them; replays do not."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from ksched.tables import PodView
 
 
 class EventRecorder(Protocol):
-    """Told by a scheduler once something has come of a decision."""
+    """A receiver of scheduling outcomes."""
 
     def scheduled(self, decision: Decision) -> None:
-        """The pod is bound to ``decision.node``."""
+        """Record that the pod was bound to ``decision.node``."""
 
     def failed(self, decision: Decision, message: str) -> None:
-        """The pod goes back to the queue; ``message`` says why."""
+        """Record that the pod was requeued, with the reason in ``message``."""
 
     def preempted(self, victim: PodView, preemptor: PodView) -> None:
-        """``victim`` has been deleted to make room."""
+        """Record that ``victim`` was deleted for ``preemptor``."""
 
 
 class PodEvent(NamedTuple):
@@ -35,21 +35,18 @@ class PodEvent(NamedTuple):
 
 
 class EventWriter(EventRecorder, Protocol):
-    """Makes a :class:`PodEvent` of each; :meth:`write` sends it on."""
+    """A recorder that passes each outcome to :meth:`write` as a :class:`PodEvent`."""
 
     def scheduled(self, decision: Decision) -> None:
-        """Normal: it has a node."""
         pod = decision.pod
         note = f"Successfully assigned {pod.namespace}/{pod.name} to {decision.node}"
         self.write(PodEvent(pod, pod.scheduler_name, "Normal", "Scheduled", "Binding", note))
 
     def failed(self, decision: Decision, message: str) -> None:
-        """Warning: it has to wait."""
         pod = decision.pod
         self.write(PodEvent(pod, pod.scheduler_name, "Warning", "FailedScheduling", "Scheduling", message))
 
     def preempted(self, victim: PodView, preemptor: PodView) -> None:
-        """Normal: it was deleted for another."""
         note = f"Preempted by pod {preemptor.uid} on node {victim.pod.spec.node_name}"
         self.write(PodEvent(victim, preemptor.scheduler_name, "Normal", "Preempted", "Preempting", note, preemptor))
 

@@ -1,4 +1,4 @@
-"""Carrying out a preemption: victims are marked and deleted through the api-server, gracefully.
+"""Graceful eviction of preemption victims.
 
 Upstream: prepareCandidate and prepareCandidateAsync in pkg/scheduler/framework/preemption.
 """
@@ -18,7 +18,7 @@ from ksched.tables import PodView
 
 @dataclass(slots=True)
 class _Round:
-    """The victims of one preemption: how many answers are outstanding and what went wrong."""
+    """The outstanding requests and errors of one batch of evictions."""
 
     outstanding: int
     done: Callable[[list[Exception]], None]
@@ -69,7 +69,7 @@ class Evictions:
         victims: Sequence[PodView],
         done: Callable[[list[Exception]], None],
     ) -> None:
-        """Evict ``victims`` and call ``done(errors)`` when all is answered; a victim already gone is no error.
+        """Evict ``victims``, then call ``done(errors)``; a victim that is already gone is not an error.
 
         The scheduling cycle waits for that, so latencies of the api-server are time the scheduler spends. Pods of lower
         priority nominated to the node lose their nomination: the room is taken.
@@ -90,7 +90,7 @@ class Evictions:
         requeue: Callable[[], object],
         done: Callable[[list[Exception]], None],
     ) -> None:
-        """Evict ``victims`` while the scheduler goes on, and call ``done(errors)`` when all is answered.
+        """Evict ``victims`` without blocking the scheduler, then call ``done(errors)``.
 
         ``requeue()`` is called once the preemptor is marked as preempting, so that an event during its attempt cannot
         make it preempt twice. The last victim is deleted after the others. Victims that are being deleted already are
@@ -117,7 +117,7 @@ class Evictions:
         self._evict_all(preemptor, deleting[:-1], evict_last)
 
     def is_running(self, uid: str) -> bool:
-        """Whether victims of this preemptor are still to be deleted: until then it stays out of the queue."""
+        """Return whether the preemptor still has victims to delete, which keeps it out of the queue."""
         if uid not in self._running:
             return False
         last = self._running[uid].last
@@ -126,7 +126,7 @@ class Evictions:
     def _evict_all(
         self, preemptor: PodView, victims: Sequence[PodView], done: Callable[[list[Exception]], None]
     ) -> None:
-        """Evict ``victims`` at once; ``done(errors)`` is called when all is answered, without victims immediately."""
+        """Evict ``victims`` in parallel, then call ``done(errors)``; immediately if there are none."""
         if not victims:
             done([])
         running = _Round(len(victims), done)
@@ -150,7 +150,7 @@ class Evictions:
         self._cluster.evict(victim, condition, finish)
 
     def _withdraw_below(self, preemptor: PodView, node_name: str) -> None:
-        """Clear the nominations of less important pods to the node; the scheduler learns of it through its watch."""
+        """Clear the nominations of lower-priority pods to the node; the scheduler learns of it through its watch."""
         for pod in self._nominator.pods_on(node_name):
             if pod.priority < preemptor.priority and pod.pod.status.nominated_node_name:
                 self._cluster.nominate(pod, None)

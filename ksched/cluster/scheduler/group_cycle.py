@@ -1,4 +1,4 @@
-"""Scheduling cycles of pod groups: all pods of a group are decided about at once.
+"""Scheduling cycles that decide all pods of a group together.
 
 Each pod is tried as usual, with those before it counted on the nodes they would get. If plugins then say that the group
 may start, all that found a node go on to be bound; if not, none does, and nothing was reserved in between. Upstream:
@@ -44,7 +44,7 @@ _PREEMPTING = "pod group is waiting for preemption to complete"
 
 @dataclass(slots=True)
 class _Way:
-    """What came of trying a group on one placement."""
+    """The result of simulating a group on one placement."""
 
     placement: str
     nodes: frozenset[str] | None
@@ -67,7 +67,7 @@ class _Way:
 
 @dataclass(frozen=True, slots=True)
 class Steps:
-    """What the scheduler does with the pods of a group as with any other."""
+    """The scheduler operations that group cycles share with single-pod cycles."""
 
     place: Callable[[Attempt], None]
     post_filter: Callable[[Attempt], PostFilterResult]
@@ -102,7 +102,7 @@ class GroupCycles:
         self._activations = DeferredActivations()
 
     def takes(self, queued: QueuedPod) -> bool:
-        """Whether the pod :meth:`belongs` to a group; that is then decided, now or when the time for it is over."""
+        """Start a group cycle if the pod :meth:`belongs` to a group, and return whether it does."""
         name = GroupName.of(queued.pod)
         if name is None or not self.belongs(queued):
             return False
@@ -115,11 +115,11 @@ class GroupCycles:
         return True
 
     def belongs(self, queued: QueuedPod) -> bool:
-        """Whether the pod is decided about with its group."""
+        """Return whether the pod is scheduled together with its group."""
         return GroupName.of(queued.pod) is not None and bool(self._judges[queued.pod.scheduler_name])
 
     def _members(self, name: GroupName, first: QueuedPod) -> list[QueuedPod]:
-        """The pods of the group that wait in the queue, taken from it: by priority, then by how long they wait."""
+        """Pop the group's pods from the queue, ordered by priority and then by age."""
         queue = self._scheduler.queue
         # Ties keep one order: if the pods took turns at being rejected, each turn would reset their back-off.
         uids = dict.fromkeys([*self._groups.pods_of(name).without_node(), first.pod.uid])
@@ -162,7 +162,7 @@ class GroupCycles:
     # -- finding nodes for all ------------------------------------------------------------------------------
 
     def _best_way(self, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Way:
-        """The best placement on which the group can start, or the first that was tried if there is none."""
+        """Return the best placement on which the group can start, or the first that was tried if there is none."""
         framework, cycle = self._scheduler.cycle_of(members[0])
         schedulers = {queued.pod.scheduler_name for queued in members}
         if len(schedulers) > 1:
@@ -212,7 +212,7 @@ class GroupCycles:
         return ways
 
     def _try(self, way: _Way, framework: Framework, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Way:
-        """Find a node for one pod after the other; the table and the plugins are afterwards as they were before."""
+        """Simulate placing the pods in order, then restore the table and the plugins."""
         scheduler, nominator = self._scheduler, self._scheduler.nominator
         nominated = {pod.uid: node for pod in group.pods if (node := nominator.node_of(pod.uid)) is not None}
         progress = PlacementProgress(len(group.nodes), len(members))
@@ -243,7 +243,7 @@ class GroupCycles:
         return way
 
     def _attempt(self, way: _Way, queued: QueuedPod) -> Attempt:
-        """Try one pod, and count it where it found room or others can be evicted for it."""
+        """Simulate one pod and assume it on its selected or nominated node."""
         scheduler, table = self._scheduler, self._scheduler.cache.table
         framework, cycle = scheduler.cycle_of(queued)
         if way.nodes is not None:
@@ -281,7 +281,7 @@ class GroupCycles:
         return attempt
 
     def _judge(self, way: _Way, group: PodGroupInfo, queued: QueuedPod, progress: PlacementProgress) -> Status | None:
-        """Why the group may not start yet (WAIT), or cannot on this placement; None if it may."""
+        """Run PlacementFeasible: None if the group may start, WAIT if not yet, otherwise the rejection."""
         waiting: Status | None = None
         framework, cycle = self._scheduler.cycle_of(queued)
         if way.nodes is not None:
@@ -308,7 +308,7 @@ class GroupCycles:
             self._tell(attempt.decision)
 
     def _put_back(self, way: _Way, members: Sequence[QueuedPod]) -> None:
-        """No pod starts: the group does not fit, or others are evicted for it first."""
+        """Requeue all pods of a group that does not fit or must preempt first."""
         known = {attempt.pod.uid: attempt for attempt in way.attempts}
         awaits_admission = any(attempt.cycle.awaits_admission for attempt in way.attempts)
         for queued in members:
@@ -326,7 +326,7 @@ class GroupCycles:
                 self._tell(attempt.decision)
 
     def _refuse(self, attempt: Attempt, status: Status) -> None:
-        """Put a pod back with its own reason if it found no node, else with the group's, to be tried after back-off."""
+        """Requeue a pod with its own reason if it found no node, otherwise with the group's and a back-off."""
         decision = attempt.decision
         own = decision.outcome is not Outcome.SCHEDULED and decision.rejections and not attempt.node
         if not own:
@@ -341,8 +341,7 @@ class GroupCycles:
         return Attempt(framework, cycle, queued, decision, "", self._scheduler.bindings.post)
 
     def _report(self, name: GroupName, status: str, reason: str, message: str) -> None:
-        """Write to the PodGroup whether it could start. That it once has started stays (upstream:
-        updatePodGroupCondition)."""
+        """Update the PodGroup's scheduled condition; True is final (upstream: updatePodGroupCondition)."""
         group = self._scheduler.objects.get(PodGroup, name.namespace, name.name)
         if group is None or name.workload:
             return
@@ -358,7 +357,7 @@ class GroupCycles:
 
 
 def judges_of(framework: Framework) -> list[Any]:
-    """The PlacementFeasible plugins of a profile."""
+    """Return the PlacementFeasible plugins of a profile."""
     return [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
 
 
@@ -368,7 +367,7 @@ def _needs_post_filter(framework: Framework) -> bool:
 
 
 def rejected(decision: Decision, status: Status) -> Decision:
-    """The record of an attempt that failed for a reason of its group's."""
+    """Return the decision for an attempt that failed because of its group."""
     outcome = Outcome.UNSCHEDULABLE if status.rejected or status.code is Code.WAIT else Outcome.ERROR
     record = Decision(decision.pod, outcome, decision.time_ns, decision.attempt, decision.nodes, decision.evaluated)
     record.pre_filter_reasons = status.reasons

@@ -51,7 +51,7 @@ class HeldPods:
         return len(self._held)
 
     def __iter__(self) -> Iterator[Attempt]:
-        """The attempts that are held, the longest first."""
+        """Iterate over the held attempts, oldest first."""
         return (held.attempt for held in self._held.values())
 
     def hold(self, attempt: Attempt) -> None:
@@ -73,7 +73,7 @@ class HeldPods:
         self.reject(uid, f"timeout after waiting {timeout:g}s at plugin {plugin}", plugin=plugin)
 
     def allow(self, uid: str, plugin: str | None = None) -> None:
-        """``plugin`` (None: every plugin) holds the pod no longer."""
+        """Release the hold of ``plugin`` (None: all plugins); the pod is bound when no hold remains."""
         held = self._held.get(uid)
         if held is None:
             return
@@ -87,7 +87,7 @@ class HeldPods:
             self._allowed(held.attempt)
 
     def reject(self, uid: str, why: str, *, plugin: str = "") -> None:
-        """Refuse a held pod, on behalf of ``plugin``."""
+        """Reject a held pod, on behalf of ``plugin``."""
         held = self._held.pop(uid, None)
         if held is not None:
             for timer in held.timers.values():
@@ -102,7 +102,7 @@ class HeldPods:
 
 @dataclass(frozen=True, slots=True)
 class WaitingPod:
-    """A pod that Permit holds, as the plugin sees it that is asked."""
+    """One plugin's handle on a pod held by Permit."""
 
     pod: PodView
     node_name: str
@@ -111,7 +111,7 @@ class WaitingPod:
 
 
 class DeferredActivations:
-    """Stands in for :class:`OtherPods` while a group is only tried: no held pod is released, activations are kept."""
+    """An :class:`OtherPods` for group simulation, which hides held pods and defers activations."""
 
     def __init__(self) -> None:
         self.uids: list[str] = []
@@ -126,14 +126,14 @@ class DeferredActivations:
 
 
 class OtherPods:
-    """Pods of one scheduler."""
+    """The scheduler's implementation of :class:`ksched.framework.cycle.OtherPods`."""
 
     def __init__(self, scheduler: Scheduler, kernel: Kernel) -> None:
         self._scheduler = scheduler
         self._kernel = kernel
 
     def waiting(self, plugin: str) -> list[WaitingPod]:
-        """Every pod that Permit holds, the longest first."""
+        """Return the pods held by Permit, oldest first."""
         return [
             WaitingPod(
                 pod,
@@ -145,7 +145,7 @@ class OtherPods:
         ]
 
     def _reject(self, uid: str, plugin: str, why: str) -> None:
-        """Refuse the pod when the cycle under way is over, which sees the cluster as it is, and before the next one."""
+        """Reject the pod between this cycle and the next, so that this cycle's view stays unchanged."""
         reject = partial(self._scheduler.reject_waiting, uid, why, plugin=plugin)
         self._kernel.call_at(self._kernel.now, reject, priority=SCHEDULE)
 

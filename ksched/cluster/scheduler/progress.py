@@ -1,4 +1,4 @@
-"""Whether a scheduler's retries can still lead anywhere, and detection of endless loops at one instant."""
+"""Detection of futile retries and of endless loops at one instant."""
 
 from __future__ import annotations
 

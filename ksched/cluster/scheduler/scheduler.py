@@ -1,4 +1,4 @@
-"""kube-scheduler in the modelled cluster: informers feed its cache and queue, decisions go back as Bindings.
+"""kube-scheduler's main loop, connected to a cluster by a :class:`~ksched.cluster.scheduler.port.ClusterPort`.
 
 The framework decides; this module owns time and the api-server. One pod is decided after another, binding runs beside
 it (upstream: pkg/scheduler/scheduler.go, schedule_one.go).
@@ -68,7 +68,7 @@ _AFTER_EVICTION = [EventToRegister(ClusterEvent(POD, Action.DELETE), lambda pod,
 
 
 class SchedulerModel(Options):
-    """What can be set about the scheduler beside its KubeSchedulerConfiguration.
+    """Scheduler options that are not part of KubeSchedulerConfiguration.
 
     ``decision``: how long one scheduling cycle takes; pods wait for each other that long. ``tie_break``: how one of
     several equally good nodes is chosen. ``candidates``: how many best nodes a decision record keeps.
@@ -200,7 +200,7 @@ class Scheduler:
         tell_of_ended_pods(cluster, self.frameworks.values())
 
     def _group_cycles(self) -> GroupCycles | None:
-        """What decides about pod groups, where a profile has them decided about as a whole."""
+        """Create the group cycles if a profile schedules pod groups as a whole."""
         groups = self.objects.pod_groups
         if groups is None or not self._features.pod_groups or not any(map(judges_of, self.frameworks.values())):
             return None
@@ -208,7 +208,7 @@ class Scheduler:
         return GroupCycles(self, self._kernel, self._features, groups, self._decision_time, steps)
 
     def close(self) -> None:
-        """Let go of everything (:meth:`ksched.cluster.cluster.Cluster.close`)."""
+        """Release all references (:meth:`ksched.cluster.cluster.Cluster.close`)."""
         self.cluster.close()
         parts = (*self.frameworks.values(), self.cache.table, self.queue, self.bindings, self._held)
         for part in (*parts, self._events, self):
@@ -242,7 +242,7 @@ class Scheduler:
     # -- the scheduling cycle -------------------------------------------------------------------------------
 
     def wake(self) -> None:
-        """Make sure the next cycle, or the next time-driven move of the queue, will happen."""
+        """Schedule the next cycle or the next timed flush of the queue."""
         if self._is_blind:
             return
         kernel = self._kernel
@@ -274,7 +274,7 @@ class Scheduler:
         self._go_on()
 
     def _go_on(self) -> None:
-        """When the cycle is over, run the next ones directly while no other event is due before them."""
+        """Run further cycles inline while no other event is due before them."""
         while self.queue.has_active and not self._busy and not self._is_blind and self._kernel.comes_next(SCHEDULE):
             self._busy = True
             self._next_cycle()
@@ -282,7 +282,7 @@ class Scheduler:
             self.wake()
 
     def _next_cycle(self) -> None:
-        """Take the next pod; the decision falls when its computation is done."""
+        """Pop the next pod and schedule it after the decision latency."""
         self.queue.flush(self._kernel.now)
         queued = self.queue.pop()
         if queued is None:
@@ -304,7 +304,7 @@ class Scheduler:
             self._decide(queued)
 
     def consider(self, top: int) -> Considered | None:
-        """Find the nodes for the pod that is ``held``, ``top`` of them with scores, and do nothing about it yet.
+        """Evaluate the ``held`` pod, keeping the ``top`` scored nodes, without applying the decision.
 
         None for a pod that is decided about with its group.
         """
@@ -317,12 +317,12 @@ class Scheduler:
         return Considered(framework, cycle, framework.schedule(self.held.pod, cycle, top=top))
 
     def decide(self, considered: Considered | None = None) -> None:
-        """Make the decision about the pod that is ``held``, or carry out the one that was ``considered``."""
+        """Schedule the ``held`` pod, or apply the ``considered`` decision."""
         self._decide(self._released(), considered)
         self._go_on()
 
     def decline(self, considered: Considered, status: Status) -> None:
-        """Let the pod that is ``held`` wait in the queue, as one that ``status.plugin`` refused in Reserve."""
+        """Requeue the ``held`` pod as if ``status.plugin`` had rejected it in Reserve."""
         framework, cycle, decision = considered
         decision.outcome, decision.node, decision.score = Outcome.UNSCHEDULABLE, None, None
         self._rejected(Attempt(framework, cycle, self._released(), decision, "", self.bindings.post), status)
@@ -338,7 +338,7 @@ class Scheduler:
         return queued
 
     def _pre_enqueue(self, pod: PodView) -> Status | None:
-        """What keeps a pod out of the queue: its own preemption while it runs, or a PreEnqueue plugin."""
+        """Gate a pod while its preemption is running or a PreEnqueue plugin rejects it."""
         if self._evictions.is_running(pod.uid):
             return _IS_PREEMPTING
         return self.frameworks[pod.info.scheduler_name].pre_enqueue(pod)
@@ -351,11 +351,11 @@ class Scheduler:
         return meta.uid == pod.uid and meta.deletion_timestamp is None
 
     def known(self, pod: PodView) -> Pod | None:
-        """The pod of this name as the informer has it."""
+        """Return the latest observed pod with this name."""
         return self.pods.store.get((pod.namespace, pod.name))
 
     def _decide(self, queued: QueuedPod, considered: Considered | None = None) -> None:
-        """One scheduling cycle. It is over at the end of this, or when the eviction of pods has been answered."""
+        """Run one scheduling cycle. With synchronous preemption it ends when the evictions complete."""
         if considered is None:
             if self._groups is not None and self._groups.takes(queued):
                 return
@@ -400,7 +400,7 @@ class Scheduler:
             self.unreserve(attempt, status, others_may_fit=False)
 
     def cycle_of(self, queued: QueuedPod) -> tuple[Framework, Cycle]:
-        """The framework that decides about a pod now, and a new cycle for its attempt."""
+        """Return the pod's framework and a new cycle."""
         pod = queued.pod
         framework = self.frameworks[pod.info.scheduler_name]
         return framework, framework.new_cycle(pod, now=self._kernel.now, attempt=queued.attempts)
@@ -438,7 +438,7 @@ class Scheduler:
         return True
 
     def _evicted(self, queued: QueuedPod, errors: list[Exception]) -> None:
-        """Retry a preemptor whose evictions failed, or that they kept from following an event."""
+        """Retry a preemptor whose evictions failed or that missed an event while gated."""
         if errors or (queued.place is Place.GATED and queued.gate == _PREEMPTION):
             self._others.activate([queued.pod.uid])
 
@@ -449,7 +449,7 @@ class Scheduler:
         self._failed(attempt, decision.message(), plugins, nominated)
 
     def _reject_victim(self, uid: str) -> bool:
-        """Refuse a victim that Permit holds."""
+        """Reject a victim that Permit holds."""
         if uid not in self._held:
             return False
         self.reject_waiting(uid, "preempted")
@@ -462,19 +462,19 @@ class Scheduler:
     # -- pods held by Permit --------------------------------------------------------------------------------
 
     def waiting_pods(self) -> list[PodView]:
-        """Pods held by Permit plugins."""
+        """Return the pods held by Permit, oldest first."""
         return [attempt.pod for attempt in self._held]
 
     def held_by_permit(self) -> list[tuple[PodView, str]]:
-        """The same with the node that is reserved for each."""
+        """Return the pods held by Permit with their reserved nodes."""
         return [(attempt.pod, attempt.node) for attempt in self._held]
 
     def allow_waiting(self, uid: str, plugin: str | None = None) -> None:
-        """``plugin`` (None: every plugin) holds the pod no longer; it is bound when none does."""
+        """Release the hold of ``plugin`` (None: all plugins); the pod is bound when no hold remains."""
         self._held.allow(uid, plugin)
 
     def reject_waiting(self, uid: str, why: str, *, plugin: str = "") -> None:
-        """Refuse a held pod, on behalf of ``plugin``."""
+        """Reject a held pod, on behalf of ``plugin``."""
         self._held.reject(uid, why, plugin=plugin)
 
     def _refused(self, attempt: Attempt, status: Status) -> None:
@@ -504,7 +504,7 @@ class Scheduler:
             self.queue.move(ASSIGNED_POD_DELETE, now, old=assumed, check=partial(self._is_helped, attempt))
 
     def _is_helped(self, attempt: Attempt, other: PodView, _: object) -> bool:
-        """Whether ``other``, which waits, may use what the pod of ``attempt`` gives back.
+        """Return whether the pending pod ``other`` may use the capacity that ``attempt`` releases.
 
         Upstream says so of all others. What a gang that cannot start gives back was free before: it helps only pods
         that were tried in between, and none of the gang, which needs it all. Otherwise two gangs for which there is
@@ -548,7 +548,7 @@ class Scheduler:
 
 
 def _says(pod: Pod, reason: str, message: str, nominated: str | None) -> bool:
-    """Whether the pod's status says already why it is pending and where it is nominated to."""
+    """Return whether the pod's status already has this reason, message and nomination."""
     known = condition_of(pod.status.conditions, "PodScheduled")
     told = known is not None and (known.status, known.reason, known.message) == ("False", reason, message)
     return told and nominated in (None, pod.status.nominated_node_name or "")

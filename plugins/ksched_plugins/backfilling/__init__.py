@@ -1,1 +1,1 @@
-"""Later jobs start early where that delays none with a reservation."""
+"""Backfilling policies."""

@@ -1,4 +1,4 @@
-"""Backfill: later jobs start early where that delays none with a reservation.
+"""Backfill: start later jobs early if that delays no reservation.
 
 Jobs start in the order of priority and arrival. One that has to wait gets a reservation: the earliest time at which all
 its pods will have room, as far as run times are what is expected of them. With one reservation this is EASY (Lifka, The
@@ -30,7 +30,7 @@ class BackfillArgs(PluginArgs):
 
 
 class Backfill:
-    """Jobs start in order, later ones early where that delays none with a reservation (EASY, conservative).
+    """Starts jobs in order, and later ones early if that delays no reservation (EASY, conservative).
 
     Source: Mu'alem, Feitelson, IEEE TPDS 12(6), 2001
     Measured: pods wait 19 s on average where the default profile has them wait 114 s, with estimates up to 30 % off
@@ -54,7 +54,7 @@ class Backfill:
         return self._reservations > 0
 
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
-        """Rows for the pods of the jobs that start now."""
+        """Return the node rows for the pods of the jobs that start now."""
         waiting = WaitingJobs(cycle, pods, nodes)
         forecast = Forecast(waiting.capacity.free, waiting.releases())
         rows, reserved = np.full(len(pods), -1, dtype=np.intp), 0
@@ -83,5 +83,4 @@ class Backfill:
         return job.attempts < min(self._promised_at.setdefault(pod.uid, job.attempts) for pod in job.pods) + 2
 
     def pod_gone(self, pod: PodView, now: int) -> None:
-        """Forget the pod."""
         self._promised_at.pop(pod.uid, None)

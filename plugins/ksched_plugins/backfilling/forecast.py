@@ -1,4 +1,4 @@
-"""What will be free on the nodes, as far as pods run as long as is expected of them."""
+"""A forecast of free node resources from expected run times."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Release(NamedTuple):
 
 
 class Start(NamedTuple):
-    """Pods can start after ``time`` seconds, each on the node in its of ``rows``."""
+    """A planned start after ``time`` seconds, with each pod's node in ``rows``."""
 
     time: float
     rows: list[int]
@@ -40,7 +40,7 @@ class Forecast:
         """Releases that are in no step yet, the last first."""
 
     def now(self, wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], length: float) -> Start | None:
-        """Rows where pods that want so much of each resource can start now and run ``length`` seconds.
+        """Find rows on which pods with these requests can start now and run for ``length`` seconds.
 
         Each on a node that is ``allowed`` it, bool[nodes]. None if they do not fit.
         """
@@ -50,7 +50,7 @@ class Forecast:
         return None if rows is None else Start(0, rows)
 
     def later(self, wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], length: float) -> Start | None:
-        """The earliest time at which pods can start that cannot now; None if that is never foreseen."""
+        """Return the earliest future start, or None if the forecast has none."""
         step = 1
         while step < len(self._times) or self._next_step():
             if packed(wanted, allowed, self._free[step]) is not None:
@@ -61,7 +61,7 @@ class Forecast:
         return None
 
     def _free_during(self, first: int, length: float) -> Int64Array:
-        """What is free for ``length`` seconds from the beginning of step ``first`` on."""
+        """Return the minimum free resources over ``length`` seconds from step ``first``."""
         end, capacity = self._times[first] + length, self._free[first]
         self._look_to(end)
         for time, free in zip(self._times[first + 1 :], self._free[first + 1 :], strict=True):
@@ -71,7 +71,7 @@ class Forecast:
         return capacity
 
     def take(self, start: Start, wanted: Sequence[Int64Array], length: float) -> None:
-        """From now on the pods are counted where they are to run."""
+        """Reserve the pods' resources from their planned start."""
         end = start.time + length
         first = self._step_at(start.time)
         if math.isinf(end):
@@ -86,7 +86,7 @@ class Forecast:
             self._free[step] = self._free[step] - together
 
     def _step_at(self, time: float) -> int:
-        """The step that begins at ``time``, which is made if there is none."""
+        """Return the step that begins at ``time``, inserting it if needed."""
         self._look_to(time)
         step = int(np.searchsorted(self._times, time))
         if step == len(self._times) or self._times[step] != time:
@@ -99,7 +99,7 @@ class Forecast:
             pass
 
     def _next_step(self) -> bool:
-        """Make the step after the last; False if nothing more is released."""
+        """Append the next step; return False if no release remains."""
         if not self._ahead or math.isinf(self._ahead[-1].time):
             return False
         time = self._ahead[-1].time
@@ -113,7 +113,7 @@ class Forecast:
 
 
 def packed(wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], capacity: Int64Array) -> list[int] | None:
-    """Rows for pods that start together, those alike on the nodes with the least room first; None if not all fit."""
+    """Assign rows to pods that start together, tightest nodes first; None if they do not all fit."""
     if (np.sum(wanted, axis=0) > capacity.clip(0).sum(axis=1)).any():
         return None
     rows = [0] * len(wanted)

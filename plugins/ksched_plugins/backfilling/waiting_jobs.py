@@ -1,4 +1,4 @@
-"""The jobs that wait, in the order in which they would start without backfilling."""
+"""Pending jobs in the order in which they would start without backfilling."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Job(NamedTuple):
 
 
 class _Described(NamedTuple):
-    """What the order of jobs depends on."""
+    """The attributes that determine job order."""
 
     rank: tuple[float, float]
     pod: PodView
@@ -101,18 +101,18 @@ class WaitingJobs:
         return Counter(pod.start_unit for pod in self._cycle.running if not pod.terminating)
 
     def releases(self) -> Iterable[Release]:
-        """When running pods give back what they hold."""
+        """Yield the expected resource releases of running pods."""
         running = self._cycle.running
         left = np.maximum(_expected(running) - running.ran_s, _AT_LEAST_S)
         for pod, row, seconds in zip(running.pods, running.rows.tolist(), left.tolist(), strict=True):
             yield Release(seconds, row, self.capacity.request_of(pod))
 
     def suitable(self, job: Job) -> list[BoolArray]:
-        """On which nodes each pod of the job may run once there is room, bool[nodes]."""
+        """Return each pod's eligible nodes regardless of free capacity, bool[nodes]."""
         return [self._may_run_on(pod) for pod in job.pods]
 
     def able(self, job: Job) -> list[BoolArray]:
-        """On which nodes each pod may run now, bool[nodes]: all filters agree.
+        """Return the nodes that pass all filters now for each pod, bool[nodes].
 
         Pods of a group that wait for the others' turn are asked when theirs comes.
         """
@@ -141,6 +141,6 @@ def _described(pods: QueuedPods) -> Iterator[_Described]:
 
 
 def _expected(pods: PodColumns) -> FloatArray:
-    """How long pods will run in seconds: as estimated, else as asked for; infinite where neither is known."""
+    """Return run times in seconds: estimated, else requested, else infinite."""
     estimated = np.where(np.isnan(pods.estimated_run_s), pods.requested_run_s, pods.estimated_run_s)
     return np.where(np.isnan(estimated), np.inf, estimated)

@@ -1,1 +1,1 @@
-"""Plans for all pods that wait, instead of a node for one after the other."""
+"""Policies that place a batch of pending pods at once."""

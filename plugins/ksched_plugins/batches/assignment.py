@@ -23,15 +23,15 @@ from ksched_plugins.plugin_args import PluginArgs
 
 
 class BatchAssignmentArgs(PluginArgs):
-    """``batchSize``: how many pods are placed together at most. ``searchLimit``: after so many nodes of its search tree
-    the solver gives the best plan found so far; there is no limit in seconds, so that results repeat."""
+    """``batchSize``: how many pods are placed together at most. ``searchLimit``: the number of search nodes after which
+    the solver returns its best plan; a time limit would not be reproducible."""
 
     batch_size: int = Field(default=32, gt=0)
     search_limit: int = Field(default=200, gt=0)
 
 
 class BatchAssignment:
-    """As many of the pods that wait as nodes have room for, found as an integer programme.
+    """Maximizes the number of pending pods placed, by integer programming.
 
     Source: Martello, Toth: Knapsack Problems, 1990, ch. 7 (the generalised assignment problem)
     Measured: pods wait 25 s on average, 28 s with BestFit one after another and 114 s with the default profile; a
@@ -50,11 +50,11 @@ class BatchAssignment:
         """By uid of a pod: its planned node and the GPUs there."""
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Room on a node."""
+        """Retry when node capacity is freed."""
         return ROOM
 
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
-        """A row for each pod that is in the plan."""
+        """Return the planned node row of each pod."""
         capacity, rows, names = FreeCapacity(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp), nodes.names
         self._devices = {}
         for priority in sorted(set(pods.priority.tolist()), reverse=True):
@@ -66,7 +66,7 @@ class BatchAssignment:
         return rows
 
     def _plan(self, pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[Placement]:
-        """The best plan for pods of one priority, which take their part of the ``room``."""
+        """Plan the pods of one priority and subtract them from ``capacity``."""
         able = [i for i, pod in enumerate(pods) if (fits[i] & capacity.takes(pod)).any()]
         trial = capacity.copy()
         greedy = largest_first(pods, fits, trial)
@@ -86,7 +86,7 @@ class BatchAssignment:
         return plan
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Takes the planned GPUs if they are still free."""
+        """Take the planned GPUs if they are still free."""
         planned, devices = self._devices.pop(pod.uid, ("", ()))
         if pod.gpu is not None and devices and planned == node_name:
             free = cycle.free_devices(node_name)
@@ -95,4 +95,4 @@ class BatchAssignment:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Nothing to undo: reserve only names the GPUs."""
+        """Do nothing: Reserve only selects the devices."""

@@ -1,4 +1,4 @@
-"""BestFitDecreasing: of the pods that wait the largest first, each to the node where the least remains free.
+"""BestFitDecreasing: places the largest pending pod first, each on the node with the least remaining capacity.
 
 Johnson, Demers, Ullman, Garey, Graham (SIAM J. Comput. 3(4), 1974): sorted by size, best fit needs at most 11/9 of the
 fewest bins that are enough, where in the order of arrival it may need 17/10.
@@ -26,7 +26,7 @@ class BestFitDecreasingArgs(PluginArgs):
 
 
 class BestFitDecreasing:
-    """Of the pods that wait the largest first, each to the node where the least remains free.
+    """Places the largest pending pod first, each on the node with the least remaining capacity.
 
     Source: Johnson et al., SIAM J. Comput. 3(4), 1974
     Measured: pods wait 23 s on average, 28 s with BestFit one after another and 114 s with the default profile
@@ -42,7 +42,7 @@ class BestFitDecreasing:
         self.batch_size = args.batch_size
 
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
-        """A row for each pod while there is room."""
+        """Return the planned node row of each pod."""
         capacity, rows = FreeCapacity(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp)
         for priority in sorted(set(pods.priority.tolist()), reverse=True):
             alike = np.flatnonzero(pods.priority == priority)
@@ -60,7 +60,7 @@ class Placement(NamedTuple):
 
 
 def largest_first(pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[Placement]:
-    """Put pods into the ``room``, each on a node that it ``fits``, bool[pods, nodes]."""
+    """Allocate pods from ``capacity``, largest first, on the nodes allowed by ``fits``, bool[pods, nodes]."""
     plan = []
     for i in sorted(range(len(pods)), key=lambda i: -capacity.size(pods[i])):
         fitting = np.flatnonzero(fits[i] & capacity.takes(pods[i]))

@@ -25,7 +25,7 @@ class Choice(NamedTuple):
 
 
 class Programme:
-    """Places as many of ``pods`` as possible into ``room``, each on a node that it ``fits``, bool[pods, nodes].
+    """Places as many of ``pods`` as possible into ``capacity``, each on a node that it ``fits``, bool[pods, nodes].
 
     A variable is 0 or 1 and stands for a :class:`Choice`, or for opening a wholly free GPU to shares.
     """
@@ -50,7 +50,7 @@ class Programme:
                 self._may_go(i, int(rows[place]), 1 - float(left[place]) / (2 * len(pods)))
 
     def _may_go(self, i: int, row: int, value: float) -> None:
-        """Pod ``i`` may go to a node."""
+        """Add the option of placing pod ``i`` on a node."""
         capacity, gpu = self._free_during, self._pods[i].gpu
         shares = gpu is not None and gpu.milli < WHOLE and capacity.has_devices
         devices = np.flatnonzero(capacity.devices[row] >= gpu.milli).tolist() if gpu and shares else [NO_DEVICE]
@@ -71,7 +71,7 @@ class Programme:
                 self._limit(("GPU", row, device), 1, variable, gpu.milli / int(capacity.devices[row, device]))
 
     def _open(self, row: int, device: int) -> None:
-        """A wholly free GPU has room for shares once it is opened to them, and is then not free for another pod."""
+        """Model opening a free GPU for sharing, which makes it unavailable as a whole device."""
         if (row, device) not in self._opened:
             self._opened[row, device] = variable = self._variable(None, 0)
             self._limit(("GPU", row, device), 0, variable, -1)
@@ -87,7 +87,7 @@ class Programme:
         self._entries.append((factor, number, variable))
 
     def solve(self, search_limit: int) -> list[Choice] | None:
-        """The best plan; None where the solver has found none after so many nodes of its search tree."""
+        """Return the best plan, or None if none was found within the search limit."""
         if not self._variables:
             return []
         factors, constraints, variables = zip(*self._entries, strict=True)

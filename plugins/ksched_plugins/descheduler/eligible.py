@@ -1,4 +1,4 @@
-"""What several strategies ask of a pod before they name it: where it could run at all, and which goes first."""
+"""Node eligibility and eviction order, shared by the strategies."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ _QUALITY = ("BestEffort", "Burstable", "Guaranteed")
 
 
 def first_to_go(pod: PodView) -> tuple[int, int]:
-    """Sorts pods of one node: low priority first, and among equals those with the weakest claim on resources."""
+    """Return the eviction sort key: lowest priority first, then lowest QoS class."""
     quality = pod.pod.status.qos_class
     return pod.priority, _QUALITY.index(quality) if quality in _QUALITY else 0
 
 
 def matching(pod: PodView, nodes: NodeView) -> BoolArray:
-    """bool[n]: the node has what the pod's nodeSelector and required node affinity ask for."""
+    """Return the nodes that match the pod's nodeSelector and required node affinity, bool[n]."""
     found = labels_match(pod.spec.node_selector, nodes)
     affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
     required = affinity.required_during_scheduling_ignored_during_execution if affinity is not None else None
@@ -27,11 +27,11 @@ def matching(pod: PodView, nodes: NodeView) -> BoolArray:
 
 
 def tolerated(pod: PodView, nodes: NodeView) -> BoolArray:
-    """bool[n]: the pod tolerates the taints that keep pods away."""
+    """Return the nodes whose scheduling taints the pod tolerates, bool[n]."""
     effects = (NO_SCHEDULE, NO_EXECUTE)
     return nodes.per_taints(lambda taints: find_untolerated(taints, pod.tolerations, effects) is None, np.bool_)
 
 
 def eligible(pod: PodView, nodes: NodeView) -> BoolArray:
-    """bool[n]: both."""
+    """Return the nodes that the pod both selects and tolerates, bool[n]."""
     return matching(pod, nodes) & tolerated(pod, nodes)

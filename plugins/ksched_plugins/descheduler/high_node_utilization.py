@@ -1,4 +1,4 @@
-"""HighNodeUtilization: from nodes that are nearly empty to the others, so that the former can go."""
+"""HighNodeUtilization: drain nearly empty nodes so that they can be removed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class HighNodeUtilizationArgs(PluginArgs):
 
 
 class HighNodeUtilization:
-    """Evicts pods from underutilized nodes as long as others have room: for policies that pack."""
+    """Evicts pods from underutilized nodes as long as others have capacity: for policies that pack."""
 
     name = "HighNodeUtilization"
     Args = HighNodeUtilizationArgs
@@ -30,7 +30,7 @@ class HighNodeUtilization:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """The emptiest node first."""
+        """Evict from the emptiest node first."""
         use = Utilization(nodes, self._args.thresholds)
         low = use.below(self._args.thresholds)
         others = ~low & ~nodes.unschedulable

@@ -1,4 +1,4 @@
-"""RemovePodsViolatingInterPodAntiAffinity: pods beside others that they want to be away from."""
+"""RemovePodsViolatingInterPodAntiAffinity: evict pods that violate required anti-affinity."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class RemovePodsViolatingInterPodAntiAffinity:
     name = "RemovePodsViolatingInterPodAntiAffinity"
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """One of a pair goes; the other may stay."""
+        """Evict one pod of each conflicting pair."""
         there = {name: {pod.uid: pod for pod in cycle.pods_on(name)} for name in nodes.names.tolist()}
         for name, pods in there.items():
             for pod in sorted(pods.values(), key=first_to_go):
@@ -26,7 +26,7 @@ class RemovePodsViolatingInterPodAntiAffinity:
 
 
 def _is_violated(pod: PodView, node: str, there: Mapping[str, Mapping[str, PodView]], nodes: NodeView) -> bool:
-    """Whether a pod in the same domain, by node and uid, is one that this pod wants to be away from."""
+    """Return whether the pod's anti-affinity matches another pod in its domain."""
     for term in terms_of(pod).required_anti:
         domains = nodes.label(term.topology_key)
         own = domains[nodes.names == node]

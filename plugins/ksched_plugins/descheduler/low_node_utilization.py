@@ -1,4 +1,4 @@
-"""LowNodeUtilization: from nodes that are full to nodes that are not."""
+"""LowNodeUtilization: move pods from overutilized to underutilized nodes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class LowNodeUtilizationArgs(PluginArgs):
 
 
 class LowNodeUtilization:
-    """Evicts pods from overutilized nodes as long as underutilized ones have room, to spread the load."""
+    """Evicts pods from overutilized nodes as long as underutilized ones have capacity, to spread the load."""
 
     name = "LowNodeUtilization"
     Args = LowNodeUtilizationArgs
@@ -30,7 +30,7 @@ class LowNodeUtilization:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """What pods request counts, not what they use."""
+        """Balance by requests, not by measured usage."""
         args, use = self._args, Utilization(nodes, self._args.thresholds)
         low = use.below(args.thresholds) & ~nodes.unschedulable
         high = use.above(args.target_thresholds) & ~low

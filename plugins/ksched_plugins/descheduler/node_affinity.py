@@ -1,4 +1,4 @@
-"""RemovePodsViolatingNodeAffinity: pods on nodes whose labels changed after they came."""
+"""RemovePodsViolatingNodeAffinity: pods on nodes whose labels changed after placement."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class RemovePodsViolatingNodeAffinity:
     name = "RemovePodsViolatingNodeAffinity"
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Pods of one spec are asked about once."""
+        """Select violating pods, evaluating each distinct spec once."""
         allowed: dict[object, list[str]] = {}
         for name in nodes.names.tolist():
             for pod in cycle.pods_on(name):

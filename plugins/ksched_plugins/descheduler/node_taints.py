@@ -1,4 +1,4 @@
-"""RemovePodsViolatingNodeTaints: pods on nodes that were tainted after they came."""
+"""RemovePodsViolatingNodeTaints: pods on nodes that were tainted after placement."""
 
 from __future__ import annotations
 
@@ -32,7 +32,6 @@ class RemovePodsViolatingNodeTaints:
         self._args = args
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Node by node."""
         effects = (NO_SCHEDULE, PREFER_NO_SCHEDULE) if self._args.include_prefer_no_schedule else (NO_SCHEDULE,)
         for node in nodes.objects:
             taints = [taint for taint in node.spec.taints if self._counts(taint)]

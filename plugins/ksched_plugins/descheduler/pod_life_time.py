@@ -1,4 +1,4 @@
-"""PodLifeTime: pods that have lived long enough."""
+"""PodLifeTime: evict pods above a maximum age."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class PodLifeTime:
         self._args = args
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Age counts from the pod's creation."""
+        """Select pods by their age since creation."""
         states, limit = self._args.states, self._args.max_pod_life_time_seconds
         old = [pod for pod in nodes.pods() if cycle.age_s(pod) > limit]
         old = [pod for pod in old if not states or pod.pod.status.phase in states]

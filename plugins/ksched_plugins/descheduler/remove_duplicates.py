@@ -29,7 +29,7 @@ class RemoveDuplicates:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Pods are alike if they have the same owner and the same images."""
+        """Select duplicates: pods with the same owner and images."""
         alike: defaultdict[Hashable, dict[str, list[PodView]]] = defaultdict(dict)
         for name in nodes.names.tolist():
             for pod in cycle.pods_on(name):

@@ -1,4 +1,4 @@
-"""RemoveFailedPods: pods that have failed and are still there."""
+"""RemoveFailedPods: delete failed pods."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class RemoveFailedPodsArgs(PluginArgs):
 
 
 class RemoveFailedPods:
-    """Removes failed pods, so that their controllers make others."""
+    """Removes failed pods, so that their controllers replace them."""
 
     name = "RemoveFailedPods"
     Args = RemoveFailedPodsArgs
@@ -28,7 +28,7 @@ class RemoveFailedPods:
         self._args = args
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """They hold nothing any more, so no node knows them."""
+        """Select failed pods, which are no longer counted on any node."""
         args = self._args
         return [
             pod

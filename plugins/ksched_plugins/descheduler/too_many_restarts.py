@@ -10,14 +10,15 @@ from ksched_plugins.plugin_args import PluginArgs
 
 
 class TooManyRestartsArgs(PluginArgs):
-    """``podRestartThreshold``: so many restarts of all containers together. ``includingInitContainers``: those too."""
+    """``podRestartThreshold``: the limit on restarts over all containers. ``includingInitContainers``: count init
+    containers too."""
 
     pod_restart_threshold: int
     including_init_containers: bool = False
 
 
 class RemovePodsHavingTooManyRestarts:
-    """Evicts pods whose containers were started again and again, the worst first."""
+    """Evicts pods whose containers restart too often, most restarts first."""
 
     name = "RemovePodsHavingTooManyRestarts"
     Args = TooManyRestartsArgs
@@ -26,7 +27,7 @@ class RemovePodsHavingTooManyRestarts:
         self._args = args
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """As many restarts as the threshold are too many."""
+        """Select pods whose restart count has reached the threshold."""
         restarts = [(self._restarts(pod), pod) for pod in nodes.pods()]
         many = [(number, pod) for number, pod in restarts if number >= self._args.pod_restart_threshold]
         return [pod for _, pod in sorted(many, key=lambda one: -one[0])]

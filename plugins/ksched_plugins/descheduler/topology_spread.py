@@ -1,4 +1,4 @@
-"""RemovePodsViolatingTopologySpreadConstraint: domains that have become uneven since the pods came."""
+"""RemovePodsViolatingTopologySpreadConstraint: rebalance domains that have become skewed."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class RemovePodsViolatingTopologySpreadConstraint:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Constraint by constraint; a pod is named once, and only if a domain with few pods has room for it."""
+        """Balance each constraint, selecting a pod at most once and only if it fits in a smaller domain."""
         pods = [pod for name in nodes.names.tolist() for pod in cycle.pods_on(name) if not pod.terminating]
         named: dict[str, PodView] = {}
         for constraint, selector, owner in self._distinct(pods):
@@ -60,7 +60,7 @@ class RemovePodsViolatingTopologySpreadConstraint:
     def _distinct(
         self, pods: Iterable[PodView]
     ) -> Iterator[tuple[TopologySpreadConstraint, LabelSelectorMatcher, PodView]]:
-        """Every constraint of any pod once, with a pod that has it."""
+        """Collect the distinct constraints, each with a pod that has it."""
         seen: defaultdict[str, list[tuple[TopologySpreadConstraint, LabelSelectorMatcher]]] = defaultdict(list)
         for pod in pods:
             for constraint in pod.spec.topology_spread_constraints:
@@ -73,7 +73,7 @@ class RemovePodsViolatingTopologySpreadConstraint:
 
 
 def _surplus(domains: Iterable[list[PodView]], skew: int, cycle: DeschedulingCycle) -> Iterator[PodView]:
-    """Pods to take from large domains, as many as go to small ones without making those larger than the average.
+    """Select the pods to move from large to small domains without raising those above the average.
 
     From the end of a domain: pods that may go come last, those of low priority behind the others.
     """

@@ -1,4 +1,4 @@
-"""What nodes are asked for, in percent, and moving pods from some nodes to the free room of others."""
+"""Node utilization by requests, and selection of the pods to move between nodes."""
 
 from __future__ import annotations
 
@@ -27,16 +27,16 @@ class Utilization:
         self.percent = np.divide(_ALL * self.used, self.offered, out=np.zeros_like(self.used), where=self.offered > 0)
 
     def limits(self, thresholds: Mapping[str, float]) -> np.ndarray[tuple[int, int], np.dtype[np.float64]]:
-        """Thresholds by resource, float64[k, 1]; 100 where there is none."""
+        """Return thresholds by resource, float64[k, 1]; 100 where unset."""
         return np.array([[thresholds.get(resource, _ALL)] for resource in self.resources])
 
     def below(self, thresholds: Mapping[str, float]) -> BoolArray:
-        """bool[n]: no resource with a threshold is used more."""
+        """Return the nodes at or below all thresholds, bool[n]."""
         found: BoolArray = np.all((self.percent <= self.limits(thresholds))[: self.named], axis=0)
         return found
 
     def above(self, thresholds: Mapping[str, float]) -> BoolArray:
-        """bool[n]: some resource with a threshold is used more."""
+        """Return the nodes above any threshold, bool[n]."""
         return ~self.below(thresholds)
 
     def move(
@@ -48,7 +48,7 @@ class Utilization:
         *,
         until_below: bool,
     ) -> Iterator[PodView]:
-        """Pods of the ``sources`` for which the ``targets`` have room up to ``most`` percent.
+        """Select pods on ``sources`` that fit on ``targets`` up to ``most`` percent utilization.
 
         ``until_below``: a source gives only until it is below that itself, the fullest first; else all, the emptiest
         first.

@@ -1,1 +1,1 @@
-"""Policies that look at what machines draw."""
+"""Power-aware policies."""

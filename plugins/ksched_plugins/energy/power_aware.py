@@ -36,7 +36,7 @@ class PowerAware:
         self._power = NodePower(args.energy)
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> npt.NDArray[np.float64]:
-        """Minus the added watts, float64[n]."""
+        """Return the negated added power in watts, float64[n]."""
         devices, names = nodes.devices, nodes.names
         threads, used = nodes.allocatable(CPU) / 1000, nodes.requested(CPU) / 1000
         count = devices.count.astype(np.float64)

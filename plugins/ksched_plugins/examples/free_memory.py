@@ -20,7 +20,7 @@ class FreeMemory:
     node_local = True
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """Percent of memory free, int64[n]; 0 on a node that is overcommitted or has no memory."""
+        """Return the percentage of memory free, int64[n]; 0 on a node that is overcommitted or has no memory."""
         free: Int64Array = nodes.free("memory").clip(0)
         allocatable: Int64Array = nodes.allocatable("memory").clip(1)
         return 100 * free // allocatable

@@ -33,10 +33,10 @@ class RequireLabel:
         self._key, self._value = args.key, args.value
 
     def signature(self, pod: PodView) -> None:
-        """All pods are alike to this plugin, so its verdict is computed once per node."""
+        """Return a constant, so that each node is evaluated once for all pods."""
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray]:
-        """One test per distinct value of the label; None stands for "has no such label"."""
+        """Test each distinct label value once; None means the label is absent."""
         wanted = self._value
         if wanted is None:
             reason = f"node has no label {self._key}"

@@ -1,4 +1,4 @@
-"""DemandFGD: FGD where a shape of pods counts by the GPU it asks for, not by how many pods have it.
+"""DemandFGD: weights FGD's typical pods by GPU demand instead of by count.
 
 To FGD a hundred pods with a tenth of a GPU are as usual as a hundred with eight GPUs, and pods without GPUs, which call
 every idle GPU a fragment wherever it is, are many. Counted by demand, large pods have a larger say and those without
@@ -15,7 +15,7 @@ from ksched_plugins.gpu.fgd import FGD
 
 
 class DemandFGD(FGD):
-    """FGD, where a usual pod counts by the GPU it asks for.
+    """Weights FGD's typical pods by GPU demand instead of by count.
 
     Source: an option of the simulator of Weng et al., USENIX ATC 2023
     Measured: ahead of FGD on one of 17 workloads, by 0.2 points, and behind on most (experiments/fgd-extensions)
@@ -25,5 +25,5 @@ class DemandFGD(FGD):
     name = "DemandFGD"
 
     def expect(self, pods: Sequence[ExpectedPod]) -> None:
-        """Each shape as often as milli-GPU were asked for in it."""
+        """Weight each shape by its requested milli-GPU."""
         super().expect([ExpectedPod(pod.info, pod.count * pod.info.gpu.total_milli) for pod in pods if pod.info.gpu])

@@ -33,7 +33,6 @@ class DominantShareFit:
     node_local = True
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
-        """float64[n] in 0..100."""
         remaining = free_shares(nodes) - demand_shares(pod, nodes)
         found: FloatArray = np.clip(100 * (1 - remaining.max(axis=0)), 0, 100)
         return found

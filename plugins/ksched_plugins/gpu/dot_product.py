@@ -36,7 +36,7 @@ class DotProd:
         self._largest = args
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]; within 0..100 even on nodes larger than the largest."""
+        """Return scores in 0..100, even for nodes larger than the configured largest, int64[n]."""
         cpu, gpu = self._largest.cpu_milli, self._largest.gpu_milli
         wanted = pod.gpu.total_milli if pod.gpu else 0
         product = nodes.free(CPU) / cpu * (pod.request(CPU) / cpu) + nodes.devices.milli_free / gpu * (wanted / gpu)

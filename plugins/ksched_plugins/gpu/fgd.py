@@ -29,7 +29,7 @@ Situation = tuple[DeviceState, int, int]
 
 
 class FGD:
-    """The node and device where the pod adds least to what the workload's usual pods cannot use.
+    """The node and device where the pod adds the least fragmentation for the workload's typical pods.
 
     Source: Weng et al., Beware of Fragmentation, USENIX ATC 2023
     Measured: first of six, 4.7 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)
@@ -45,16 +45,15 @@ class FGD:
         self._known: Memo[GpuRequest | None, Memo[Situation, int]] = Memo()
 
     def expect(self, pods: Sequence[ExpectedPod]) -> None:
-        """The pods whose view of the nodes counts."""
+        """Set the typical pods that define fragmentation."""
         self._fragmentation = fragmentation(typical_pods(pods))
         self._known.clear()
 
     def signature(self, pod: PodView) -> Hashable:
-        """Cpu and devices wanted."""
         return (pod.request(CPU), pod.gpu)
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]; nodes that are in the same situation are judged once."""
+        """Score each distinct node state once, int64[n]."""
         known = self._known.get(pod.gpu)
         if known is None:
             known = self._known[pod.gpu] = Memo()
@@ -62,7 +61,7 @@ class FGD:
         return np.array(points, dtype=np.int64)
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Chooses the device by its score; whole devices are the first free ones."""
+        """Choose the device by its score; whole devices are the first free ones."""
         if pod.gpu is None:
             return
         free = cycle.free_devices(node_name)
@@ -73,7 +72,7 @@ class FGD:
         cycle.devices = choose_devices(free, pod.gpu, points)
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Nothing to undo: reserve only names the devices."""
+        """Do nothing: Reserve only selects the devices."""
         cycle.devices = None
 
     def _situations(self, pod: PodView, nodes: NodeView) -> list[Situation]:
@@ -81,7 +80,7 @@ class FGD:
         return list(zip(nodes.devices.states, level(free), level(free - pod.request(CPU)), strict=True))
 
     def _points(self, situation: Situation, gpu: GpuRequest | None) -> int:
-        """The score of a node; 0 where the devices have no room."""
+        """Return a node's score; 0 if the pod does not fit its devices."""
         state, before, after = situation
         fragments = self._fragmentation.fragments
         left = [state] if gpu is None else state.choices(gpu).values()
@@ -91,7 +90,7 @@ class FGD:
         return _sigmoid(fragments(state)[before] - min([fragments(choice)[after] for choice in left]))
 
     def _points_by_room(self, pod: PodView, gpu: GpuRequest, node: NodeView) -> dict[int, int]:
-        """The score if devices with so many milli free are taken, for those the pod fits on."""
+        """Return the score of each feasible device choice, keyed by its free milli."""
         (state,) = node.devices.states
         free = node.free(CPU).item()
         level, fragments = self._fragmentation.level, self._fragmentation.fragments
@@ -100,5 +99,5 @@ class FGD:
 
 
 def _sigmoid(milli: float) -> int:
-    """The score of so many fragments less."""
+    """Map a reduction in fragmentation to a score."""
     return int(100 * (1 / (1 + math.exp(-milli / WHOLE))))

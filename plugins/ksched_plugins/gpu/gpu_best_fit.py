@@ -42,7 +42,7 @@ class GpuBestFit:
         self._twice_gpu: Int64Array = np.array([2 * args.gpu_milli])
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n], higher where less remains."""
+        """Score nodes higher the less capacity remains, int64[n]."""
         wanted = pod.gpu.total_milli if pod.gpu else 0
         # Divided by 2 C at once, which rounds as halving afterwards does.
         half_cpu_left = (nodes.free(CPU) - pod.request(CPU)) / self._twice_cpu

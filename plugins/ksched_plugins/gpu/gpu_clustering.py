@@ -1,4 +1,4 @@
-"""GpuClustering: pods that want the same number of devices go to the same nodes.
+"""GpuClustering: pods that request the same number of devices go to the same nodes.
 
 The policy of Xiao et al. (Gandiva, OSDI 2018: jobs of one size on one server) as compared with in Weng et al., USENIX
 ATC 2023. A node whose GPU pods are all of the incoming pod's kind gets 75 points, one where some are 50, one without
@@ -18,7 +18,7 @@ from ksched_plugins.gpu.largest_node import LargestNode
 
 
 class GpuClustering:
-    """Pods that want the same number of devices go to the same nodes.
+    """Pods that request the same number of devices go to the same nodes.
 
     Source: Xiao et al. (Gandiva), OSDI 2018, as in Weng et al., USENIX ATC 2023
     Measured: 8.2 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)
@@ -33,11 +33,9 @@ class GpuClustering:
         self._gpu_milli = args.gpu_milli
 
     def signature(self, pod: PodView) -> Hashable:
-        """The kind of pod."""
         return _kind(pod)
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]."""
         kind = _kind(pod)
         if kind is None:
             return np.zeros(len(nodes), dtype=np.int64)
@@ -50,7 +48,7 @@ class GpuClustering:
 
 
 def _kind(pod: PodView) -> int | None:
-    """How many whole devices the pod wants, 0 for a share of one, None without GPUs."""
+    """Return the number of whole devices requested: 0 for a share, None without GPUs."""
     if pod.gpu is None:
         return None
     return pod.gpu.count if pod.gpu.milli == WHOLE else 0

@@ -36,11 +36,9 @@ class GpuPacking:
         self._known: Memo[GpuRequest, Memo[DeviceState, int]] = Memo()
 
     def signature(self, pod: PodView) -> Hashable:
-        """The devices wanted."""
         return (pod.gpu.count, pod.gpu.milli) if pod.gpu else None
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]."""
         gpu = pod.gpu
         if gpu is None:
             return np.zeros(len(nodes), dtype=np.int64)
@@ -52,7 +50,7 @@ class GpuPacking:
 
 
 def points(free: tuple[int, ...], request: GpuRequest) -> int:
-    """The score of a node with so much ``free`` milli per device, ascending; 0 where the pod does not fit."""
+    """Score a node by its ascending ``free`` milli per device; 0 if the pod does not fit."""
     first = bisect_left(free, request.milli)
     chosen = free[first : first + request.count]
     if len(chosen) < request.count:

@@ -1,4 +1,4 @@
-"""GpuRandom: a uniformly random feasible node, and on it a uniformly random device with room.
+"""GpuRandom: a uniformly random feasible node, and a uniformly random feasible device on it.
 
 The baseline of Weng et al., USENIX ATC 2023. Draws depend on the seed, the pod and names alone (see Random), so runs
 with one seed stay paired; they are not the draws of the paper's artifact, which depend on goroutines.
@@ -13,7 +13,7 @@ from ksched_plugins.packing.random_choice import Random
 
 
 class GpuRandom(Random):
-    """Any node with room, drawn at random, and on it any device with room.
+    """A uniformly random feasible node, and a uniformly random feasible device on it.
 
     Source: the baseline of Weng et al., USENIX ATC 2023
     Measured: last of six, 13.6 % of all GPUs left as fragments at full demand (experiments/fgd-atc23)
@@ -23,7 +23,7 @@ class GpuRandom(Random):
     name = "GpuRandom"
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Gives one device with room the only point; whole devices are the first free ones."""
+        """Choose a random feasible device for a share, or the first free ones for whole devices."""
         if pod.gpu is None:
             return
         free = cycle.free_devices(node_name)
@@ -34,5 +34,5 @@ class GpuRandom(Random):
         cycle.devices = choose_devices(free, pod.gpu, points)
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Nothing to undo: reserve only names the devices."""
+        """Do nothing: Reserve only selects the devices."""
         cycle.devices = None

@@ -21,14 +21,14 @@ REASON = "node(s) had no GPU device with enough room"
 
 
 class GpuShareArgs(PluginArgs):
-    """``deviceSelection``: which device a share goes to: the fullest with room (best_fit), the emptiest (worst_fit) or
+    """``deviceSelection``: which device a share goes to: the fullest that fits (best_fit), the emptiest (worst_fit) or
     the lowest index (first_fit). Whole devices are always the lowest free indices."""
 
     device_selection: Literal["best_fit", "first_fit", "worst_fit"] = "best_fit"
 
 
 class GpuShare:
-    """A pod needs devices with room, not a node whose devices have room together; shares go to the fullest device.
+    """Fits GPU requests on individual devices, not on a node's total; shares go to the fullest device.
 
     Source: Alibaba's gpushare-scheduler-extender; Weng et al., USENIX ATC 2023
     Claimed: needed wherever pods ask for GPUs: two half-free devices make no room for a whole one
@@ -42,15 +42,14 @@ class GpuShare:
         self._selection = args.device_selection
 
     def signature(self, pod: PodView) -> Hashable:
-        """The devices wanted."""
         return (pod.gpu.count, pod.gpu.milli) if pod.gpu else None
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Nothing to do for a pod without GPUs."""
+        """Skip a pod without GPUs."""
         return None if pod.gpu else Status.skip()
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray] | None:
-        """Enough devices with enough room each; evicting their holders would help."""
+        """Reject nodes with too few devices that fit the request; resolvable by preemption."""
         wanted = pod.gpu
         if wanted is None:
             return None
@@ -59,7 +58,7 @@ class GpuShare:
         return {REASON: nodes.devices.wholly_free < wanted.count}
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """How many devices with room are missing, and what room there is."""
+        """Report the number of missing devices and the free capacity."""
         if pod.gpu is None:
             return []
         count = int(node.devices.count[0])
@@ -69,7 +68,7 @@ class GpuShare:
         return [f"{pod.gpu.count - enough} more device(s) with {pod.gpu.milli} milli free; {room}"]
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Chooses the devices, unless the policy has done so already.
+        """Choose the devices, unless the policy has done so already.
 
         The framework counts them and writes them into the binding's annotation.
         """
@@ -84,12 +83,12 @@ class GpuShare:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Nothing to undo: reserve only names the devices."""
+        """Do nothing: Reserve only selects the devices."""
         cycle.devices = None
 
 
 def choose_devices(free: Sequence[int], request: GpuRequest, points: Sequence[int]) -> tuple[int, ...] | None:
-    """Indices of the devices ``request`` gets of one node's ``free`` milli per device; None where it does not fit.
+    """Return device indices for ``request``, given a node's ``free`` milli per device; None if it does not fit.
 
     A share goes to the device with the most ``points`` among those with room, whole devices are the first free ones.
     Ties go to the lowest index.

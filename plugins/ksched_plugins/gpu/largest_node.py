@@ -1,4 +1,4 @@
-"""What policies divide amounts by to make them comparable."""
+"""The reference node for normalizing resource amounts."""
 
 from __future__ import annotations
 

@@ -10,12 +10,12 @@ from ksched.tables.arrays import FloatArray, Int64Array
 
 
 def free_shares(nodes: NodeView) -> FloatArray:
-    """What is free of cpu, memory and GPU (milli over all devices), float64[3, n]; 0 of what a machine has none of."""
+    """Return the free shares of cpu, memory and total milli-GPU, float64[3, n]; 0 for absent resources."""
     return _shares(nodes, np.array([nodes.free(CPU), nodes.free(MEMORY), nodes.devices.milli_free]))
 
 
 def demand_shares(pod: PodView, nodes: NodeView) -> FloatArray:
-    """What ``pod`` asks for, as :func:`free_shares`."""
+    """Return the pod's requests in the form of :func:`free_shares`."""
     gpu = pod.gpu.total_milli if pod.gpu else 0
     wanted = np.array([[pod.request(CPU)], [pod.request(MEMORY)], [gpu]])
     return _shares(nodes, wanted)

@@ -33,7 +33,6 @@ class Tetris:
     node_local = True
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
-        """float64[n] in 0..100."""
         products = demand_shares(pod, nodes) * free_shares(nodes)
         found: FloatArray = np.clip(100 * products.mean(axis=0), 0, 100)
         return found

@@ -35,8 +35,8 @@ _NOT_FIRST = Status.unschedulable("another pod of the gang found no node and is 
 
 
 class CoschedulingArgs(PluginArgs):
-    """``permitWaitingTimeSeconds``: a gang that is not complete this long after its first pod found a node gives all
-    nodes back."""
+    """``permitWaitingTimeSeconds``: a gang that is not complete this long after its first pod found a node releases its
+    reservations."""
 
     permit_waiting_time_seconds: int = Field(default=60, gt=0)
 
@@ -76,7 +76,7 @@ class Coscheduling:
         """The ``first`` of every gang: asked for each waiting pod whenever one ends."""
 
     def observe(self, objects: Listers) -> None:
-        """Keep the objects that say which members count toward a quorum."""
+        """Store the listers that determine a gang's quorum."""
         self._objects = objects
 
     def _gang(self, pod: PodView) -> _Gang | None:
@@ -97,7 +97,7 @@ class Coscheduling:
         return quorum(self._objects, pod) - self._objects.gangs.count_staying(pod, gang.started)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Room on a node, for the pod of a gang that is tried first."""
+        """Retry a gang's leading pod when node capacity is freed."""
         freed = ClusterEvent(POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
         node = ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE)
         return [EventToRegister(event, self._is_first) for event in (freed, node, UNSCHEDULED_POD_DELETE)]
@@ -106,14 +106,14 @@ class Coscheduling:
         return pod.uid in self._first
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
-        """Notes a new pod, and keeps one out that comes back while another is to be tried first."""
+        """Register a new pod, and gate a requeued one while another member must be tried first."""
         gang = self._join(pod)
         if gang is None or gang.first in (None, pod.uid):
             return None
         return _NOT_FIRST if self._missing(gang, pod) > 1 else None
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Not before the gang's pods exist, nor while another is to be tried first, nor without room for all.
+        """Reject the pod if members are missing, another must be tried first, or the gang cannot fit.
 
         Where preemption can make room, each pod has to ask for it.
         """
@@ -134,7 +134,7 @@ class Coscheduling:
         return None
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
-        """The pod finds no node: its siblings give theirs back."""
+        """Release the reservations of the pod's siblings."""
         gang = self._gang(pod)
         if gang is not None and cycle.awaits_admission and not gang.held:
             self._try_first(gang, None)  # all its pods are tried on admission
@@ -143,7 +143,6 @@ class Coscheduling:
         return Status.unschedulable()
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Counts the pod."""
         gang = self._gang(pod)
         if gang is not None:
             gang.held.add(pod.uid)
@@ -151,7 +150,7 @@ class Coscheduling:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """The pod gives its node back: so do its siblings."""
+        """Release the reservations of the pod's siblings."""
         gang = self._gang(pod)
         if gang is None:
             return
@@ -162,7 +161,7 @@ class Coscheduling:
             self._give_back(cycle, gang, pod)
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Holds the pod until enough of its gang are held, and lets them all go with the last."""
+        """Hold the pod until the quorum is reserved, then allow all members."""
         gang = self._gang(pod)
         if gang is None:
             return None
@@ -202,7 +201,7 @@ class Coscheduling:
         gang.first = uid
 
     def _give_back(self, cycle: Cycle, gang: _Gang, pod: PodView) -> None:
-        """``pod`` is why the gang cannot start."""
+        """Release the gang's reservations because ``pod`` cannot start."""
         held, gang.held = gang.held, set()
         self._try_first(gang, pod.uid)
         for waiting in cycle.waiting_pods():

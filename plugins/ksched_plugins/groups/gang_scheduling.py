@@ -47,18 +47,18 @@ class GangScheduling:
         self._deadlines: dict[GroupName, int] = {}
 
     def observe(self, objects: Listers) -> None:
-        """Groups, and the pods of each."""
+        """Store the listers of groups and their pods."""
         self._objects = objects
         self._groups = objects.want_pod_groups()
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without a group, at every point."""
+        """Skip pods without a group at every extension point."""
         return GroupName.of(pod) is None
 
     # -- which pods there are -------------------------------------------------------------------------------
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Another pod of the group, the group itself, or that fewer pods of it are enough."""
+        """Retry when a member or the group is added, or its minimum is lowered."""
         return (
             EventToRegister(ClusterEvent(UNSCHEDULED_POD, Action.ADD), _is_of_same_group),
             EventToRegister(ClusterEvent(POD, Action.ADD), _is_of_same_group),
@@ -68,7 +68,7 @@ class GangScheduling:
         )
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
-        """Not before the group is known and enough of its pods exist."""
+        """Gate the pod until its group and enough members exist."""
         name = GroupName.of(pod)
         if name is None:
             return None
@@ -85,24 +85,22 @@ class GangScheduling:
     # -- pod by pod -----------------------------------------------------------------------------------------
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> PreFilterResult | None:
-        """Leaves the nodes of the placement on which the group is being tried."""
+        """Restrict the nodes to the placement being tried."""
         names = cycle.state.get(PLACEMENT)
         return None if names is None else PreFilterResult(names)
 
     def sign_pod(self, pod: PodView) -> Hashable:
-        """Pods of one group are tried on the same nodes."""
+        """Sign by group, since its pods are tried on the same nodes."""
         return GroupName.of(pod) or ()
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Counts the pod."""
         self._groups.reserved(pod, node_name)
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Stops counting it."""
         self._groups.reserved(pod, "")
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Holds the pod until ``minCount`` of its group have a node, and lets them all go with the last."""
+        """Hold the pod until the quorum is reserved, then allow all members."""
         name = GroupName.of(pod)
         if name is None:
             return None
@@ -120,7 +118,7 @@ class GangScheduling:
         return None
 
     def _time_left(self, name: GroupName, now: int) -> float:
-        """Seconds until the group gives its nodes back, all at the same time."""
+        """Return the seconds until the group's shared Permit timeout."""
         deadline = self._deadlines.get(name, 0)
         if deadline <= now:
             deadline = self._deadlines[name] = now + _TIMEOUT_S * SECOND
@@ -129,7 +127,7 @@ class GangScheduling:
     # -- the whole group ------------------------------------------------------------------------------------
 
     def placement_feasible(self, cycle: Cycle, group: PodGroupInfo, progress: PlacementProgress) -> Status | None:
-        """Whether ``minCount`` pods have found a node, or still can."""
+        """Return whether ``minCount`` pods have found a node, or still can."""
         policy = group_policy(self._objects, group.name)
         if isinstance(policy, str):
             return Status.error(policy)
@@ -143,7 +141,7 @@ class GangScheduling:
 
 
 def _no_room(cycle: Cycle, group: PodGroupInfo, least: int) -> str:
-    """Why it is not worth trying one pod after the other; "" if it is.
+    """Return why the group cannot fit, to avoid trying each pod; "" if it may.
 
     Upstream tries them. A group that waits long costs a small part of that this way. Where preemption can make room,
     each pod has to ask for it.
@@ -167,7 +165,7 @@ def _is_of_same_group(pod: PodView, old: object, new: Pod) -> bool:
 
 
 def _names(pod: PodView, old: object, new: Any) -> bool:
-    """Whether the pod names this Workload or PodGroup."""
+    """Return whether the pod names this Workload or PodGroup."""
     name = GroupName.of(pod)
     key: Hashable = (new.namespace, new.name)
     return name is not None and key == (name.namespace, name.workload or name.name)

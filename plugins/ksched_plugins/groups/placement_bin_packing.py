@@ -22,7 +22,7 @@ class PlacementBinPacking:
     name = "PlacementBinPacking"
 
     def score_placement(self, cycle: Cycle, group: PodGroupInfo, placement: PodGroupAssignments) -> float:
-        """The requested share of cpu and memory on all its nodes together, 0 to 100."""
+        """Return the requested share of cpu and memory on all its nodes together, 0 to 100."""
         shares = []
         for resource in (CPU, MEMORY):
             capacity = int(placement.nodes.allocatable(resource).sum())

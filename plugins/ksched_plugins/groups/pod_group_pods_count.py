@@ -1,4 +1,4 @@
-"""PodGroupPodsCount: of several placements for a PodGroup, the one with room for most of its pods.
+"""PodGroupPodsCount: of several placements for a PodGroup, the one that fits most of its pods.
 
 Upstream: pkg/scheduler/framework/plugins/podgrouppodscount.
 """
@@ -11,7 +11,7 @@ from ksched.tables.arrays import Int64Array
 
 
 class PodGroupPodsCount:
-    """Of several racks or zones for a PodGroup, the one with room for most of its pods.
+    """Of several racks or zones for a PodGroup, the one that fits most of its pods.
 
     Source: podgrouppodscount of kube-scheduler (KEP-5732)
     Claimed: fewer pods of a group are left waiting
@@ -21,10 +21,10 @@ class PodGroupPodsCount:
     name = "PodGroupPodsCount"
 
     def score_placement(self, cycle: Cycle, group: PodGroupInfo, placement: PodGroupAssignments) -> int:
-        """Those that have one already, too: then a difference of one pod weighs less."""
+        """Count the group's placed pods, including earlier ones so that a difference of one weighs less."""
         return len(group.nodes) + len(placement.assignments)
 
     def normalize_placement_score(self, cycle: Cycle, group: PodGroupInfo, scores: Int64Array) -> Int64Array:
-        """100 for the placement with most pods."""
+        """Scale the scores so that the placement with the most pods gets 100."""
         most = int(scores.max())
         return scores * 100 // most

@@ -44,7 +44,7 @@ class TopologyPlacementGenerator:
         return () if self._default_key is None else (self._default_key,)
 
     def generate_placements(self, cycle: Cycle, group: PodGroupInfo, nodes: NodeView) -> dict[str, BoolArray] | Status:
-        """Each domain of the label that the group names; where its pods have nodes already, theirs alone."""
+        """Return one placement per topology domain, or only the domain that already has members."""
         found = cycle.objects.get(PodGroup, group.name.namespace, group.name.name)
         key = None if found is None else found.topology_key
         if not key and self._default_key is not None:

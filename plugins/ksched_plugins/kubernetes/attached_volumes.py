@@ -1,4 +1,4 @@
-"""How many volumes each node has attached, by the limit they count against.
+"""Attached volumes per node and attach limit.
 
 Kept current row by row: a pod that comes or goes touches its row, a claim that changes the rows of its users. So a
 decision costs nothing for the volumes that are already there.
@@ -20,14 +20,14 @@ from ksched.tables.volumes import CLAIM, VolumeColumns, VolumeUse
 
 
 class Attached(NamedTuple):
-    """A volume as it counts: against which ``limit``, and the ``name`` that tells it from others."""
+    """An attached volume: the ``limit`` it counts against and its unique ``name``."""
 
     limit: str
     name: str
 
 
 class Resolver(Protocol):
-    """What a use of a volume counts as on a node with these migrated plugins, None if it does not count."""
+    """A mapping from a volume use and a node's migrated plugins to the attached volume, or None."""
 
     def __call__(self, use: VolumeUse, objects: Listers, node: CSINode | None) -> Attached | None: ...
 
@@ -64,16 +64,16 @@ class AttachedVolumes:
             self._set(row, frozenset(a for a in found if a is not None), len(names))
 
     def count(self, limit: str, n: int) -> Int32Array:
-        """Distinct volumes attached that count against ``limit``, int32[n]."""
+        """Count the distinct attached volumes under ``limit``, int32[n]."""
         counts = self._counts.get(limit)
         return counts if counts is not None else np.zeros(n, dtype=np.int32)
 
     def rows_with(self, volume: Attached) -> Iterable[int]:
-        """Rows that have a volume attached."""
+        """Return the rows that have a volume attached."""
         return self._rows.get(volume, ())
 
     def _touched(self, volumes: VolumeColumns, objects: Listers, cluster: NodeView) -> Iterable[int] | None:
-        """Rows whose volumes may count differently now, None for all."""
+        """Return the rows whose counts may have changed; None for all."""
         if self._source[0] is not volumes or self._source[1] is not objects:
             return None
         logged = volumes.log.since(self._position)
@@ -112,7 +112,7 @@ _NONE: frozenset[Attached] = frozenset()
 
 
 def volume_name(claim: PersistentVolumeClaim) -> str | None:
-    """The index of claims by the volume they name."""
+    """Index claims by volume name."""
     return claim.spec.volume_name
 
 

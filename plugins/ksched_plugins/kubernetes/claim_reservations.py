@@ -28,12 +28,12 @@ from ksched_plugins.kubernetes.extended_resource_claims import scheduler_claim
 
 
 def is_reserved_for(claim: ResourceClaim, pod: PodView) -> bool:
-    """Whether the pod may use the claim."""
+    """Return whether the pod may use the claim."""
     return any(consumer.uid == pod.uid for consumer in claim.status.reserved_for)
 
 
 class Reservations:
-    """``pending`` are the claims that are allocated for this pod; ``made`` is the one that was made for it, if any."""
+    """A pod's claim reservations: ``pending`` are allocated for it, and ``created`` is its generated claim, if any."""
 
     def __init__(self, pod: PodView, claims: Sequence[ResourceClaim], offer: Offer | None) -> None:
         self._pod = pod
@@ -55,7 +55,7 @@ class Reservations:
             self.pending.append(Pending(before, claim.replaced(status=claim.status.replaced(allocation=allocation))))
 
     def write(self, api: Api) -> Status | None:
-        """None when all is written, WAIT while the api-server has not answered, else what went wrong."""
+        """Write the claims; return None when done, WAIT while a response is pending, or the error."""
         if self._outstanding is None:
             self._outstanding = len(self.pending) + len(self._sharing)
             for change in self.pending:
@@ -70,7 +70,7 @@ class Reservations:
         return Status.wait(0) if self._outstanding else None
 
     def withdraw(self, api: Api) -> None:
-        """The pod will not use the claims after all."""
+        """Withdraw the pod's reservations."""
         for claim in self._written:
             if self.made is not None and claim.name == self.made.name:
                 api.delete(claim)
@@ -106,7 +106,7 @@ class Reservations:
 def _reserved(
     allocation: AllocationResult | None, consumer: ResourceClaimConsumerReference, claim: ResourceClaim
 ) -> ResourceClaim:
-    """The claim with one more consumer, and its allocation if it is the one for whom it is allocated."""
+    """Return the claim with the pod as a consumer, and with the allocation if that is for this pod."""
     status = claim.status
     if (status.allocation is None) != (allocation is not None):
         return claim
@@ -173,7 +173,7 @@ def _claim_config(claim: DeviceClaim, found: Sequence[Allocated]) -> list[Device
 
 
 def _node_selector(found: Sequence[Allocated], node: str) -> NodeSelector | None:
-    """The nodes from which all devices can be used, None for all nodes."""
+    """Return the nodes from which all devices can be used, None for all nodes."""
     fields: list[NodeSelectorRequirement] = []
     labels: list[NodeSelectorRequirement] = []
     for _, device, _ in found:

@@ -1,4 +1,4 @@
-"""The claims of a pod and what they say of themselves, shared by the volume plugins.
+"""PersistentVolumeClaim helpers shared by the volume plugins.
 
 Upstream: staging/src/k8s.io/component-helpers/storage/ephemeral/ephemeral.go.
 """
@@ -23,7 +23,7 @@ class PodClaim(NamedTuple):
 
 
 def pod_claims(pod: PodView) -> Iterator[PodClaim]:
-    """The claims of a pod in the order of its volumes."""
+    """Return the claims of a pod in the order of its volumes."""
     for volume in pod.info.volumes:
         name = claim_name(volume, pod.name)
         if name is not None:
@@ -31,17 +31,17 @@ def pod_claims(pod: PodView) -> Iterator[PodClaim]:
 
 
 def get_claim(objects: Listers, pod: PodView, name: str) -> PersistentVolumeClaim | None:
-    """A claim in the pod's namespace."""
+    """Look up a claim in the pod's namespace."""
     return objects.get(PersistentVolumeClaim, pod.namespace, name)
 
 
 def not_found(kind: str, name: str) -> str:
-    """How the api-server says that an object is not there: resource as in "persistentvolumeclaim"."""
+    """Format the api-server's NotFound message for a resource such as "persistentvolumeclaim"."""
     return f'{kind} "{name}" not found'
 
 
 def not_owned(claim: PersistentVolumeClaim, pod: PodView) -> str | None:
-    """Why a claim for an ephemeral volume is not the pod's, None if it is (upstream: VolumeIsForPod)."""
+    """Return why the pod does not own an ephemeral volume's claim, or None (upstream: VolumeIsForPod)."""
     owner = next((ref for ref in claim.metadata.owner_references if ref.controller), None)
     if owner is not None and owner.uid == pod.uid:
         return None
@@ -49,12 +49,12 @@ def not_owned(claim: PersistentVolumeClaim, pod: PodView) -> str | None:
 
 
 def storage_class(objects: Listers, claim: PersistentVolumeClaim) -> StorageClass | None:
-    """The storage class of a claim, None if it names none or one that does not exist."""
+    """Return the storage class of a claim, None if it names none or one that does not exist."""
     name = class_of(claim)
     return objects.get(StorageClass, "", name) if name else None
 
 
 def uses_claim(pod: PodView, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> bool:
-    """Queueing hint: a claim helps the pods that use it."""
+    """Return whether the pod uses the changed claim (a queueing hint)."""
     claim = new or old
     return claim is not None and pod.namespace == claim.namespace and claim.name in {c.name for c in pod_claims(pod)}

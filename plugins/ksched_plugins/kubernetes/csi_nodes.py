@@ -1,4 +1,4 @@
-"""What the CSINode objects say, as columns over the nodes of the cluster."""
+"""CSINode data as columns over the cluster's nodes."""
 
 from __future__ import annotations
 
@@ -34,15 +34,15 @@ class CSINodeColumns:
         self._limits = {}
 
     def of(self, row: int) -> CSINode | None:
-        """The CSINode of a row."""
+        """Return the CSINode of a row."""
         return self._objects[row]
 
     def exist(self) -> BoolArray:
-        """Which nodes have a CSINode, bool[n]."""
+        """Return the nodes that have a CSINode, bool[n]."""
         return np.array([node is not None for node in self._objects], dtype=np.bool_)
 
     def migrated(self) -> tuple[IntArray, list[frozenset[str]]]:
-        """Sets of plugins nodes say were migrated, and which of them is each node's, intp[n]."""
+        """Return the distinct sets of migrated plugins and each node's index into them, intp[n]."""
         if self._migrated is None:
             numbers: dict[frozenset[str], int] = {}
             ids = [numbers.setdefault(migrated_plugins(node), len(numbers)) for node in self._objects]
@@ -50,7 +50,7 @@ class CSINodeColumns:
         return self._migrated
 
     def limit(self, driver: str) -> Int64Array:
-        """How many volumes of ``driver`` a node takes by its CSINode, int64[n]; NO_LIMIT where it does not say."""
+        """Return each node's attach limit for ``driver``, int64[n]; NO_LIMIT if its CSINode has none."""
         found = self._limits.get(driver)
         if found is None:
             found = np.array([_limit(node, driver) for node in self._objects], dtype=np.int64)

@@ -1,4 +1,4 @@
-"""In-tree volumes as their CSI drivers name them: what a node whose in-tree plugin was migrated sees.
+"""Translation of in-tree volumes to CSI for nodes with migrated plugins.
 
 Upstream: staging/src/k8s.io/csi-translation-lib (translate.go, plugins/*.go), as far as scheduling can tell.
 """
@@ -47,13 +47,13 @@ MIGRATABLE_NAMES = frozenset(
 
 
 def migrated_plugins(node: CSINode | None) -> frozenset[str]:
-    """In-tree plugins the node says it handles through CSI (upstream: isPluginMigratedToCSIOnNode)."""
+    """Return the in-tree plugins that the node has migrated to CSI (upstream: isPluginMigratedToCSIOnNode)."""
     listed = node.metadata.annotations.get(MIGRATED_ANNOTATION, "") if node is not None else ""
     return frozenset(listed.split(",")) if listed else frozenset()
 
 
 def in_tree_source(volume: PersistentVolume) -> VolumeUse | None:
-    """The in-tree disk behind a persistent volume, None for any other source."""
+    """Return the in-tree disk behind a persistent volume, None for any other source."""
     spec = volume.spec
     if spec.aws_elastic_block_store is not None:
         return VolumeUse(EBS, spec.aws_elastic_block_store.volume_id or "")
@@ -67,7 +67,7 @@ def in_tree_source(volume: PersistentVolume) -> VolumeUse | None:
 
 
 def volume_handle(disk: VolumeUse, volume: PersistentVolume | None = None) -> str | None:
-    """What the CSI driver calls an in-tree disk, named in a pod or by ``volume``; None if that cannot be told."""
+    """Return the CSI handle of an in-tree disk, inline or behind ``volume``; None if unknown."""
     if disk.source == EBS:
         return _ebs_handle(str(disk.identity))
     if disk.source == GCE_PD:
@@ -76,7 +76,7 @@ def volume_handle(disk: VolumeUse, volume: PersistentVolume | None = None) -> st
 
 
 def _ebs_handle(volume_id: str) -> str | None:
-    """A bare id, or the last part of aws://zone/id."""
+    """Return the id from a bare id or from aws://zone/id."""
     if not volume_id.startswith("aws://"):
         return volume_id
     last = urlsplit(volume_id).path.strip("/")
@@ -93,7 +93,7 @@ def _gce_handle(name: str, volume: PersistentVolume | None) -> str | None:
 
 
 def translated_affinity(volume: PersistentVolume, zone_label: str) -> NodeSelector | None:
-    """The volume's node affinity once its zone is a matter of the driver's own label.
+    """Return the volume's node affinity in terms of the driver's zone label.
 
     Zones come from the affinity, or else from the volume's labels (upstream: translateTopologyFromInTreeToCSI).
     """
@@ -117,7 +117,7 @@ def translated_affinity(volume: PersistentVolume, zone_label: str) -> NodeSelect
 
 
 def _topology_labels(volume: PersistentVolume, terms: tuple[NodeSelectorTerm, ...]) -> tuple[str, str]:
-    """Whether the volume speaks of zones and regions by their old labels or by the new ones."""
+    """Determine whether the volume uses the beta or the GA zone and region labels."""
     used = {r.key for term in terms for r in term.match_expressions}
     for keys in (used, volume.metadata.labels.keys()):
         for new, old in ((ZONE_LABEL, BETA_ZONE_LABEL), (REGION_LABEL, BETA_REGION_LABEL)):

@@ -16,6 +16,6 @@ class DefaultBinder:
     node_local = True
 
     def bind(self, cycle: Cycle, pod: PodView, node_name: str, handle: Handle) -> Status | None:
-        """Whatever the api-server answers reaches the scheduler through ``handle``."""
+        """Post the Binding; the scheduler receives the response through ``handle``."""
         handle.bind(pod, node_name)
         return None

@@ -1,4 +1,4 @@
-"""DefaultPreemption: make room for a pod by evicting pods of lower priority.
+"""DefaultPreemption: evict lower-priority pods so that a pod fits.
 
 Upstream, v1.30: pkg/scheduler/framework/plugins/defaultpreemption/default_preemption.go (which pods, in which order)
 and pkg/scheduler/framework/preemption/preemption.go (which node).
@@ -49,7 +49,7 @@ _NO_VICTIMS = Status.unschedulable("No preemption victims found for incoming pod
 
 
 class DefaultPreemptionArgs(PluginArgs):
-    """How many candidates are enough, the larger of the two.
+    """The minimum number of candidates; the larger of the two values applies.
 
     ``minCandidateNodesPercentage``: of the nodes where eviction might help. ``minCandidateNodesAbsolute``: a number.
     """
@@ -65,7 +65,7 @@ class DefaultPreemptionArgs(PluginArgs):
 
 
 class Candidate(NamedTuple):
-    """A node that can be had for evicting ``victims``, of which ``violations`` break a disruption budget."""
+    """A node that fits the pod after evicting ``victims``, of which ``violations`` break a disruption budget."""
 
     row: int
     victims: tuple[PodView, ...]
@@ -74,7 +74,7 @@ class Candidate(NamedTuple):
 
 @dataclass(frozen=True)
 class Analysis:
-    """What preemption could do for a pod.
+    """The preemption options for a pod.
 
     ``ineligible`` says why it may not preempt at all. ``rows`` are those where it might have helped, ``statuses`` say
     for rows that are no candidates why, ``best`` are the best candidates' rows and ``decided_by`` is the number of the
@@ -90,7 +90,7 @@ class Analysis:
 
 
 class _Potential:
-    """By row, pods that may be evicted for a pod of some priority, in the order they are spared.
+    """Potential victims per row for one preemptor priority, in reprieve order.
 
     ``breaking`` int64[n] is how many of them, the first ones, would break a disruption budget; ``priority`` and
     ``start`` int64[n, width] are theirs.
@@ -103,7 +103,7 @@ class _Potential:
         self.start: Int64Array = np.zeros((n, 0), dtype=np.int64)
 
     def look_at(self, rows: IntArray, helper: PreemptionHelper, priority: int, budgets: _Budgets) -> None:
-        """Line up the pods of lower priority on ``rows``: first those that break a budget, then by importance."""
+        """Order the lower-priority pods on ``rows``: budget violations first, then by importance."""
         for row in rows.tolist():
             lower = [placed for placed in helper.pods_on(row) if placed.pod.priority < priority]
             lower.sort(key=_importance)
@@ -118,7 +118,7 @@ class _Potential:
             self.start[row, : len(line)] = [start_time(placed.pod.pod) for placed in line]
 
     def victims(self, row: int, evicted: BoolArray) -> tuple[PodView, ...]:
-        """The pods at the ``evicted`` places of a row's line, the most important first."""
+        """Return the pods at the ``evicted`` positions of a row, most important first."""
         line = self.order.pods[row]
         chosen = [placed for placed, goes in zip(line, evicted.tolist(), strict=False) if goes]
         if 0 < self.breaking[row] < len(line):
@@ -127,7 +127,7 @@ class _Potential:
 
 
 class _Findings:
-    """What dry runs found, by row: a candidate's figures, or why it is none (``reason``, a number in ``statuses``)."""
+    """Dry-run results per row: a candidate's statistics, or a ``reason`` that indexes ``statuses``."""
 
     def __init__(self, n: int) -> None:
         self.fits: BoolArray = np.zeros(n, dtype=np.bool_)
@@ -141,12 +141,12 @@ class _Findings:
         self.reason: Int64Array = np.zeros(n, dtype=np.int64)
 
     def reject(self, rows: IntArray, status: Status) -> None:
-        """None of ``rows`` is a candidate."""
+        """Mark ``rows`` as not being candidates."""
         self.fits[rows] = False
         self.reason[rows] = self.statuses.id(status)
 
     def accept(self, rows: IntArray, evicted: BoolArray, potential: _Potential) -> None:
-        """Candidates, and which places of each line have to go (at least one)."""
+        """Record candidates and the positions of their victims (at least one each)."""
         priority, start = potential.priority[rows], potential.start[rows]
         top = np.where(evicted, priority, _NO_PRIORITY).max(axis=1)
         self.fits[rows] = True
@@ -161,7 +161,7 @@ class _Findings:
         self.start[rows] = np.where(most_important, start, _NOT_STARTED).min(axis=1)
 
     def revise(self, row: int, victims: Victims) -> None:
-        """A candidate with the victims an extender wants: the one it names first counts as the most important."""
+        """Replace a candidate's victims with an extender's, whose first counts as the most important."""
         priorities = [victim.priority for victim in victims.pods]
         starts = [start_time(victim.pod) for victim in victims.pods if victim.priority == max(priorities)]
         self.violations[row] = victims.violations
@@ -171,7 +171,7 @@ class _Findings:
         self.start[row] = min(starts)
 
     def status(self, row: int) -> Status:
-        """Why ``row`` is no candidate."""
+        """Return why ``row`` is not a candidate."""
         return self.statuses.values[int(self.reason[row])]
 
 
@@ -186,7 +186,7 @@ class _Search:
     candidates: IntArray
 
     def best(self) -> tuple[IntArray, int]:
-        """The best candidates (upstream: pickOneNodeForPreemption), and which criterion decided."""
+        """Return the best candidates and the deciding criterion (upstream: pickOneNodeForPreemption)."""
         found, rows = self.findings, self.candidates
         criteria = (found.violations, found.top, found.total, found.count, -found.start)
         for number, criterion in enumerate(criteria, start=1):
@@ -197,16 +197,15 @@ class _Search:
         return rows, len(criteria) + 1
 
     def candidate(self, row: int) -> Candidate:
-        """One of the candidates."""
         victims = self.potential.victims(row, self.findings.evicted[row])
         return Candidate(row, victims, int(self.findings.violations[row]))
 
     def failures(self) -> IntArray:
-        """Rows looked at that are no candidates."""
+        """Return the examined rows that are not candidates."""
         return self.looked_at[~self.findings.fits[self.looked_at]]
 
     def message(self, n: int) -> str:
-        """Why none of ``n`` nodes is a candidate."""
+        """Summarize by reason why none of ``n`` nodes is a candidate."""
         numbers = np.bincount(self.findings.reason[self.failures()]).tolist()
         found = [(self.findings.statuses.values[reason], count) for reason, count in enumerate(numbers)]
         return _message(n, (*found, (_NOT_HELPFUL, n - len(self.rows))))
@@ -225,12 +224,12 @@ class DefaultPreemption:
         self._absolute = args.min_candidate_nodes_absolute
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """None: the filters that rejected the pod say what helps it."""
+        """Register no events: the rejecting filters register their own."""
         return ()
 
     @renamed_argument("rejected", "helper")
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult:
-        """The best node with its victims; failing that, an earlier nomination is withdrawn unless it still counts."""
+        """Return the best node and its victims; otherwise clear an earlier nomination unless it is still valid."""
         ineligible = _ineligible(pod, helper)
         if ineligible is not None:
             return PostFilterResult(Status.unschedulable(f"preemption: {ineligible}"))
@@ -247,14 +246,14 @@ class DefaultPreemption:
         return self._told(PostFilterResult(nominated_node=helper.name(row), victims=search.candidate(row).victims))
 
     def _told(self, result: PostFilterResult) -> PostFilterResult:
-        """A success with what the pod's status says about it; before v1.37 that is nothing."""
+        """Return a success with its status message, which is empty before v1.37."""
         if result.status is not None or not self._said:
             return result
         return replace(result, message=self._said.format(node=result.nominated_node, victims=len(result.victims)))
 
     @renamed_argument("rejected", "helper")
     def analyse(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> Analysis:
-        """Everything :meth:`post_filter` looks at for ``pod``, and the best candidates."""
+        """Return the data that :meth:`post_filter` examines for ``pod``, and the best candidates."""
         ineligible = _ineligible(pod, helper)
         if ineligible is not None:
             return Analysis(ineligible)
@@ -272,7 +271,7 @@ class DefaultPreemption:
         )
 
     def _search(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> _Search:
-        """Dry runs from a random row on until there are candidates enough."""
+        """Dry-run from a random offset until there are enough candidates."""
         version = cycle.objects.version(PodDisruptionBudget)
         memory = helper.memory
         memory.refresh(version, _Findings)
@@ -312,13 +311,13 @@ class DefaultPreemption:
 
 @lru_cache(maxsize=1024)
 def _no_victims(n: int, helpful: int) -> Status:
-    """No pod has a lower priority; on ``helpful`` of ``n`` nodes evicting one might have helped."""
+    """Report that no pod has a lower priority; ``helpful`` of ``n`` nodes were resolvable."""
     message = _message(n, ((_NO_VICTIMS, helpful), (_NOT_HELPFUL, n - helpful)))
     return Status.unschedulable(f"preemption: {message}")
 
 
 def _message(n: int, counted: Iterable[tuple[Status, int]]) -> str:
-    """Why none of ``n`` nodes is a candidate, counted by reason (upstream: framework.FitError)."""
+    """Summarize by reason why none of ``n`` nodes is a candidate (upstream: framework.FitError)."""
     counts: dict[str, int] = {}
     for status, count in counted:
         for reason in status.reasons:
@@ -328,13 +327,13 @@ def _message(n: int, counted: Iterable[tuple[Status, int]]) -> str:
 
 
 def _pick(search: _Search, helper: PreemptionHelper) -> int:
-    """The row of the best candidate, of equally good ones any."""
+    """Return the best candidate's row, breaking ties."""
     best, _ = search.best()
     return int(best[0]) if len(best) == 1 else helper.choose(best)
 
 
 def _with_extenders(helper: PreemptionHelper, search: _Search) -> PostFilterResult:
-    """The best of what extenders leave of the candidates; they may ask for other victims and for other nodes."""
+    """Pick the best candidate after the extenders, which may change victims and nodes."""
     candidates = [search.candidate(row) for row in search.candidates.tolist()]
     offered = {helper.name(c.row): Victims(c.victims, c.violations) for c in candidates}
     try:
@@ -353,13 +352,13 @@ def _with_extenders(helper: PreemptionHelper, search: _Search) -> PostFilterResu
 
 
 def _enough(fits: BoolArray, violations: Int64Array, wanted: int) -> int | None:
-    """How many rows to look at for ``wanted`` candidates, one of which breaks no budget; None if there are too few."""
+    """Count the rows needed for ``wanted`` candidates, one without budget violations; None if too few."""
     enough = (np.cumsum(fits & (violations == 0)) > 0) & (np.cumsum(fits) >= wanted)
     return int(enough.argmax()) + 1 if enough.any() else None
 
 
 def _try(helper: PreemptionHelper, rows: IntArray, potential: _Potential, findings: _Findings) -> None:
-    """Dry runs on ``rows``."""
+    """Dry-run preemption on ``rows``."""
     empty = potential.order.count[rows] == 0
     findings.reject(rows[empty], _NO_VICTIMS)
     rows = rows[~empty]
@@ -378,7 +377,7 @@ def _try(helper: PreemptionHelper, rows: IntArray, potential: _Potential, findin
 
 
 def _ineligible(pod: PodView, helper: PreemptionHelper) -> str | None:
-    """Why ``pod`` may not preempt (upstream: PodEligibleToPreemptOthers)."""
+    """Return why ``pod`` may not preempt (upstream: PodEligibleToPreemptOthers)."""
     if pod.spec.preemption_policy == _NEVER:
         return "not eligible due to preemptionPolicy=Never."
     row = helper.row(pod.pod.status.nominated_node_name or "")
@@ -391,7 +390,7 @@ def _ineligible(pod: PodView, helper: PreemptionHelper) -> str | None:
 
 
 def _is_leaving_for_another(pod: Pod) -> bool:
-    """Whether a pod is terminating because of preemption."""
+    """Return whether a pod is terminating because of preemption."""
     if pod.metadata.deletion_timestamp is None:
         return False
     target = condition_of(pod.status.conditions, DISRUPTION_TARGET)
@@ -399,7 +398,7 @@ def _is_leaving_for_another(pod: Pod) -> bool:
 
 
 class _Budgets:
-    """Which of some pods, evicted in this order, break a budget (upstream: filterPodsWithPDBViolation)."""
+    """Disruption budget accounting over an ordered list of victims (upstream: filterPodsWithPDBViolation)."""
 
     def __init__(self, budgets: Iterable[PodDisruptionBudget]) -> None:
         self._budgets = [
@@ -410,7 +409,7 @@ class _Budgets:
         ]
 
     def split(self, pods: Sequence[PlacedPod]) -> tuple[list[PlacedPod], list[PlacedPod]]:
-        """Pods whose eviction breaks a budget and the others, each in order. Every pod uses up budget."""
+        """Split pods, in order, into those that violate a budget and the rest. Every pod consumes budget."""
         if not self._budgets:
             return [], list(pods)
         left = [budget.status.disruptions_allowed or 0 for budget, _ in self._budgets]
@@ -431,12 +430,12 @@ class _Budgets:
 
 
 def _importance(placed: PlacedPod) -> tuple[int, int]:
-    """Sort key: the most important first, by priority and then by start (upstream: MoreImportantPod)."""
+    """Return the sort key: highest priority first, then earliest start (upstream: MoreImportantPod)."""
     return (-placed.pod.priority, start_time(placed.pod.pod))
 
 
 def start_time(pod: Pod) -> int:
-    """status.startTime in ns; later than any other for a pod that has not started."""
+    """Return status.startTime in ns; later than any other for a pod that has not started."""
     text = pod.status.start_time
     return _NOT_STARTED if text is None else _nanoseconds(text)
 

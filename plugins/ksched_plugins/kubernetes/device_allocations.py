@@ -1,4 +1,4 @@
-"""Devices for the claims of a pod, node by node; what was found holds until something changes there."""
+"""Device allocations for a pod's claims, cached per node until the node's devices change."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _shapes: IdentityCache[DeviceClaim, str] = IdentityCache()
 
 
 class Pending(NamedTuple):
-    """A claim as the api-server has it, None if it is yet to be made, and as it will be when it is allocated."""
+    """A claim as stored (None if not yet created) and as it will be once allocated."""
 
     before: ResourceClaim | None
     after: ResourceClaim
@@ -31,7 +31,7 @@ class Pending(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Offer:
-    """What a node has for a pod's claims that are not allocated; ``extended`` is the last of them, if there is one."""
+    """A node's devices for a pod's unallocated claims; ``extended`` is the last claim, if present."""
 
     node: str
     found: Found
@@ -39,12 +39,12 @@ class Offer:
 
     @property
     def claims(self) -> Sequence[Sequence[Allocated]]:
-        """The devices for each claim; nothing where not all of them can be had."""
+        """The devices for each claim; empty unless all can be allocated."""
         return self.found.claims or ()
 
 
 class _Search:
-    """The same claims looked for on every node; ``known`` are the findings that still hold, by node."""
+    """A search for the same claims on every node; ``known`` caches the valid results by node."""
 
     def __init__(self, claims: Sequence[DeviceClaim], extended: ExtendedClaim | None) -> None:
         self.claims = [*claims, extended.devices] if extended is not None else [*claims]
@@ -53,7 +53,7 @@ class _Search:
 
 
 class DeviceAllocations:
-    """All slices and claims of the cluster as the scheduler takes them to be."""
+    """The scheduler's view of all slices and claims, including assumed allocations."""
 
     def __init__(self) -> None:
         self._inventory = DeviceInventory(())
@@ -76,7 +76,7 @@ class DeviceAllocations:
         classes: Mapping[str, DeviceClass],
         nodes: NodeView,
     ) -> list[Offer]:
-        """What each node has for ``claims``, and for the extended resources that devices serve there.
+        """Return each node's offer for ``claims`` and for device-backed extended resources.
 
         ``served``: such a resource, and on which nodes its devices are needed. ``classes``: who serves each of them.
         """
@@ -108,7 +108,7 @@ class DeviceAllocations:
         return [known[name] for name in names]
 
     def shortages(self, objects: Listers, claims: Iterable[ResourceClaim], node: Node) -> list[str]:
-        """What devices the node lacks for ``claims``, in words."""
+        """Describe the devices that the node lacks for ``claims``."""
         self._refresh(objects)
         allocator = Allocator(self._pools_of(node), self._claimed, self._classes)
         return [f"claim {claim.name}, {text}" for claim in claims for text in allocator.shortages(claim.spec.devices)]
@@ -127,7 +127,7 @@ class DeviceAllocations:
         return known[1]
 
     def _forget(self, node: str | None) -> None:
-        """What was found on a node holds no more; None: on any node."""
+        """Invalidate a node's cached results; None invalidates all."""
         for search in self._searches.values():
             if node is None:
                 search.known.clear()
@@ -164,17 +164,17 @@ class DeviceAllocations:
     # -- claims that are being allocated --------------------------------------------------------------------
 
     def is_pending(self, claim: ResourceClaim) -> bool:
-        """Whether the claim was allocated for a pod that is not bound yet."""
+        """Return whether the claim was allocated for a pod that is not bound yet."""
         return key_of(claim) in self._pending
 
     def assume(self, pending: Iterable[Pending], objects: Listers) -> None:
-        """Take claims to be allocated: their devices are not offered to others."""
+        """Assume that claims are allocated, withholding their devices from others."""
         for change in pending:
             self._pending[key_of(change.after)] = change
             objects.put(change.after)
 
     def restore(self, pending: Iterable[Pending], objects: Listers) -> None:
-        """Take claims to be as the api-server has them, unless the watch told of them meanwhile."""
+        """Revert claims to their stored state, unless the watch has updated them since."""
         for change in pending:
             key = key_of(change.after)
             if self._pending.pop(key, None) is None or objects.get(ResourceClaim, *key) is not change.after:
@@ -185,7 +185,7 @@ class DeviceAllocations:
                 objects.put(change.before)
 
     def written(self, pending: Iterable[Pending], made: ResourceClaim | None) -> None:
-        """The api-server has the allocations; ``made`` is the claim that had to be made."""
+        """Record that the allocations are stored; ``created`` is the generated claim."""
         for change in pending:
             key = key_of(change.after)
             self._pending.pop(key, None)

@@ -34,7 +34,7 @@ _PREVENTING = ("NoSchedule", "NoExecute")
 
 
 class AllocationError(Exception):
-    """Something is wrong with a claim, a class or a pool; the message says what.
+    """An invalid claim, class or pool.
 
     ``claim`` is the number of the claim that the message is about, if it is one: its name is to be put before it.
     """
@@ -58,17 +58,17 @@ class Wanted(NamedTuple):
 
     @property
     def own_name(self) -> str:
-        """Without that of the request it is an alternative of."""
+        """The name without the parent request's prefix."""
         return self.name.rpartition("/")[2]
 
     @property
     def admin(self) -> bool:
-        """Whether devices in use will do."""
+        """Whether the request has admin access, and so may use allocated devices."""
         return isinstance(self.request, ExactDeviceRequest) and bool(self.request.admin_access)
 
 
 class Allocated(NamedTuple):
-    """A device allocated for a request; ``consumed`` is what others cannot have of a device they share, in nanos."""
+    """A device allocated for a request; ``consumed`` is its part of a shared device's capacity, in nanos."""
 
     wanted: Wanted
     device: PoolDevice
@@ -95,7 +95,7 @@ class Allocator:
         """What is left of counters before this search, and what the search takes of them, both by name of the pool."""
 
     def allocate(self, claims: Sequence[DeviceClaim]) -> list[list[Allocated]] | None:
-        """The devices of each claim, None if not all of them can be had at once. :class:`AllocationError`."""
+        """Return each claim's devices, or None if they do not all fit. May raise :class:`AllocationError`."""
         self._claims = [
             [self._alternatives(request, number) for request in claim.requests] for number, claim in enumerate(claims)
         ]
@@ -112,7 +112,7 @@ class Allocator:
             raise AllocationError("allocation max size exceeded") from None
 
     def shortages(self, claim: DeviceClaim) -> list[str]:
-        """The requests for which fewer devices are free than are wanted, each by itself."""
+        """Report the requests that individually need more devices than are free."""
         found = []
         for request in claim.requests:
             for name, _, wanted, device_class in self._alternatives(request):
@@ -138,7 +138,7 @@ class Allocator:
         return Wanted(f"{parent}/{name}" if parent else name, parent, request, device_class)
 
     def _number(self, claim: int, wanted: Wanted) -> int:
-        """How many devices a request needs; one that wants all is told which those are."""
+        """Return the number of devices a request needs, resolving a request for all devices."""
         if wanted.request.allocation_mode != ALL:
             return wanted.request.count or 1
         for pool in self._pools:
@@ -153,7 +153,7 @@ class Allocator:
     # -- the search -----------------------------------------------------------------------------------------
 
     def _from(self, claim: int, request: int) -> bool:
-        """Allocate everything from this request on; False leaves things as they were."""
+        """Allocate this and all later requests; on failure, roll back and return False."""
         if claim == len(self._claims):
             return True
         if request == len(self._claims[claim]):
@@ -176,7 +176,7 @@ class Allocator:
         return False
 
     def _devices(self, claim: int, request: int, wanted: Wanted, have: int, start: int) -> bool:
-        """Allocate what a request lacks that has ``have`` devices, then all that follows.
+        """Complete a request that has ``have`` devices, then allocate the later ones.
 
         Candidates before ``start`` were tried: which of a request's devices comes first makes no difference.
         """
@@ -206,7 +206,7 @@ class Allocator:
         return False
 
     def _suits(self, device: PoolDevice, claim: int, wanted: Wanted) -> bool:
-        """Whether the selectors choose the device, and it has the capacities that are asked for."""
+        """Return whether the device matches the selectors and has the requested capacities."""
         device_class = wanted.device_class
         for selectors, chosen_by in ((device_class.spec.selectors, None), (wanted.request.selectors, claim)):
             for number, selector in enumerate(selectors):
@@ -236,7 +236,7 @@ class Allocator:
         return not taking and device.id not in self._claimed.whole
 
     def _take(self, device: PoolDevice, claim: int, wanted: Wanted, *, must: bool) -> bool:
-        """Allocate a device that suits; False if it is taken, tainted or at odds with the claim's constraints.
+        """Allocate a matching device; return False if it is in use, tainted or violates a constraint.
 
         As upstream a device that is refused after its counters were found to suffice keeps them until the search ends.
         """
@@ -281,7 +281,7 @@ class Allocator:
                 del self._consuming[device.id]
 
     def _counters_suffice(self, device: PoolDevice) -> bool:
-        """Take what the device needs of its pool's counters; False if that is more than other devices leave.
+        """Consume the device's share of its pool's counters; return False if too little is left.
 
         Upstream knows counters by the pool's name alone: of two drivers' pools with one name the first that is asked
         for counts for both.
@@ -318,7 +318,7 @@ class _Constraint:
         """By request where they are to differ, else only that of the first device."""
 
     def add(self, device: PoolDevice, wanted: Wanted) -> bool:
-        """Let a device join the others; False if it must not. One without the attribute must not."""
+        """Add a device; return False if it violates the constraint or lacks the attribute."""
         if not self._concerns(wanted):
             return True
         value = self._value(device)
@@ -332,7 +332,7 @@ class _Constraint:
         return True
 
     def remove(self, wanted: Wanted) -> None:
-        """The device that joined last leaves."""
+        """Remove the most recently added device."""
         if self._concerns(wanted):
             self._devices -= 1
             if self._distinct:
@@ -349,7 +349,7 @@ class _Constraint:
 
 
 def _attribute(device: Device, name: str, driver: str) -> DeviceAttribute | None:
-    """An attribute by its full name; the driver's own may go without a domain."""
+    """Look up an attribute by qualified name; the driver's own may omit the domain."""
     found = device.attributes.get(name)
     domain, _, identifier = name.partition("/")
     return found if found is not None or domain != driver else device.attributes.get(identifier)
@@ -374,7 +374,7 @@ def _tolerates(toleration: DeviceToleration, taint: DeviceTaint) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """What a search on a node came to: devices for every claim, or why there are none.
+    """The result of a search on a node: devices for every claim, or the reason for failure.
 
     ``fatal``: the error ends the attempt to place the pod, whatever other nodes have. ``about`` is the number of the
     claim whose name belongs before it.

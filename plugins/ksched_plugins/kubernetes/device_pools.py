@@ -23,7 +23,7 @@ CounterId = tuple[str, str]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PoolDevice:
-    """A device with what is asked of it again and again."""
+    """A device with its frequently read properties."""
 
     id: DeviceId
     device: Device
@@ -56,7 +56,7 @@ class Pool:
 
 
 class DeviceInventory:
-    """All slices of the cluster; made anew when one of them changes."""
+    """All slices of the cluster; rebuilt when one of them changes."""
 
     def __init__(self, slices: Iterable[ResourceSlice]) -> None:
         self._local: defaultdict[str, list[ResourceSlice]] = defaultdict(list)
@@ -77,12 +77,12 @@ class DeviceInventory:
         """Whether labels of nodes decide about devices."""
 
     def node_of(self, pool: PoolId) -> str | None:
-        """The only node that reaches a pool, None if others do or may."""
+        """Return the only node that reaches a pool, None if others do or may."""
         names = {found.spec.node_name for found in self._by_pool.get(pool, ())}
         return names.pop() if len(names) == 1 else None
 
     def pools(self, node: Node) -> list[Pool]:
-        """The pools with devices for ``node``; those whose devices take time to be bound come last."""
+        """Return the pools with devices for ``node``; those whose devices take time to be bound come last."""
         relevant: dict[PoolId, list[ResourceSlice]] = {}
         for found in (*self._local.get(node.name, ()), *self._shared):
             if not _is_relevant(found, node):
@@ -98,7 +98,8 @@ class DeviceInventory:
         return sorted(pools, key=lambda pool: any(device.device.binding_conditions for device in pool.devices))
 
     def _pool(self, pool_id: PoolId, slices: list[ResourceSlice], node: Node) -> Pool | None:
-        """The pool that ``slices`` for a node are part of, None if a newer generation of it has none for that node."""
+        """Return the pool that ``slices`` for a node are part of, None if a newer generation of it has none for that
+        node."""
         generation, wanted = _generation(slices[0]), slices[0].spec.pool.resource_slice_count
         others: list[ResourceSlice] = []
         if len(slices) != wanted:
@@ -155,7 +156,7 @@ def _generation(found: ResourceSlice) -> int:
 
 
 def _is_relevant(found: ResourceSlice, node: Node) -> bool:
-    """Whether the node can use devices of the slice, or needs its counters."""
+    """Return whether the node can use devices of the slice, or needs its counters."""
     spec = found.spec
     if spec.shared_counters:
         return True

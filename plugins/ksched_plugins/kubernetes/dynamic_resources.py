@@ -99,17 +99,17 @@ class DynamicResources:
         self._objects = Listers()
 
     def observe(self, objects: Listers) -> None:
-        """PreEnqueue looks for claims, too."""
+        """Store the listers, which PreEnqueue needs."""
         self._objects = objects
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without claims, unless they ask for a resource that devices may serve."""
+        """Skip pods without claims or potentially device-backed resources."""
         if pod.info.spec.resource_claims:
             return False
         return point in ("preEnqueue", "preScore") or not (self._serves and any(map(may_be_served, pod.requests)))
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Claims, slices and classes that come or change, claims given back or made for the pod, nodes."""
+        """Retry on changes to claims, slices, classes, nodes and the pod's generated claims."""
         both = Action.ADD | Action.UPDATE
         node = Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_ALLOCATABLE
         return [
@@ -121,7 +121,7 @@ class DynamicResources:
         ]
 
     def _claim_helps(self, pod: PodView, old: ResourceClaim | None, new: ResourceClaim) -> bool:
-        """A claim of the pod that came or was allocated, or one of others that gave its devices back."""
+        """Return whether the pod's claim was added or allocated, or another claim released its devices."""
         try:
             own = any(claim.metadata.uid == new.metadata.uid for claim in claims_of(pod.pod, self._objects))
         except ClaimProblem:
@@ -134,7 +134,7 @@ class DynamicResources:
         return self.pre_enqueue(pod) is None
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
-        """A pod whose claims are not there yet is not tried."""
+        """Gate the pod until its claims exist."""
         try:
             claims_of(pod.pod, self._objects)
         except ClaimProblem as problem:
@@ -144,7 +144,7 @@ class DynamicResources:
     # -- PreFilter and Filter -------------------------------------------------------------------------------
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Claims that are missing, full, being allocated or of unknown classes reject the pod."""
+        """Reject the pod if a claim is missing, full, being allocated or of an unknown class."""
         cycle.state[_STATE] = _State()
         try:
             claims = claims_of(pod.pod, cycle.objects)
@@ -162,7 +162,7 @@ class DynamicResources:
         return None
 
     def _wrong(self, claim: ResourceClaim, pod: PodView, objects: Listers) -> str:
-        """Why a claim cannot be used now, "" if it can."""
+        """Return why a claim is unusable; "" if it is usable."""
         if claim.status.allocation is not None:
             full = len(claim.status.reserved_for) >= _MOST_CONSUMERS and not is_reserved_for(claim, pod)
             if self._allocations.is_pending(claim):
@@ -175,13 +175,13 @@ class DynamicResources:
         return ""
 
     def add_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> None:
-        """Pods that come and go in a what-if leave claims as they are."""
+        """Do nothing: simulated pod changes do not affect claims."""
 
     def remove_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> None:
-        """See :meth:`add_pod`."""
+        """Do nothing: simulated pod changes do not affect claims."""
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """Nothing here can be resolved by evicting pods."""
+        """Reject nodes that cannot satisfy the claims; unresolvable by preemption."""
         state: _State = cycle.state[_STATE]
         unfit = np.zeros(len(nodes), dtype=np.bool_)
         lacking: list[tuple[str, BoolArray]] = []
@@ -218,7 +218,7 @@ class DynamicResources:
         return [Reject(mask, reason, resolvable=False, error=fatal) for (reason, fatal), mask in rejects.items()]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """Which claims the node lacks devices for, and where those are usable that are allocated elsewhere."""
+        """Report the claims that lack devices on the node, and where allocated claims are usable."""
         state: _State = cycle.state[_STATE]
         allocated = [
             f"claim {claim.name} is allocated to devices that the node cannot use"
@@ -233,7 +233,7 @@ class DynamicResources:
             return allocated
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult:
-        """Give back the devices of a claim of the pod that is allocated where the pod cannot run."""
+        """Deallocate a claim that is allocated where the pod cannot run."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None and not helper.skipped(self.name):
             # An earlier plugin rejected the pod for good: upstream misses what PreFilter would have kept, and says so.
@@ -251,7 +251,7 @@ class DynamicResources:
     # -- Score ----------------------------------------------------------------------------------------------
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]: the earlier the alternatives that devices were found for, the better."""
+        """Score nodes higher for satisfying earlier alternatives, int64[n]."""
         points = np.zeros(len(nodes), dtype=np.int64)
         state: _State | None = cycle.state.get(_STATE)
         if state is None or not any(r.first_available for c in state.claims for r in c.spec.devices.requests):
@@ -266,7 +266,7 @@ class DynamicResources:
     # -- Reserve to PreBind ---------------------------------------------------------------------------------
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Take the claims to be allocated as they were found to be possible."""
+        """Assume the allocations found for the node."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None:
             return None
@@ -280,7 +280,7 @@ class DynamicResources:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Claims are again what the api-server has."""
+        """Revert the claims to their stored state."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None or state.reservations is None:
             return
@@ -290,7 +290,7 @@ class DynamicResources:
         state.reservations = None
 
     def pre_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Write allocations and reservations; goes on once the api-server has them."""
+        """Write allocations and reservations, and wait until they are stored."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None or state.reservations is None or cycle.api is None:
             return None
@@ -301,7 +301,7 @@ class DynamicResources:
 
 
 def _named(found: Found, pod: PodView, claims: Sequence[ResourceClaim]) -> str:
-    """Why there are no devices for ``claims``, with the name of the claim it is about."""
+    """Return the allocation failure for ``claims`` with the affected claim's name."""
     if found.about is None:
         return found.error
     keys = [claim.key for claim in claims]
@@ -309,14 +309,14 @@ def _named(found: Found, pod: PodView, claims: Sequence[ResourceClaim]) -> str:
 
 
 def _classes_wanted(request: DeviceRequest) -> list[tuple[str, str]]:
-    """(request, class) of a request or of its alternatives."""
+    """Return (request, class) for a request or each of its alternatives."""
     if request.exactly is not None:
         return [(request.name or "", request.exactly.device_class_name or "")]
     return [(f"{request.name}/{sub.name}", sub.device_class_name or "") for sub in request.first_available]
 
 
 def _chosen(claim: ResourceClaim, found: Iterator[Sequence[Allocated]]) -> set[str | None]:
-    """The requests of a claim that have devices; those that it does not have yet are the next of ``found``."""
+    """Return a claim's satisfied requests, taking pending allocations from the next of ``found``."""
     if claim.status.allocation is not None:
         return {result.request for result in claim.status.allocation.devices.results}
     return {allocated.wanted.name for allocated in next(found)}
@@ -336,11 +336,11 @@ def _deallocated(claim: ResourceClaim) -> ResourceClaim:
 
 
 class ClaimProblem(Exception):
-    """A claim of the pod is not there, or not the pod's; the message is what the scheduler says of it."""
+    """A claim that is missing or not owned by the pod, with the scheduler's message."""
 
 
 def claims_of(pod: Pod, objects: Listers) -> list[ResourceClaim]:
-    """The pod's claims in the order of its spec, without those that were deliberately not made."""
+    """Return the pod's claims in the order of its spec, without those that were deliberately not made."""
     namespace = pod.namespace or DEFAULT_NAMESPACE
     made = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     claims = []

@@ -1,4 +1,4 @@
-"""The claim behind a pod that asks for devices as for an extended resource.
+"""Generated claims for pods that request devices as extended resources.
 
 Upstream: pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go, v1.36.
 """
@@ -27,19 +27,19 @@ ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 
 
 def may_be_served(resource: str) -> bool:
-    """Whether devices can serve a resource of this name."""
+    """Return whether devices can serve a resource of this name."""
     return is_extended(resource) or resource.startswith(CLASS_PREFIX)
 
 
 class ContainerRequest(NamedTuple):
-    """Which request of the claim serves a container's resource."""
+    """A mapping from a container's resource to a request of the claim."""
 
     container: str
     resource: str
     request: str
 
     def to_dict(self) -> dict[str, Any]:
-        """As it stands in the pod's status."""
+        """Serialize for the pod's status."""
         return {"containerName": self.container, "resourceName": self.resource, "requestName": self.request}
 
 
@@ -51,7 +51,7 @@ class ExtendedClaim(NamedTuple):
 
 
 def scheduler_claim(pod: Pod, extended: ExtendedClaim) -> ResourceClaim:
-    """The claim before the api-server has it; its name is none that a claim could have there."""
+    """Build the in-memory claim, with a name that no stored claim can have."""
     metadata = ObjectMeta(
         name=f"<extended-resources of {pod.name}>",
         namespace=pod.namespace or DEFAULT_NAMESPACE,
@@ -64,7 +64,7 @@ def scheduler_claim(pod: Pod, extended: ExtendedClaim) -> ResourceClaim:
 
 
 def extended_claim(pod: Pod, resources: Sequence[str], classes: Mapping[str, DeviceClass]) -> ExtendedClaim:
-    """The claim for ``resources``, one request per container and resource.
+    """Return the claim for ``resources``, one request per container and resource.
 
     Init containers that end before others start use the devices of those, and share what they need beyond that.
     """

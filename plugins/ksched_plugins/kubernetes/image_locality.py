@@ -31,11 +31,11 @@ class ImageLocality:
         self._with_volumes = features.image_volumes
 
     def signature(self, pod: PodView) -> Hashable:
-        """The images and the number of containers."""
+        """Return the images and the number of containers."""
         return (self._images(pod), _containers(pod))
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n] in 0..100, by the sum of scaled image sizes between the two thresholds."""
+        """Score 0..100 by the sum of scaled image sizes between the two thresholds, int64[n]."""
         images = self._images(pod)
         worth = {image: self._worth(nodes, image) for image in images}
         low, high = MIN_THRESHOLD, MAX_CONTAINER_THRESHOLD * _containers(pod)
@@ -49,7 +49,7 @@ class ImageLocality:
         return nodes.per_image_set(points, np.int64)
 
     def _images(self, pod: PodView) -> tuple[str, ...]:
-        """Since v1.36 images mounted as volumes add to the sum; the upper bound still counts containers alone."""
+        """Return the pod's images, since v1.36 with image volumes; the upper bound counts only containers."""
         return (*pod.images, *pod.info.image_volumes) if self._with_volumes else pod.images
 
     @staticmethod

@@ -48,15 +48,15 @@ class InTreeVolumeLimits:
         self._csi_nodes = CSINodeColumns()
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without claims and without disks of this kind."""
+        """Skip pods without claims and without disks of this kind."""
         return not any(use.source in (CLAIM, self.source) for use in pod.volume_uses) if pod.info.volumes else True
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """New nodes, and pods that give their volumes back."""
+        """Retry when a node is added or a pod releases its volumes."""
         return [EventToRegister(ClusterEvent(NODE, Action.ADD)), EventToRegister(ClusterEvent(POD, Action.DELETE))]
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Nothing to do for a pod without claims and disks of this kind."""
+        """Skip a pod without claims and disks of this kind."""
         return Status.skip() if self.skips("preFilter", pod) else None
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray] | list[Reject] | None:
@@ -72,18 +72,18 @@ class InTreeVolumeLimits:
         return {REASON: exceeded & ~nodes.of_rows(self._csi_nodes.exist())}
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """How many disks too many there would be."""
+        """Report the number of excess disks."""
         new = self._new(pod, cycle.objects)
         total, limit = int(node.of_rows(self._total(new, cycle))[0]), int(self._limits(node)[0])
         return [too_many(f"{self.source} disks", total, limit)] if total > limit else []
 
     def _new(self, pod: PodView, objects: Listers) -> list[Attached]:
-        """The pod's disks of this kind."""
+        """Return the pod's disks of this kind."""
         found = (self._resolve(use, objects, None) for use in pod.volume_uses)
         return sorted({volume for volume in found if volume is not None})
 
     def _total(self, new: Sequence[Attached], cycle: Cycle) -> Int64Array:
-        """int64[n] over the whole cluster: disks attached once the pod's are too."""
+        """Count the attached disks, including the pod's, on all nodes of the cluster, int64[n]."""
         cluster = cycle.cluster
         self._attached.refresh(cluster, cycle.objects)
         self._csi_nodes.refresh(cluster, cycle.objects)
@@ -119,19 +119,19 @@ class InTreeVolumeLimits:
         return str(disk.identity) if disk is not None and disk.source == self.source else None
 
     def _provisions(self, claim: PersistentVolumeClaim, objects: Listers) -> bool:
-        """Whether volumes for this claim would be of this kind."""
+        """Return whether volumes for this claim would be of this kind."""
         name = claim.spec.storage_class_name
         found = objects.get(StorageClass, "", name) if name else None
         return found is not None and found.provisioner == IN_TREE[self.source].name
 
 
 def too_many(what: str, total: int, limit: int) -> str:
-    """What is to be done about volumes that would exceed a node's limit."""
+    """Format the remedy for volumes that exceed a node's limit."""
     return f"{total - limit} of the {what} on the node must go: with the pod's there would be {total}, it takes {limit}"
 
 
 def missing_claim(objects: Listers, pod: PodView) -> str | None:
-    """Why the pod's own volumes cannot be counted: a claim that is missing or not the pod's.
+    """Report a claim that is missing or not owned by the pod, which prevents counting.
 
     kube-scheduler ends the attempt with an error here. Other plugins of the default profile reject such a pod before.
     """

@@ -1,4 +1,4 @@
-"""InterPodAffinity: near which pods, and away from which, a pod is placed, in both directions.
+"""InterPodAffinity: affinity and anti-affinity of both the incoming pod and the placed pods.
 
 Upstream: pkg/scheduler/framework/plugins/interpodaffinity/{filtering,scoring}.go. What upstream counts by looking at
 every pod comes from the table's count columns, summed per topology domain.
@@ -79,7 +79,7 @@ class InterPodAffinity:
         self._incoming: dict[PodTerms, tuple[int, Incoming]] = {}
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Pods that come, go or change their labels, and nodes that come or change theirs; v1.30 has no hints here."""
+        """Retry on pod additions and deletions, new nodes and label changes; v1.30 has no hints."""
         return (
             EventToRegister(
                 ClusterEvent(POD, Action.ADD | Action.DELETE | Action.UPDATE_POD_LABEL),
@@ -94,11 +94,11 @@ class InterPodAffinity:
     # -- filter ---------------------------------------------------------------------------------------------
 
     def sign_pod(self, pod: PodView) -> Hashable | None:
-        """Pods without terms of their own: what others say of them follows from their labels."""
+        """Sign only pods without terms; other pods' terms depend on their labels alone."""
         return None if pod.info.pod_affinity else ()
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Skips where the pod requires nothing and no placed pod's anti-affinity to it is in any domain."""
+        """Skip where the pod requires nothing and no placed pod's anti-affinity to it is in any domain."""
         terms = terms_of(pod)
         if terms.required or terms.required_anti:
             return None
@@ -109,13 +109,13 @@ class InterPodAffinity:
         return None if any(_in_a_domain(column, nodes) for column in existing) else Status.skip()
 
     def add_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> None:
-        """Nothing to do: what-ifs change the table, and Filter counts there."""
+        """Do nothing: Filter counts in the table, which simulations update."""
 
     def remove_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> None:
-        """Nothing to do, as for :meth:`add_pod`."""
+        """Do nothing: Filter counts in the table, which simulations update."""
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """One reason per node: the pod's affinity (unresolvable), its anti-affinity, then that of placed pods."""
+        """Report one reason per node: affinity (unresolvable), anti-affinity, then placed pods' anti-affinity."""
         incoming = self._compiled(pod, nodes.namespaces)
         masks: list[BoolArray] = []
         rejects: list[Reject] = []
@@ -134,7 +134,7 @@ class InterPodAffinity:
         return rejects
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The topology key and value in question, and the pods that are missing there or must leave."""
+        """Report the topology domain and the pods that are missing from it or conflict."""
         incoming, labels, said = self._compiled(pod, node.namespaces), node.objects[0].metadata.labels, []
         if incoming.near is not None and self._not_near(incoming, pod, node)[0]:
             for key in incoming.near_keys:
@@ -177,7 +177,7 @@ class InterPodAffinity:
         return banned
 
     def _not_near(self, incoming: Incoming, pod: PodView, nodes: NodeView) -> BoolArray:
-        """Nodes that lack a key, or whose domain has no pod that all terms mean."""
+        """Return the nodes that lack a key or whose domain has no pod matching all terms."""
         assert incoming.near is not None
         labelled: BoolArray | None = None
         near: BoolArray | None = None
@@ -200,7 +200,7 @@ class InterPodAffinity:
     # -- score ----------------------------------------------------------------------------------------------
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:
-        """Adds up weights per topology key and domain; skips where no term applies in any domain."""
+        """Add up weights per topology key and domain; skips where no term applies in any domain."""
         preferred = terms_of(pod).preferred
         if self._ignore_existing and not preferred:
             return Status.skip()
@@ -227,7 +227,7 @@ class InterPodAffinity:
                 yield column, self._hard_weight
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]: sum of the points of the domains the node is in."""
+        """Sum the scores of each node's domains, int64[n]."""
         total: Int64Array | None = None
         for key, points in cycle.state[self.name].items():
             mine = points[nodes.of_rows(nodes.domains(key).ids)]
@@ -236,7 +236,7 @@ class InterPodAffinity:
         return total
 
     def normalize_score(self, cycle: Cycle, pod: PodView, scores: Int64Array) -> Int64Array:
-        """Stretched to 0..100 in floating point, truncated; 0 for all where all are equal."""
+        """Scale to 0..100 in floating point and truncate; all 0 if the scores are equal."""
         low, high = scores.min(), scores.max()
         if low == high:
             return np.zeros(len(scores), dtype=np.int64)
@@ -261,13 +261,13 @@ class InterPodAffinity:
 
 
 def _count_at(node: NodeView, key: str, selector: PodSelector) -> int:
-    """How many pods that ``selector`` matches are in the topology domain of the one node."""
+    """Count the pods matching ``selector`` in one node's topology domain."""
     domains = node.domains(key)
     return int(node.pods_per_domain(selector, domains)[int(node.of_rows(domains.ids)[0])])
 
 
 def _neighbours(cluster: NodeView, key: str, value: str) -> Iterator[PodView]:
-    """The pods of a topology domain."""
+    """Return the pods of a topology domain."""
     return cluster.pods(cluster.label(key) == value)
 
 
@@ -276,7 +276,7 @@ def _matching(selector: PodSelector, pods: Iterable[PodView]) -> Iterator[PodVie
 
 
 class _Banned:
-    """Nodes in domains with a pod that must not be there, with as few passes over nodes as there are topology keys."""
+    """The nodes in domains with a conflicting pod, computed in one pass per topology key."""
 
     def __init__(self, nodes: NodeView) -> None:
         self._nodes = nodes
@@ -288,7 +288,7 @@ class _Banned:
         self._by_domains[domains] = pods if before is None else before + pods
 
     def mask(self, *, unless: Sequence[BoolArray]) -> BoolArray | None:
-        """bool[n] over the rows of the view, without those in one of ``unless``; None where nothing is left."""
+        """Return the view's banned rows except those in ``unless``, bool[n]; None if there are none."""
         total: BoolArray | None = None
         for domains, pods in self._by_domains.items():
             banned = pods > 0
@@ -317,7 +317,7 @@ def _compile(terms: PodTerms, namespaces: Namespaces) -> Incoming:
 
 
 def _selector(terms: Sequence[AffinityTerm], namespaces: Namespaces) -> PodSelector:
-    """Pods that all ``terms`` mean; terminating ones count."""
+    """Return a selector for pods that match all ``terms``, including terminating ones."""
     common: frozenset[str] | None = None
     for term in terms:
         selected = term.selected_namespaces(namespaces)
@@ -327,7 +327,7 @@ def _selector(terms: Sequence[AffinityTerm], namespaces: Namespaces) -> PodSelec
 
 
 def _in_a_domain(column: TermColumn, nodes: NodeView) -> bool:
-    """Whether a pod with the term is on a node that has the term's topology key."""
+    """Return whether a pod with the term is on a node that has the term's topology key."""
     domains = nodes.domains(column.term.topology_key)
     return bool(column.total > nodes.terms_per_domain(column, domains)[0])
 
@@ -343,7 +343,7 @@ def _add(points: dict[str, Int64Array], key: str, weight: int, counts: Int64Arra
 
 
 def after_pod_change(pod: PodView, old: Pod | None, new: Pod | None) -> bool:
-    """A pod came that is wanted near, or one went, or changed its labels, that kept this one away."""
+    """Return whether a pod matching the affinity appeared, or a conflicting one was deleted or relabelled."""
     if any(other is not None and not other.spec.node_name for other in (old, new)):
         return False
     terms = terms_of(pod)
@@ -356,7 +356,7 @@ def after_pod_change(pod: PodView, old: Pod | None, new: Pod | None) -> bool:
 
 
 def after_node_change(pod: PodView, old: Node | None, new: Node) -> bool:
-    """A node came, or is in another domain of the pod's terms now."""
+    """Return whether a node was added or moved to another domain of the pod's terms."""
     terms = terms_of(pod)
     keys = {term.topology_key for term in (*terms.required, *terms.required_anti)}
     if not keys or old is None:
@@ -365,12 +365,12 @@ def after_node_change(pod: PodView, old: Node | None, new: Node) -> bool:
 
 
 def _wanted(terms: tuple[AffinityTerm, ...], other: Pod) -> bool:
-    """One pod has to match all terms of an affinity."""
+    """Return whether one pod matches all affinity terms."""
     return bool(terms) and all(_means(term, other) for term in terms)
 
 
 def _means(term: AffinityTerm, other: Pod | PodView) -> bool:
-    """Whether a term means the pod; a selector of namespaces is taken to select its namespace."""
+    """Return whether a term matches the pod, assuming that any namespace selector matches."""
     if other.namespace not in term.namespaces and term.namespace_selector is None:
         return False
     return term.matcher.matches(other.labels if isinstance(other, PodView) else other.metadata.labels)

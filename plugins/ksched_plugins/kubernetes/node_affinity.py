@@ -70,17 +70,17 @@ class NodeAffinity:
         self._added_preferred = added.preferred_during_scheduling_ignored_during_execution if added else ()
 
     def signature(self, pod: PodView) -> Hashable:
-        """nodeSelector and node affinity, written canonically."""
+        """Return nodeSelector and node affinity, written canonically."""
         rules = _rules(pod)
         affinity = json.dumps(rules.to_dict(), sort_keys=True) if rules else ""
         return (tuple(sorted(pod.spec.node_selector.items())), affinity)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Nodes that come or change: those that match now help."""
+        """Retry when an added or updated node matches the pod."""
         return (EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE), self._matches_now),)
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | PreFilterResult | None:
-        """Skips pods without rules; terms on metadata.name narrow the nodes before any is looked at."""
+        """Skip pods without rules; terms on metadata.name narrow the nodes before any is looked at."""
         required = _required(pod)
         if required is None and self._added_required is None and not pod.spec.node_selector:
             return Status.skip()
@@ -92,7 +92,7 @@ class NodeAffinity:
         return PreFilterResult(node_names=names)
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """A node that fails the profile's rules is reported with that reason alone. Unresolvable."""
+        """Reject non-matching nodes as unresolvable; a failure of the profile's rules is reported alone."""
         rejects = []
         enforced = np.ones(len(nodes), dtype=np.bool_)
         if self._added_required is not None:
@@ -106,7 +106,7 @@ class NodeAffinity:
         return rejects
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The labels that are missing or differ: of nodeSelector all, of alternative terms each one's."""
+        """Report the missing or differing labels for nodeSelector and for each alternative term."""
         labels, name = node.objects[0].metadata.labels, str(node.names[0])
         said = [
             f"nodeSelector: the node needs label {key}={value}, {has(key, labels)}"
@@ -121,11 +121,11 @@ class NodeAffinity:
         return said
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:
-        """Skips where neither the pod nor the profile prefers anything."""
+        """Skip where neither the pod nor the profile prefers anything."""
         return None if self._preferred(pod) else Status.skip()
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]: sum of the weights of the matching terms."""
+        """Sum the weights of the matching terms, int64[n]."""
         points = np.zeros(len(nodes), dtype=np.int64)
         for term in self._preferred(pod):
             if term.weight and term.preference is not None:
@@ -133,7 +133,7 @@ class NodeAffinity:
         return points
 
     def _matches_now(self, pod: PodView, old: Node | None, new: Node) -> bool:
-        """The node matches and did not before (upstream: isSchedulableAfterNodeChange)."""
+        """Return whether the node has started to match (upstream: isSchedulableAfterNodeChange)."""
         return self._matches(pod, new) and (old is None or not self._matches(pod, old))
 
     def _matches(self, pod: PodView, node: Node) -> bool:

@@ -26,30 +26,29 @@ class NodeDeclaredFeatures:
     node_local = True
 
     def signature(self, pod: PodView) -> Hashable:
-        """The features it needs."""
         return needed_features(pod)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Nodes that come or change and have what the pod needs."""
+        """Retry when an added or updated node matches the pod."""
         return (EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE), _declares_all),)
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Nearly every pod needs none."""
+        """Skip pods that need no feature."""
         return None if needed_features(pod) else Status.skip()
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """Looks at ``status.declaredFeatures``."""
+        """Check ``status.declaredFeatures``."""
         lacking = [not _declares_all(pod, None, node) for node in nodes.objects]
         return [Reject(np.array(lacking, dtype=np.bool_), REASON, resolvable=False)]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The features that the node does not declare."""
+        """Report the features that the node does not declare."""
         missing = sorted(needed_features(pod) - set(node.objects[0].status.declared_features))
         return [f"{feature} in the node's status.declaredFeatures: a newer kubelet" for feature in missing]
 
 
 def needed_features(pod: PodView) -> frozenset[str]:
-    """What a node must declare to run the pod."""
+    """Return the features that a node must declare to run the pod."""
     spec = pod.spec
     needed = set()
     containers = (*spec.init_containers, *spec.containers)

@@ -21,19 +21,16 @@ class NodeName:
     node_local = True
 
     def signature(self, pod: PodView) -> str | None:
-        """The requested node name alone decides."""
         return pod.spec.node_name
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Nodes that come or change."""
         return (EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE)),)
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject] | None:
-        """Unresolvable: no eviction changes a node's name."""
+        """Reject all other nodes as unresolvable."""
         if not pod.spec.node_name:
             return None
         return [Reject(nodes.names != pod.spec.node_name, REASON, resolvable=False)]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The name it has."""
         return [f"the pod's spec.nodeName is {pod.spec.node_name}"]

@@ -29,26 +29,25 @@ class NodePorts:
         self._with_sidecars = features.sidecar_host_ports
 
     def signature(self, pod: PodView) -> Hashable:
-        """The wanted host ports alone decide."""
         return self._ports(pod)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Pods that leave, if they held one of the ports; nodes that come or change."""
+        """Retry when a pod releases one of the ports, or a node is added or updated."""
         return (
             EventToRegister(ClusterEvent(POD, Action.DELETE), self._held_a_port),
             EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE)),
         )
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Nothing to do for a pod without host ports."""
+        """Skip a pod without host ports."""
         return None if self._ports(pod) else Status.skip()
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray]:
-        """Taken ports are resolvable."""
+        """Reject nodes with a port conflict; resolvable by preemption."""
         return {REASON: nodes.port_conflicts(self._ports(pod))}
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The ports that are taken, and by which pods."""
+        """Report the ports that are taken, and by which pods."""
         said = []
         for port in self._ports(pod):
             if node.port_conflicts([port])[0]:
@@ -63,7 +62,7 @@ class NodePorts:
         return (*pod.host_ports, *pod.info.sidecar_ports) if self._with_sidecars else pod.host_ports
 
     def _held_a_port(self, pod: PodView, old: Pod, new: None) -> bool:
-        """The pod that left was on a node and held a port this one wants (upstream: isSchedulableAfterPodDeleted)."""
+        """Return whether the deleted pod held a requested port on a node (upstream: isSchedulableAfterPodDeleted)."""
         if not old.spec.node_name:
             return False
         held = self._ports(PodView(old))

@@ -52,16 +52,15 @@ class NodeResourcesBalancedAllocation:
         self._scores_improvement = features.balance_improvement
 
     def signature(self, pod: PodView) -> Hashable:
-        """The request vector."""
         return tuple(sorted(pod.requests.items()))
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:
-        """Since v1.33 nothing to do for a pod that requests none of the resources."""
+        """Skip pods that request none of the resources, since v1.33."""
         wanted = any(pod.request(resource.name) for resource in self._resources)
         return Status.skip() if self._skips_best_effort and not wanted else None
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n] in 0..100; resources a node has none of do not count."""
+        """Score 0..100, ignoring resources that a node lacks, int64[n]."""
         share: PodShare | None = cycle.state.get(("Score", self.name))
         if share is None:
             share = cycle.state["Score", self.name] = pod_share(self._resources, pod, with_defaults=False)
@@ -82,7 +81,7 @@ class NodeResourcesBalancedAllocation:
 
 
 def _halved(values: Int64Array) -> Int64Array:
-    """Half of ``values``, truncated toward zero as Go divides."""
+    """Halve ``values``, truncating toward zero as Go does."""
     return np.where(values < 0, -(-values // 2), values // 2)
 
 
@@ -93,13 +92,13 @@ def _balance(requested: Int64Array, allocatable: Int64Array, present: BoolArray 
 
 
 def _half_difference(fractions: FloatArray, present: BoolArray | None) -> FloatArray:
-    """Of two resources the deviation is half their difference; of one it is nothing."""
+    """Return the deviation of two resources, which is half their difference; 0 for one."""
     deviation: FloatArray = np.abs((fractions[0] - fractions[1]) / 2)
     return deviation if present is None else np.where(present[0] & present[1], deviation, 0.0)
 
 
 def _deviation(fractions: FloatArray, present: BoolArray | None) -> FloatArray:
-    """Population standard deviation, float64[n], over the resources each node has; summed in order, as upstream."""
+    """Return the population standard deviation over each node's resources, float64[n]; summed in upstream's order."""
     if present is None:
         present = np.ones(fractions.shape, dtype=np.bool_)
     zeros = np.zeros(fractions.shape[1])

@@ -1,4 +1,4 @@
-"""NodeResourcesFit: is there room for the pod's requests, and which node with room is to be preferred.
+"""NodeResourcesFit: filter and score nodes by the pod's resource requests.
 
 Upstream: pkg/scheduler/framework/plugins/noderesources/fit.go, least_allocated.go, most_allocated.go and
 requested_to_capacity_ratio.go. All arithmetic is int64 and truncates where upstream's does.
@@ -62,7 +62,7 @@ class RequestedToCapacityRatioParam(PluginArgs):
 
 
 class ScoringStrategy(PluginArgs):
-    """How the resources of a node become its score, by ``type``. Empty ``resources`` means cpu and memory."""
+    """The scoring strategy, selected by ``type``. Empty ``resources`` means cpu and memory."""
 
     type: Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"] = "LeastAllocated"
     resources: tuple[ResourceSpec, ...] = _CPU_AND_MEMORY
@@ -97,7 +97,7 @@ class NodeResourcesFitArgs(PluginArgs):
 
 
 class Needs(NamedTuple):
-    """What has to be free for a pod: ``amounts`` int64[k, 1] of the ``resources``, and what is said where it is not.
+    """A pod's required ``amounts`` int64[k, 1] of ``resources``, with the rejection reasons.
 
     ``extended``: the places of those resources that devices may serve instead.
     """
@@ -130,12 +130,11 @@ class NodeResourcesFit:
             self._points = _least_points if strategy.type == "LeastAllocated" else _most_points
 
     def signature(self, pod: PodView) -> Hashable:
-        """The request vector."""
         nonzero = pod.nonzero_requests
         return (tuple(sorted(pod.requests.items())), nonzero[CPU], nonzero[MEMORY])
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Pods that leave a node, smaller requests of the pod; nodes that come or change and are large enough."""
+        """Retry when a pod leaves a node, the requests shrink, or a large enough node is added or updated."""
         return (
             EventToRegister(ClusterEvent(TARGET_POD, Action.UPDATE_POD_SCALE_DOWN)),
             EventToRegister(ClusterEvent(POD, Action.DELETE), _left_a_node),
@@ -143,7 +142,7 @@ class NodeResourcesFit:
         )
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Rejections:
-        """A zero request always fits, even on an overcommitted node; a pod slot is always needed.
+        """Reject nodes without a pod slot or enough resources. A zero request fits even when overcommitted.
 
         Since v1.34 preemption is not tried on a node that would be too small when empty.
         """
@@ -165,13 +164,13 @@ class NodeResourcesFit:
         return Rejections(needs.reasons, short)
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """Per resource that is short: how much is missing, and where the rest is."""
+        """Report the shortfall and current use of each insufficient resource."""
         needs = [(PODS, 1), *((resource, wanted) for resource, wanted, _ in self._checked(pod))]
         short = [(resource, wanted) for resource, wanted in needs if node.free(resource)[0] < wanted]
         return [_shortage(resource, wanted, node) + _parts(resource, wanted, pod) for resource, wanted in short]
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n] in 0..100: mean of the resources' points by weight; resources a node lacks do not count."""
+        """Return the weighted mean of the resource scores in 0..100, int64[n]; resources that a node lacks are ignored."""
         share: PodShare | None = cycle.state.get(("Score", self.name))
         if share is None:
             share = cycle.state["Score", self.name] = pod_share(self._resources, pod, with_defaults=True)
@@ -202,7 +201,7 @@ class NodeResourcesFit:
         return Needs(resources, np.array(amounts, dtype=np.int64)[:, np.newaxis], reasons, extended)
 
     def _checked(self, pod: PodView) -> Iterator[tuple[str, int, str]]:
-        """(resource, amount, reason) of everything the pod needs."""
+        """Return (resource, amount, reason) for each requirement."""
         requests = pod.requests
         for resource in (*NATIVE_RESOURCES, *sorted(requests.keys() - _NATIVE)):
             amount = requests.get(resource, 0)
@@ -210,7 +209,7 @@ class NodeResourcesFit:
                 yield resource, amount, f"Insufficient {resource}"
 
     def _fits_when_empty(self, pod: PodView, old: Node | None, new: Node) -> bool:
-        """The node could hold the pod if nothing else ran there (upstream: isSchedulableAfterNodeChange)."""
+        """Return whether the pod would fit on the empty node (upstream: isSchedulableAfterNodeChange)."""
         allocatable = new.status.allocatable
         needs = [(PODS, 1), *((resource, wanted) for resource, wanted, _ in self._checked(pod))]
         if self._devices_serve:
@@ -240,7 +239,7 @@ def _shortage(resource: str, wanted: int, node: NodeView) -> str:
 
 
 def _parts(resource: str, wanted: int, pod: PodView) -> str:
-    """What makes the request larger than the sum of the containers."""
+    """Describe why the request exceeds the sum of the containers."""
     spec = pod.spec
     overhead = amount(resource, spec.overhead[resource]) if resource in spec.overhead else 0
     sidecars = _sum(resource, (container for container in spec.init_containers if is_sidecar(container)))
@@ -259,33 +258,33 @@ def _sum(resource: str, containers: Iterable[Container]) -> int:
 
 
 def _left_a_node(pod: PodView, old: Pod, new: None) -> bool:
-    """Only a pod that was on a node leaves room (upstream: isSchedulableAfterPodChange)."""
+    """Return whether the deleted pod was on a node (upstream: isSchedulableAfterPodChange)."""
     return bool(old.spec.node_name)
 
 
 def _least_points(allocatable: Int64Array, requested: Int64Array) -> Int64Array:
-    """The free share in percent; 0 where more is requested than there is."""
+    """Return the free share in percent; 0 where more is requested than there is."""
     return percent(np.maximum(allocatable - requested, 0), allocatable)
 
 
 def _most_points(allocatable: Int64Array, requested: Int64Array) -> Int64Array:
-    """The requested share in percent, at most 100."""
+    """Return the requested share in percent, at most 100."""
     return percent(np.minimum(requested, allocatable), allocatable)
 
 
 def _curve_points(table: Int64Array, allocatable: Int64Array, requested: Int64Array) -> Int64Array:
-    """The curve's value at the utilisation; more requested than there is counts as fully used."""
+    """Evaluate the curve at the utilisation, capped at 100 percent."""
     points: Int64Array = table[_most_points(allocatable, requested)]
     return points
 
 
 def curve_table(shape: tuple[ShapePoint, ...]) -> Int64Array:
-    """The curve's value at every utilisation from 0 to 100 percent, int64[101]."""
+    """Return the curve's value at every utilisation from 0 to 100 percent, int64[101]."""
     return np.array([_curve(shape, utilization) for utilization in range(101)], dtype=np.int64)
 
 
 def _curve(shape: tuple[ShapePoint, ...], utilization: int) -> int:
-    """Linear between the corners, flat beyond them; 0..100."""
+    """Interpolate linearly between the points and flat beyond them, in 0..100."""
     before = shape[0]
     for corner in shape:
         if utilization <= corner.utilization:

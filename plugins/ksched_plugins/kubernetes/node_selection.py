@@ -1,4 +1,4 @@
-"""Node selectors over a node view: which rows match.
+"""Vectorized matching of node selectors.
 
 Upstream: staging/src/k8s.io/component-helpers/scheduling/corev1/nodeaffinity/nodeaffinity.go. Requirements on labels
 are evaluated once per distinct label value, not per node.
@@ -20,7 +20,7 @@ from ksched.tables.arrays import BoolArray
 
 
 def selected_by(spec: PodSpec, nodes: NodeView) -> BoolArray:
-    """bool[n]: the pod's nodeSelector and its required node affinity match."""
+    """Return the nodes that match the pod's nodeSelector and required node affinity, bool[n]."""
     matching = labels_match(spec.node_selector, nodes)
     rules = spec.affinity.node_affinity if spec.affinity else None
     required = rules.required_during_scheduling_ignored_during_execution if rules else None
@@ -28,7 +28,7 @@ def selected_by(spec: PodSpec, nodes: NodeView) -> BoolArray:
 
 
 def labels_match(selector: Mapping[str, str], nodes: NodeView) -> BoolArray:
-    """bool[n]: the node has every label of ``selector`` (a pod's nodeSelector). Empty matches all."""
+    """Return the nodes with every label of a nodeSelector, bool[n]; an empty one matches all."""
     matching = np.ones(len(nodes), dtype=np.bool_)
     for key, wanted in selector.items():
         matching &= nodes.per_label(key, partial(eq, wanted), np.bool_)
@@ -36,7 +36,7 @@ def labels_match(selector: Mapping[str, str], nodes: NodeView) -> BoolArray:
 
 
 def selector_matches(selector: NodeSelector, nodes: NodeView) -> BoolArray:
-    """bool[n]: any term matches; a selector without terms matches nothing."""
+    """Return the nodes that match any term, bool[n]; none if there are no terms."""
     matching = np.zeros(len(nodes), dtype=np.bool_)
     for term in selector.node_selector_terms:
         matching |= term_matches(term, nodes)
@@ -44,7 +44,7 @@ def selector_matches(selector: NodeSelector, nodes: NodeView) -> BoolArray:
 
 
 def term_matches(term: NodeSelectorTerm, nodes: NodeView) -> BoolArray:
-    """bool[n]: every requirement of the term matches; an empty term matches nothing."""
+    """Return the nodes that match every requirement, bool[n]; none for an empty term."""
     if not term.match_expressions and not term.match_fields:
         return np.zeros(len(nodes), dtype=np.bool_)
     matching = np.ones(len(nodes), dtype=np.bool_)
@@ -56,7 +56,7 @@ def term_matches(term: NodeSelectorTerm, nodes: NodeView) -> BoolArray:
 
 
 def unmatched(term: NodeSelectorTerm, labels: Mapping[str, str], node_name: str) -> str:
-    """What of a term a node does not match, in words."""
+    """Describe the requirements of a term that a node fails."""
     wanted = [
         f"label {_shown(r)} ({has(r.key or '', labels)})"
         for r in term.match_expressions
@@ -67,12 +67,12 @@ def unmatched(term: NodeSelectorTerm, labels: Mapping[str, str], node_name: str)
 
 
 def wording(term: NodeSelectorTerm) -> str:
-    """A term in words: ``zone In [a, b] and disk Exists``."""
+    """Format a term as ``zone In [a, b] and disk Exists``."""
     return " and ".join(_shown(requirement) for requirement in (*term.match_expressions, *term.match_fields))
 
 
 def has(key: str, labels: Mapping[str, str]) -> str:
-    """What a node has of a label, in words."""
+    """Describe a node's value for a label."""
     if key in labels:
         return f"it has {key}={labels[key]}"
     close = nearest(key, labels)
@@ -85,7 +85,7 @@ def _shown(requirement: NodeSelectorRequirement) -> str:
 
 
 def named_nodes(terms: Sequence[NodeSelectorTerm]) -> frozenset[str] | None:
-    """The only nodes that can match because every term asks for nodes by name; None where one does not.
+    """Return the only nodes that can match because every term asks for nodes by name; None where one does not.
 
     May name nodes that do not exist, and is empty where the terms contradict themselves.
     """

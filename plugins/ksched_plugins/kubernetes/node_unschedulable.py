@@ -25,11 +25,10 @@ class NodeUnschedulable:
     node_local = True
 
     def signature(self, pod: PodView) -> bool:
-        """Whether the pod tolerates the cordon taint."""
         return any(tolerates(toleration, CORDON) for toleration in pod.tolerations)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Nodes that come or change: uncordoned ones help. So does a toleration of the cordon."""
+        """Retry when an uncordoned node is added or updated, or the pod tolerates the cordon."""
         return (
             EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE), _uncordoned),
             EventToRegister(
@@ -38,16 +37,15 @@ class NodeUnschedulable:
         )
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject] | None:
-        """Unresolvable: no eviction uncordons a node."""
+        """Reject cordoned nodes as unresolvable."""
         if self.signature(pod):
             return None
         return [Reject(nodes.unschedulable, REASON, resolvable=False)]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The node, or the pod."""
         return [f"the node is cordoned: uncordon it, or give the pod a toleration of {CORDON.key}:{CORDON.effect}"]
 
 
 def _uncordoned(pod: PodView, old: Node | None, new: Node) -> bool:
-    """The node takes pods and did not before (upstream: isSchedulableAfterNodeChange)."""
+    """Return whether the node has become schedulable (upstream: isSchedulableAfterNodeChange)."""
     return not new.spec.unschedulable and (old is None or bool(old.spec.unschedulable))

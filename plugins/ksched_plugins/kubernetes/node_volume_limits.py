@@ -51,22 +51,22 @@ class NodeVolumeLimits:
         self._csi_nodes = CSINodeColumns()
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without claims and without in-tree disks that have a CSI driver."""
+        """Skip pods without claims and without in-tree disks that have a CSI driver."""
         return all(use.source in self._without_driver for use in pod.volume_uses) if pod.info.volumes else True
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """CSINodes that appear, pods that give their volumes back, and volumes that are detached."""
+        """Retry when a CSINode is added, a pod releases its volumes or a volume is detached."""
         events = [ClusterEvent(CSI_NODE, Action.ADD), ClusterEvent(POD, Action.DELETE)]
         if self._counts_attachments:
             events.append(ClusterEvent(VOLUME_ATTACHMENT, Action.DELETE))
         return [EventToRegister(event) for event in events]
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Nothing to do for a pod without such volumes."""
+        """Skip a pod without such volumes."""
         return Status.skip() if self.skips("preFilter", pod) else None
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray] | list[Reject] | None:
-        """Nodes with a CSINode count in-tree disks of the pod, the others do not."""
+        """Reject nodes over their limit, counting in-tree disks only on nodes with a CSINode."""
         wrong = missing_claim(cycle.objects, pod)
         if wrong is not None:
             return [Reject(np.ones(len(nodes), dtype=np.bool_), wrong, resolvable=False)]
@@ -82,7 +82,7 @@ class NodeVolumeLimits:
         return {REASON: nodes.of_rows(exceeded)}
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """Per driver how many volumes too many there would be."""
+        """Report the excess volumes per driver."""
         cluster, row = cycle.cluster, int(node.rows[0])
         self._csi_nodes.refresh(cluster, cycle.objects)
         new = _new(pod, cycle.objects, self._csi_nodes.of(row))
@@ -94,7 +94,7 @@ class NodeVolumeLimits:
     def _excess(
         self, new: Sequence[Attached], cycle: Cycle, cluster: NodeView
     ) -> Iterator[tuple[str, Int64Array, Int64Array]]:
-        """Per driver of the ``new`` volumes and node of the cluster: how many there would be, and how many may be.
+        """Return each node's resulting count and limit per driver of the ``new`` volumes.
 
         Both int64[n]. Nodes without a limit may have any number, and so may those to which the pod brings no new one.
         """
@@ -112,7 +112,7 @@ class NodeVolumeLimits:
             yield driver, total, np.where(free, _ANY_NUMBER, limit)
 
     def _unused(self, driver: str, objects: Listers, cluster: NodeView) -> Int64Array:
-        """Volumes of ``driver`` still attached to a node where no pod uses them, int64[n]."""
+        """Count the volumes of ``driver`` that are attached but unused, int64[n]."""
         found = set()
         for attachment in objects.having(VolumeAttachment, _attacher, driver):
             row = cluster.row_of(attachment.spec.node_name or "")
@@ -133,7 +133,7 @@ class NodeVolumeLimits:
 
 
 def _attacher(attachment: VolumeAttachment) -> str | None:
-    """The index of attachments by driver."""
+    """Index attachments by driver."""
     return attachment.spec.attacher
 
 
@@ -142,13 +142,13 @@ _ANY_NUMBER = np.iinfo(np.int64).max
 
 
 def _new(pod: PodView, objects: Listers, node: CSINode | None) -> list[Attached]:
-    """The pod's volumes as they count on a node with this CSINode."""
+    """Resolve the pod's volumes for a node with this CSINode."""
     found = (resolve(use, objects, node) for use in pod.volume_uses)
     return sorted({volume for volume in found if volume is not None})
 
 
 def resolve(use: VolumeUse, objects: Listers, node: CSINode | None) -> Attached | None:
-    """The (driver, volume) a use counts as on a node with this CSINode."""
+    """Return the (driver, volume) a use counts as on a node with this CSINode."""
     if use.source != CLAIM:
         return _in_tree(use, None, node)
     assert isinstance(use.identity, tuple)
@@ -178,7 +178,7 @@ def _in_tree(disk: VolumeUse, volume: PersistentVolume | None, node: CSINode | N
 def _by_class(
     key: tuple[str, str], claim: PersistentVolumeClaim, objects: Listers, node: CSINode | None
 ) -> Attached | None:
-    """A claim whose volume is not known counts as a volume of its own for the driver that would make it."""
+    """Count a claim without a known volume as one volume of its provisioner."""
     found = storage_class(objects, claim)
     provisioner = found.provisioner if found is not None else None
     if not provisioner:
@@ -192,7 +192,7 @@ def _by_class(
 
 
 def limit_key(driver: str) -> str:
-    """The resource under which nodes declared a driver's limit before there were CSINodes (GetCSIAttachLimitKey)."""
+    """Return the legacy resource name for a driver's attach limit (upstream: GetCSIAttachLimitKey)."""
     if len(LIMIT_PREFIX) + len(driver) < _RESOURCE_NAME_LIMIT:
         return LIMIT_PREFIX + driver
     digest = hashlib.sha1(driver.encode(), usedforsecurity=False).hexdigest()

@@ -84,7 +84,7 @@ class PodTopologySpreadArgs(PluginArgs):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Part:
-    """What one constraint makes of the nodes: follows from the Node objects and the pod's spec alone.
+    """One constraint's view of the nodes, derived from the Node objects and the pod's spec alone.
 
     ``domains``: all nodes. ``eligible``: nodes that take part are in a domain, others in none. ``inhabited``: ids of
     domains with a node that takes part.
@@ -109,19 +109,19 @@ class Layout:
 
 @dataclass(slots=True, eq=False)
 class HardState:
-    """What Filter needs: the constraints and, per constraint and domain, what AddPod and RemovePod changed."""
+    """Filter state: the constraints, and the AddPod and RemovePod corrections per constraint and domain."""
 
     constraints: Constraints
     changes: list[dict[int, int]] = field(default_factory=list)
 
     def clone(self) -> HardState:
-        """A copy for one what-if."""
+        """Return a copy for one simulation."""
         return HardState(self.constraints, [dict(change) for change in self.changes])
 
 
 @dataclass(slots=True, eq=False)
 class SoftState:
-    """What Score and its normalisation need. ``scored`` bool[n] over the feasible nodes; None: all."""
+    """Score state. ``scored`` bool[n] over the feasible nodes; None: all."""
 
     constraints: Constraints
     layout: Layout
@@ -144,17 +144,17 @@ class PodTopologySpread:
         self._layouts: OrderedDict[Constraints, Layout] = OrderedDict()
 
     def sign_pod(self, pod: PodView) -> Hashable | None:
-        """Pods without constraints of their own; upstream compares no others."""
+        """Sign only pods without constraints of their own, as upstream does."""
         return None if pod.spec.topology_spread_constraints else ()
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods that have no constraint of the kind the point is about, and get none by default."""
+        """Skip pods without explicit or default constraints for this extension point."""
         own = pod.spec.topology_spread_constraints
         actions = {constraint.when_unsatisfiable for constraint in own} if own else self._default_actions
         return (HARD if point == "preFilter" else SOFT) not in actions
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Pods that come, go or change their labels, nodes that come, go or change theirs; new tolerations."""
+        """Retry when pods or nodes are added, deleted or relabelled, or tolerations are added."""
         node_actions = Action.ADD | Action.DELETE | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_TAINT
         pod_actions = Action.ADD | Action.DELETE | Action.UPDATE_POD_LABEL | Action.UPDATE_POD_TOLERATION
         return (
@@ -165,7 +165,7 @@ class PodTopologySpread:
     # -- filter ---------------------------------------------------------------------------------------------
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Skips pods without a hard constraint."""
+        """Skip pods without a hard constraint."""
         constraints = self._constraints(cycle, pod, HARD)
         if constraints is None:
             return Status.skip()
@@ -173,11 +173,11 @@ class PodTopologySpread:
         return None
 
     def add_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> None:
-        """See :meth:`remove_pod`."""
+        """Correct the table's counts for a terminating pod."""
         self._changed(cycle, pod, other, node_name, 1)
 
     def remove_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> None:
-        """The counts follow the table, but terminating pods need a correction.
+        """Correct the table's counts for a terminating pod.
 
         kube-scheduler does not count them, yet takes them off the count when preemption removes them in a what-if.
         """
@@ -195,7 +195,7 @@ class PodTopologySpread:
                 change[domain] = change.get(domain, 0) + amount
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """The first constraint a node fails is reported: a missing label (unresolvable) or too much skew."""
+        """Report each node's first failed constraint: a missing label (unresolvable) or excess skew."""
         state: HardState = cycle.state["PreFilter", self.name]
         layout = self._layout(state.constraints, pod, cycle)
         missing: BoolArray | None = None
@@ -217,7 +217,7 @@ class PodTopologySpread:
         return rejects
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """Every constraint the node fails: the label it lacks, or how many pods too many its domain has."""
+        """Report the missing label or excess pods for every failed constraint."""
         state: HardState = cycle.state["PreFilter", self.name]
         layout, row, said = self._layout(state.constraints, pod, cycle), int(node.rows[0]), []
         for constraint, part, change in zip(state.constraints.each, layout.parts, state.changes, strict=True):
@@ -232,7 +232,7 @@ class PodTopologySpread:
     # -- score ----------------------------------------------------------------------------------------------
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:
-        """Weighs each constraint by the number of its domains among the feasible nodes."""
+        """Weigh each constraint by the number of its domains among the feasible nodes."""
         constraints = self._constraints(cycle, pod, SOFT)
         if constraints is None:
             return Status.skip()
@@ -248,7 +248,7 @@ class PodTopologySpread:
         return None
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]: weighted number of matching pods in the node's domains, rounded; 0 for nodes that lack a key."""
+        """Return the rounded, weighted count of matching pods in a node's domains, int64[n]; 0 if it lacks a key."""
         state: SoftState = cycle.state["PreScore", self.name]
         total: FloatArray | None = None
         for constraint, part, weight in zip(state.constraints.each, state.layout.parts, state.weights, strict=True):
@@ -260,7 +260,7 @@ class PodTopologySpread:
         return rounded if state.scored is None else np.where(state.scored, rounded, 0)
 
     def normalize_score(self, cycle: Cycle, pod: PodView, scores: AnyArray) -> AnyArray:
-        """Fewest matching pods best: ``100 * (max + min - s) / max`` in integers; 0 for nodes that lack a key."""
+        """Favour few matching pods: ``100 * (max + min - s) / max`` in integers; 0 for nodes that lack a key."""
         scored = cycle.state["PreScore", self.name].scored
         counted = scores if scored is None else scores[scored]
         if not len(counted):
@@ -275,7 +275,7 @@ class PodTopologySpread:
     # -- constraints ----------------------------------------------------------------------------------------
 
     def _constraints(self, cycle: Cycle, pod: PodView, action: str) -> Constraints | None:
-        """The pod's constraints of one kind, None if it has none; equal ones of different pods are one object."""
+        """Return the pod's constraints of one kind, None if it has none; equal ones of different pods are one object."""
         own = pod.spec.topology_spread_constraints
         key: Hashable
         if own:
@@ -312,7 +312,7 @@ class PodTopologySpread:
     # -- nodes ----------------------------------------------------------------------------------------------
 
     def _layout(self, constraints: Constraints, pod: PodView, cycle: Cycle) -> Layout:
-        """Kept until some Node changes."""
+        """Return the layout, cached until a Node changes."""
         cluster = cycle.cluster
         token = cluster.domains(constraints.each[0].key)
         found = self._layouts.get(constraints)
@@ -356,12 +356,12 @@ def _part(domains: Domains, taking_part: BoolArray) -> Part:
 
 
 def _tolerated(pod: PodView, nodes: NodeView) -> BoolArray:
-    """bool[n]: no taint keeps the pod away."""
+    """Return the nodes whose scheduling taints the pod tolerates, bool[n]."""
     return nodes.per_taints(lambda t: find_untolerated(t, pod.tolerations, _HARD_EFFECTS) is None, np.bool_)
 
 
 def _too_many(constraint: Constraint, part: Part, change: dict[int, int], nodes: NodeView) -> BoolArray | None:
-    """bool[size] of the domains where one more pod would be too many; None where no domain is."""
+    """Return the domains where one more pod exceeds maxSkew, bool[size]; None if there are none."""
     if not part.count:
         return None
     pods = _pods(constraint, part, nodes)
@@ -377,7 +377,7 @@ def _too_many(constraint: Constraint, part: Part, change: dict[int, int], nodes:
 
 
 def _skew(constraint: Constraint, part: Part, domain: int, pod: PodView, node: NodeView, cluster: NodeView) -> str:
-    """Which domain has too many pods, which has the fewest, and the setting because of which that one counts."""
+    """Describe the overfull domain, the emptiest one and the setting that makes the latter eligible."""
     pods, key = _pods(constraint, part, node), constraint.key
     here = f"{key}={node.label(key)[0]} has {pods[domain]} matching pod(s)"
     if part.count < constraint.min_domains:
@@ -403,7 +403,7 @@ def _skew(constraint: Constraint, part: Part, domain: int, pod: PodView, node: N
 
 
 def _pods(constraint: Constraint, part: Part, nodes: NodeView) -> Int64Array:
-    """Matching pods per domain on the nodes that take part."""
+    """Count the matching pods per domain on eligible nodes."""
     if constraint.counted is None:
         return np.zeros(part.eligible.size, dtype=np.int64)
     return nodes.pods_per_domain(constraint.counted, part.eligible)
@@ -414,7 +414,7 @@ def _also(so_far: BoolArray | None, more: BoolArray) -> BoolArray:
 
 
 def _domains_among(constraint: Constraint, part: Part, nodes: NodeView, scored: BoolArray | None) -> int:
-    """Number of domains the feasible nodes that are scored are in; hosts are counted, not compared."""
+    """Count the domains of the scored feasible nodes; hostnames are assumed distinct."""
     if constraint.key == HOSTNAME_LABEL:
         return len(nodes) if scored is None else int(scored.sum())
     ids = nodes.of_rows(part.domains.ids)
@@ -428,7 +428,7 @@ def _domains_among(constraint: Constraint, part: Part, nodes: NodeView, scored: 
 
 
 def _points(constraint: Constraint, part: Part, weight: float, nodes: NodeView) -> FloatArray:
-    """float64[n]: ``matching pods x weight + maxSkew - 1``; 0 for nodes that lack the key."""
+    """Return ``matching pods x weight + maxSkew - 1``, float64[n]; 0 for nodes that lack the key."""
     ids = nodes.of_rows(part.domains.ids)
     if constraint.key == HOSTNAME_LABEL:
         points: FloatArray = np.zeros(len(nodes), dtype=np.float64)

@@ -1,4 +1,4 @@
-"""Pods as messages name them."""
+"""Formatting of pod lists for messages."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _NAMED = 3
 
 
 def first(pods: Iterable[PodView]) -> str:
-    """``default/a, default/b``; of many the first three, and how many more."""
+    """Format up to three pods as ``default/a, default/b``, followed by the number of others."""
     keys = [pod.key for pod in pods]
     more = len(keys) - _NAMED
     return ", ".join(keys[:_NAMED]) + (f" and {more} more" if more > 0 else "")

@@ -15,5 +15,5 @@ class PrioritySort:
     node_local = True
 
     def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, int]:
-        """Smaller keys leave the queue first; ``queued_at`` in nanoseconds."""
+        """Return the sort key, smallest first; ``queued_at`` is in nanoseconds."""
         return (-pod.priority, queued_at)

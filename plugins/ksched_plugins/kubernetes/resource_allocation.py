@@ -1,4 +1,4 @@
-"""What NodeResourcesFit and NodeResourcesBalancedAllocation share: which resources count, and how much of them.
+"""Resource accounting shared by NodeResourcesFit and NodeResourcesBalancedAllocation.
 
 Upstream: pkg/scheduler/framework/plugins/noderesources/resource_allocation.go and
 pkg/apis/core/v1/helper/helpers.go (the classes of resource names).
@@ -40,7 +40,7 @@ class ResourceSpec(PluginArgs):
 
 
 class PodShare(NamedTuple):
-    """What a pod adds to each of the ``names`` that count when it is scored: ``added`` int64[k, 1].
+    """A pod's contribution to the scored resources ``names``: ``added`` int64[k, 1].
 
     ``weights`` int64[k, 1] and their sum ``weight``. ``extended``: not all of them are native.
     """
@@ -53,7 +53,7 @@ class PodShare(NamedTuple):
 
 
 def pod_share(resources: tuple[ResourceSpec, ...], pod: PodView, *, with_defaults: bool) -> PodShare:
-    """The resources that count for ``pod``, in the order of ``resources``.
+    """Return the resources that count for ``pod``, in the order of ``resources``.
 
     ``with_defaults``: cpu and memory count 100m and 200 MiB for containers that request none. An extended resource
     the pod does not request is left out with its weight.
@@ -75,14 +75,14 @@ def pod_share(resources: tuple[ResourceSpec, ...], pod: PodView, *, with_default
 
 
 class Amounts(NamedTuple):
-    """What a node has of each resource that counts, and how much of it is taken, int64[k, n] each."""
+    """The allocatable and requested amounts of the scored resources, int64[k, n] each."""
 
     allocatable: Int64Array
     taken: Int64Array
 
 
 def with_devices(nodes: NodeView, names: tuple[str, ...], allocatable: Int64Array, taken: Int64Array) -> Amounts:
-    """The amounts of ``names`` where devices stand for extended resources that nodes have none of in allocatable."""
+    """Return the amounts of ``names``, counting devices for extended resources absent from allocatable."""
     for place, name in enumerate(names):
         if name in NATIVE_RESOURCES or not nodes.served(name):
             continue
@@ -95,7 +95,7 @@ def with_devices(nodes: NodeView, names: tuple[str, ...], allocatable: Int64Arra
 
 
 def percent(part: Int64Array, whole: Int64Array) -> Int64Array:
-    """``100 * part // whole`` for 0 <= part <= whole and whole >= 1, of any shape.
+    """Return ``100 * part // whole`` for 0 <= part <= whole and whole >= 1, of any shape.
 
     Processors divide doubles several times faster than integers, so many are divided as doubles where that is exact.
     """
@@ -108,7 +108,7 @@ def percent(part: Int64Array, whole: Int64Array) -> Int64Array:
 
 @lru_cache(maxsize=4096)
 def is_scalar(resource: str) -> bool:
-    """Extended resources, hugepages and attachable volumes: the names kube-scheduler counts beside the native ones."""
+    """Return whether the name is an extended resource, hugepages or an attachable volume."""
     return (
         is_extended(resource)
         or resource.startswith(("hugepages-", "attachable-volumes-"))

@@ -1,4 +1,4 @@
-"""Pods of other revisions: during a rollout, selectors of a Deployment's pods mean those of its old ReplicaSets too."""
+"""Pods of other revisions: during a rollout, selectors of a Deployment's pods match those of its old ReplicaSets too."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ksched.tables import PodSelector, PodView
 
 
 def other_revisions(pod: PodView, selector: PodSelector, pods: int, count: Callable[[PodSelector], int]) -> str:
-    """The remedy where some of the ``pods`` that ``selector`` means are of another revision than ``pod``, or ""."""
+    """Return the remedy if ``selector`` matches ``pods`` of another revision than ``pod``, else ""."""
     own = pod.labels.get(TEMPLATE_HASH_LABEL)
     if own is None or any(TEMPLATE_HASH_LABEL in matcher.keys for matcher in selector.matchers):
         return ""

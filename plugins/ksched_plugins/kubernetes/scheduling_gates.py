@@ -19,11 +19,11 @@ class SchedulingGates:
     node_local = True
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without gates."""
+        """Skip pods without gates."""
         return not pod.spec.scheduling_gates
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
-        """Names the gates that are left."""
+        """Name the gates that are left."""
         gates = pod.spec.scheduling_gates
         if not gates:
             return None
@@ -31,5 +31,5 @@ class SchedulingGates:
         return Status.unschedulable(f"waiting for scheduling gates: [{names}]", resolvable=False)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """The removal of the pod's last gate."""
+        """Retry when the pod's last gate is removed."""
         return (EventToRegister(ClusterEvent(TARGET_POD, Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED)),)

@@ -1,4 +1,4 @@
-"""Devices that several claims hold at once: how much of a device's capacity a request takes.
+"""Capacity accounting for devices shared by several claims.
 
 Upstream: staging/src/k8s.io/dynamic-resource-allocation/structured/internal/incubating/consumable_capacity.go, v1.36.
 """
@@ -12,7 +12,7 @@ from ksched.objects.apis.devices import CapacityRequestPolicyRange, CapacityRequ
 
 
 def taken(device: Device, wanted: CapacityRequirements | None) -> dict[str, int] | None:
-    """What a request takes of each capacity of ``device``, in nanos; None if the device cannot give that."""
+    """Return a request's consumption of each capacity of ``device`` in nanos; None if unsatisfiable."""
     requests = wanted.requests if wanted is not None else {}
     if not requests.keys() <= device.capacity.keys():
         return None
@@ -21,17 +21,17 @@ def taken(device: Device, wanted: CapacityRequirements | None) -> dict[str, int]
 
 
 def has_room(device: Device, amounts: Mapping[str, int], consumed: Mapping[str, int]) -> bool:
-    """Whether ``amounts`` are left of the device's capacities when ``consumed`` is gone."""
+    """Return whether ``amounts`` fit in the device's capacities on top of ``consumed``."""
     return all(amounts[name] + consumed.get(name, 0) <= nano(device.capacity[name].value) for name in amounts)
 
 
 def nano(quantity: Quantity | None) -> int:
-    """An amount in nanos, 0 where none is given."""
+    """Return an amount in nanos, 0 where none is given."""
     return quantity.nano if quantity is not None else 0
 
 
 def _amount(wanted: Quantity | None, capacity: DeviceCapacity) -> int:
-    """The request, rounded up to what the policy allows; without a request the policy's default or everything."""
+    """Return the request, rounded up to what the policy allows; without a request the policy's default or everything."""
     policy = capacity.request_policy
     if wanted is None:
         return nano(policy.default if policy is not None and policy.default is not None else capacity.value)

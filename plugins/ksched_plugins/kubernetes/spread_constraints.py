@@ -66,7 +66,7 @@ def compile_constraints(
     pod: PodView,
     selector: LabelSelectorMatcher | None = None,
 ) -> tuple[Constraint, ...]:
-    """The constraints with ``whenUnsatisfiable: action``; ``selector`` replaces theirs (defaults have none)."""
+    """Return the constraints with ``whenUnsatisfiable: action``; ``selector`` replaces theirs (defaults have none)."""
     return tuple(_compiled(constraints, action, pod, selector))
 
 
@@ -92,13 +92,13 @@ def _compiled(
 
 
 def selector_of(constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> LabelSelectorMatcher:
-    """The constraint's selector, with the pod's own values of ``matchLabelKeys``; keys the pod lacks say nothing."""
+    """Return the selector extended by the pod's ``matchLabelKeys`` values, ignoring keys that it lacks."""
     matcher = LabelSelectorMatcher(constraint.label_selector)
     return matcher.with_labels({key: labels[key] for key in constraint.match_label_keys if key in labels})
 
 
 def keys_read(constraints: Iterable[TopologySpreadConstraint]) -> tuple[str, ...]:
-    """Pod labels that what is compiled depends on."""
+    """Return the pod label keys that the compiled constraints depend on."""
     keys: dict[str, None] = {}
     for constraint in constraints:
         keys.update(dict.fromkeys(LabelSelectorMatcher(constraint.label_selector).keys))
@@ -107,13 +107,13 @@ def keys_read(constraints: Iterable[TopologySpreadConstraint]) -> tuple[str, ...
 
 
 def versions(objects: Listers) -> tuple[int, ...]:
-    """Changes whenever a selector may have changed."""
+    """Return a version that changes whenever an owner's selector may have changed."""
     of = objects.version
     return of(Service), of(ReplicationController), of(ReplicaSet), of(StatefulSet)
 
 
 def owner_selector(pod: PodView, objects: Listers) -> LabelSelectorMatcher | None:
-    """The selectors of all services and of the controlling owner together; None where that is no restriction."""
+    """Return the selectors of all services and of the controlling owner together; None where that is no restriction."""
     labels: dict[str, str] = {}
     for service in objects.list(Service, pod.namespace):
         selector = service.spec.selector
@@ -136,7 +136,7 @@ def owner_selector(pod: PodView, objects: Listers) -> LabelSelectorMatcher | Non
 
 
 def _set_selector(owner: OwnerReference, namespace: str, objects: Listers) -> LabelSelector | None:
-    """The selector of the owning ReplicaSet or StatefulSet."""
+    """Return the selector of the owning ReplicaSet or StatefulSet."""
     if owner.api_version != "apps/v1":
         return None
     found: ReplicaSet | StatefulSet | None = None

@@ -1,4 +1,4 @@
-"""Which events are worth another try for a pod that PodTopologySpread rejected.
+"""Queueing hints of PodTopologySpread.
 
 Upstream: podtopologyspread/plugin.go isSchedulableAfterPodChange, isSchedulableAfterNodeChange. Pods that fall under
 default constraints always get another try: what those select is not known outside a scheduling cycle.
@@ -12,7 +12,7 @@ from ksched_plugins.kubernetes.spread_constraints import HARD, selector_of
 
 
 def after_pod_change(pod: PodView, old: Pod | None, new: Pod | None) -> bool:
-    """A placed pod of the namespace that a constraint counts came or went, or is counted differently now.
+    """Return whether a change to a placed pod in the namespace affects a constraint's count.
 
     So is the pod itself, or it has a new toleration where a constraint looks at taints.
     """
@@ -32,7 +32,7 @@ def after_pod_change(pod: PodView, old: Pod | None, new: Pod | None) -> bool:
 
 
 def after_node_change(pod: PodView, old: Node | None, new: Node | None) -> bool:
-    """A node that has the keys of all constraints came or went, or one got or lost them, other values or taints."""
+    """Return whether a node with all topology keys was added or deleted, or its keys, values or taints changed."""
     keys = [c.topology_key or "" for c in pod.spec.topology_spread_constraints if c.when_unsatisfiable == HARD]
     counted = [all(key in node.metadata.labels for key in keys) for node in (old, new) if node is not None]
     if not keys or old is None or new is None:

@@ -51,18 +51,17 @@ class TaintToleration:
         self._text = features.texts.untolerated_taint
 
     def signature(self, pod: PodView) -> Hashable:
-        """The tolerations alone decide."""
         return tuple((t.key, t.operator, t.value, t.effect) for t in pod.tolerations)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Nodes that come or change: those whose taints the pod tolerates now help. So do new tolerations."""
+        """Retry when an added or updated node is tolerated, or tolerations are added."""
         return (
             EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE), _tolerated_now),
             EventToRegister(ClusterEvent(TARGET_POD, Action.UPDATE_POD_TOLERATION)),
         )
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """Names the first untolerated taint of a node only, as upstream does. Unresolvable."""
+        """Name the first untolerated taint of a node only, as upstream does. Unresolvable."""
         reasons: dict[str, int] = {}
 
         def verdict(taints: tuple[Taint, ...]) -> int:
@@ -78,14 +77,14 @@ class TaintToleration:
         return [Reject(which == number, text, resolvable=False) for text, number in reasons.items()]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """Every untolerated taint, not only the first."""
+        """Report every untolerated taint."""
         hard = [taint for taint in node.objects[0].spec.taints if taint.effect in HARD_EFFECTS]
         bad = [taint for taint in hard if not any(tolerates(toleration, taint) for toleration in pod.tolerations)]
         said = [_CONDITIONS.get(taint.key or "") or _remedy(taint, pod.tolerations) for taint in bad]
         return list(dict.fromkeys(said))
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """Number of PreferNoSchedule taints the pod does not tolerate; the normaliser turns few into much."""
+        """Count the untolerated PreferNoSchedule taints; the normaliser reverses the order."""
         # A toleration made for another effect says nothing about a soft taint.
         tolerations = [t for t in pod.tolerations if not t.effect or t.effect == SOFT_EFFECT]
 
@@ -97,7 +96,7 @@ class TaintToleration:
 
 
 def _remedy(taint: Taint, tolerations: Sequence[Toleration]) -> str:
-    """The taint, and what the pod tolerates of the same key or, as "node-role.kubernetes.io/", the same domain."""
+    """Describe the taint and the pod's tolerations with the same key or key domain."""
     key = taint.key or ""
     domain = key.partition("/")[0] + "/"
     near = ", ".join(_written(t) for t in tolerations if t.key == key or (t.key or "").startswith(domain))
@@ -106,12 +105,12 @@ def _remedy(taint: Taint, tolerations: Sequence[Toleration]) -> str:
 
 
 def _written(one: Taint | Toleration) -> str:
-    """As kubectl writes taints: "key=value:effect"."""
+    """Format a taint as kubectl does: "key=value:effect"."""
     return f"{one.key}{'=' if one.value else ''}{one.value or ''}:{one.effect or 'any effect'}"
 
 
 def _tolerated_now(pod: PodView, old: Node | None, new: Node) -> bool:
-    """The pod tolerates the node and did not before (upstream: isSchedulableAfterNodeChange)."""
+    """Return whether the node has become tolerated (upstream: isSchedulableAfterNodeChange)."""
     return _tolerates(pod, new) and (old is None or not _tolerates(pod, old))
 
 

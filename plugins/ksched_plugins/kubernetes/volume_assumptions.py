@@ -29,7 +29,7 @@ class Assumptions(Generic[K]):
         self._assumed.pop(key_of(obj), None)
 
     def latest(self, obj: K) -> K:
-        """What ``obj``, as last seen, is taken to be."""
+        """Return the assumed version of the observed ``obj``, if there is one."""
         if not self._assumed:
             return obj
         assumed = self._assumed.get(key_of(obj))
@@ -41,5 +41,5 @@ class Assumptions(Generic[K]):
         return assumed
 
     def subjects(self) -> list[Key]:
-        """What there are assumptions about, oldest first."""
+        """Return the subjects of all assumptions, oldest first."""
         return list(self._assumed)

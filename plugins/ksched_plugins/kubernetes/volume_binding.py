@@ -1,4 +1,4 @@
-"""VolumeBinding: the pod's volumes must be reachable from its node, and are bound or made for it before the pod is.
+"""VolumeBinding: the pod's volumes must be reachable from its node, and are bound or provisioned before the pod.
 
 Upstream: pkg/scheduler/framework/plugins/volumebinding (volume_binding.go, binder.go, v1.30). It scores since v1.37.
 
@@ -68,7 +68,7 @@ _POOLS = 64
 
 
 class _Conflict(IntFlag):
-    """Why a node does not do."""
+    """The reason for rejecting a node."""
 
     NODE_AFFINITY = 1
     NO_VOLUME = 2
@@ -98,7 +98,7 @@ _LESS_IS_BETTER = (ShapePoint(utilization=0, score=10), ShapePoint(utilization=1
 
 @dataclass(slots=True)
 class _Found:
-    """What is to be done for the claims of a pod on one node, or why that cannot be done."""
+    """The bindings and provisions for a pod's claims on one node, or the conflict."""
 
     conflict: int = 0
     """A _Conflict, 0 for none."""
@@ -107,7 +107,7 @@ class _Found:
 
 
 class _Waiting:
-    """The claims of a pod that wait for it, ready to be asked node by node."""
+    """A pod's delayed-binding claims, prepared for evaluation per node."""
 
     def __init__(self, matching: Sequence[Candidates], provisioning: Mapping[str, Provisioning]) -> None:
         self._matching = matching
@@ -121,14 +121,14 @@ class _Waiting:
         return bool(self._provisioning)
 
     def keys(self) -> list[str]:
-        """The node labels that decide."""
+        """Return the node label keys that affect the result."""
         return sorted(
             {key for candidates in self._matching for key in candidates.labels_read()}
             | {key for provisioning in self._provisioning.values() for key in provisioning.labels_read()}
         )
 
     def on(self, labels: Mapping[str, str]) -> _Found:
-        """What is to be done on a node with these labels; must not be asked about a node that is not in ``nodes``."""
+        """Return the plan for a node with these labels, which must be in ``nodes``."""
         found = _Found()
         for name in (*self._selected, *self._match(labels, found)):
             found.conflict = _conflict_of(self._provisioning[name].on(labels))
@@ -138,13 +138,13 @@ class _Waiting:
         return found
 
     def score(self, labels: Mapping[str, str], curve: Sequence[int]) -> int:
-        """Points of a node with these labels, 0..100."""
+        """Score a node with these labels, 0..100."""
         found = self.on(labels)
         provisions = [(claim, self._provisioning[claim.name].capacity(labels)) for claim in found.provisions]
         return storage_score(found.bindings, provisions, curve)
 
     def without(self, labels: Mapping[str, str]) -> list[str]:
-        """Names of the claims for which such a node has no volume and none can be made."""
+        """Return the names of the claims that can be neither bound nor provisioned on such a node."""
         names = (*self._selected, *self._match(labels, _Found()))
         return [name for name in names if _conflict_of(self._provisioning[name].on(labels))]
 
@@ -162,7 +162,7 @@ class _Waiting:
         return missing
 
     def conflicts(self, nodes: NodeView) -> Int64Array:
-        """_Conflict per node, int64[n]; found out once per distinct combination of the labels that decide."""
+        """Return each node's _Conflict, int64[n]; computed once per distinct combination of relevant labels."""
         if len(self._provisioning) == len(self._matching) == 1:
             return self._conflicts_of_one(nodes)
         keys = self.keys()
@@ -177,7 +177,7 @@ class _Waiting:
         return np.where(nodes.names == one, result, _Conflict.NO_VOLUME)
 
     def _conflicts_of_one(self, nodes: NodeView) -> Int64Array:
-        """The same for one claim, which cannot take a volume from another: existing volumes for all nodes at once."""
+        """Return the conflicts of a single claim, vectorized because no other claim competes for volumes."""
         exist = self._matching[0].exist(nodes)
         if exist.all():
             return np.zeros(len(nodes), dtype=np.int64)
@@ -207,7 +207,7 @@ class _State:
 
 
 class VolumeBinding:
-    """Rejects nodes that cannot reach the pod's volumes, or where none can be found or made for its claims."""
+    """Rejects nodes that cannot reach the pod's volumes, or where none can be found or provisioned for its claims."""
 
     name = "VolumeBinding"
     Args = VolumeBindingArgs
@@ -223,11 +223,11 @@ class VolumeBinding:
         self._pools: dict[Shape, VolumePool] = {}
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without claims; scoring altogether before v1.37."""
+        """Skip pods without claims, and all scoring before v1.37."""
         return (point == "preScore" and not self._scores) or not any(True for _ in pod_claims(pod))
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Whatever volumes, claims, classes, nodes and drivers may come to offer."""
+        """Retry on changes to volumes, claims, classes, nodes and drivers."""
         both = Action.ADD | Action.UPDATE
         kinds = (STORAGE_CLASS, PERSISTENT_VOLUME, CSI_NODE, CSI_DRIVER, CSI_STORAGE_CAPACITY)
         # A node that comes unready is let in only when its taint goes (upstream: issue 109437).
@@ -241,7 +241,7 @@ class VolumeBinding:
     # -- PreFilter and Filter -------------------------------------------------------------------------------
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Claims that are missing, lost, being deleted, or should be bound by now reject the pod."""
+        """Reject the pod if a claim is missing, lost, being deleted, or unbound with immediate binding."""
         if not pod.info.volumes:
             return Status.skip()
         claims = []
@@ -270,7 +270,7 @@ class VolumeBinding:
         return _Waiting(matching, {claim.name: Provisioning(claim, objects) for claim in claims})
 
     def _candidates(self, claim: PersistentVolumeClaim, objects: Listers) -> Candidates:
-        """The volumes as they are assumed to be: some of the free ones are taken, some taken for this very claim."""
+        """Return a claim's candidate volumes, taking assumed bindings into account."""
         seen = (objects.get(PersistentVolume, *key) for key in self._volumes.subjects())
         assumed = [self._volumes.latest(volume) for volume in seen if volume is not None]
         named = objects.having(PersistentVolume, claimed_by, (claim.namespace, claim.name))
@@ -288,7 +288,7 @@ class VolumeBinding:
         return pool
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """Nothing here can be resolved by evicting pods."""
+        """Reject nodes that cannot satisfy the claims; unresolvable by preemption."""
         state: _State = cycle.state[_STATE]
         conflicts = self._bound_conflicts(state.bound, cycle, nodes)
         if state.waiting:
@@ -296,7 +296,7 @@ class VolumeBinding:
         return [Reject((conflicts & bit) != 0, reason, resolvable=False) for bit, reason in self._reasons.items()]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """Which volumes cannot be reached from the node, and which claims find none there."""
+        """Report the volumes unreachable from the node and the claims without a volume there."""
         state: _State = cycle.state[_STATE]
         said = [
             f"volume {volume.name} can be used only where {_place(volume)}"
@@ -312,7 +312,7 @@ class VolumeBinding:
         ]
 
     def _bound_conflicts(self, volumes: Sequence[PersistentVolume | None], cycle: Cycle, nodes: NodeView) -> Int64Array:
-        """_Conflict per node, int64[n]: the first bound volume that cannot be reached decides."""
+        """Return each node's _Conflict for its first unreachable bound volume, int64[n]."""
         conflicts = np.zeros(len(nodes), dtype=np.int64)
         for volume in volumes:
             if volume is None:
@@ -323,7 +323,7 @@ class VolumeBinding:
         return conflicts
 
     def _reachable(self, volume: PersistentVolume, cycle: Cycle, nodes: NodeView) -> BoolArray:
-        """bool[n]: the volume's affinity admits the node, as its CSI driver sees it where its plugin was migrated."""
+        """Return the nodes that match the volume's affinity, translated to CSI where migrated, bool[n]."""
         reachable = admits(affinity_of(volume), nodes)
         disk = in_tree_source(volume)
         plugin = IN_TREE.get(disk.source) if disk is not None else None
@@ -339,11 +339,11 @@ class VolumeBinding:
     # -- PreScore and Score ---------------------------------------------------------------------------------
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:
-        """Scores pods with claims that wait for them."""
+        """Score pods with claims that wait for them."""
         return None if self._scores and _STATE in cycle.state and cycle.state[_STATE].waiting else Status.skip()
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n] in 0..100: the share of storage that the pod's claims would leave free."""
+        """Score 0..100 by the share of storage that the claims would leave free, int64[n]."""
         waiting: _Waiting = cycle.state[_STATE].waiting
 
         def score(values: tuple[str | None, ...]) -> int:
@@ -356,7 +356,7 @@ class VolumeBinding:
     # -- Reserve to PreBind ---------------------------------------------------------------------------------
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Assume that the volumes found are taken, and that volumes are being made for the other claims."""
+        """Assume the matched volumes as bound and the other claims as being provisioned."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None or not state.waiting:
             return None
@@ -375,7 +375,7 @@ class VolumeBinding:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Take volumes and claims to be as the api-server has them again."""
+        """Revert volumes and claims to their stored state."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None or state.reserved is None:
             return
@@ -386,7 +386,7 @@ class VolumeBinding:
         state.reserved = None
 
     def pre_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Tell the api-server what was assumed, then look once a second whether the PV controller is done."""
+        """Write the assumed bindings, then poll once a second until the PV controller is done."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None or state.reserved is None or cycle.api is None:
             return None
@@ -402,14 +402,14 @@ class VolumeBinding:
 
 
 def _place(volume: PersistentVolume) -> str:
-    """The nodes that a volume's node affinity admits, in words."""
+    """Describe the nodes that a volume's affinity admits."""
     affinity = volume.spec.node_affinity
     terms = affinity.required.node_selector_terms if affinity is not None and affinity.required is not None else ()
     return " or ".join(wording(term) for term in terms) or "its node affinity admits"
 
 
 def _wrong(claim: PersistentVolumeClaim | None, name: str, ephemeral: bool, pod: PodView) -> str:
-    """Why a claim cannot be used, "" if it can."""
+    """Return why a claim is unusable; "" if it is usable."""
     if claim is None:
         if ephemeral:
             return f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
@@ -422,7 +422,7 @@ def _wrong(claim: PersistentVolumeClaim | None, name: str, ephemeral: bool, pod:
 
 
 def _waits_for_pod(claim: PersistentVolumeClaim, objects: Listers) -> bool:
-    """Whether an unbound claim is for the scheduler to bind; one that names its volume is not."""
+    """Return whether an unbound claim is for the scheduler to bind; one that names its volume is not."""
     found = storage_class(objects, claim)
     waits = found is not None and found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
     return waits and not claim.spec.volume_name
@@ -435,7 +435,7 @@ Provisions = Sequence[tuple[PersistentVolumeClaim, int | None]]
 def storage_score(
     bindings: Sequence[tuple[PersistentVolume, PersistentVolumeClaim]], provisions: Provisions, curve: Sequence[int]
 ) -> int:
-    """Points 0..100: the mean over storage classes of what ``curve`` gives for the used share in percent.
+    """Return the mean over storage classes of ``curve`` at the used percentage, 0..100.
 
     If volumes that exist are to be bound, they alone count; otherwise the pools in which volumes would be made.
     """

@@ -1,4 +1,4 @@
-"""The volumes of one pod while they are being bound: what the api-server was told, and whether it came true.
+"""Writing a pod's volume bindings and waiting for them to complete.
 
 Upstream: pkg/scheduler/framework/plugins/volumebinding/binder.go (bindAPIUpdate, checkBindings, v1.30).
 """
@@ -17,7 +17,7 @@ Reaches = Callable[[PersistentVolume], bool]
 
 
 class BindingInProgress:
-    """The api calls of one PreBind, one after another, and the looks at what came of them."""
+    """The sequential API calls of one PreBind, and the polling of their outcome."""
 
     POLL_SECONDS: ClassVar[float] = 1.0
 
@@ -53,7 +53,7 @@ class BindingInProgress:
         write_next()
 
     def check(self, objects: Listers, reaches: Reaches) -> Status | None:
-        """None when everything is bound, WAIT to look again, an error if the pod must be scheduled again."""
+        """Return None when all is bound, WAIT to poll again, or an error if the pod must be rescheduled."""
         if self._error is not None:
             return Status.error(self._error)
         if len(self._written) == len(self._bindings) + len(self._provisions):
@@ -68,7 +68,7 @@ class BindingInProgress:
         return Status.wait(self.POLL_SECONDS)
 
     def _look(self, objects: Listers, reaches: Reaches) -> str | None:
-        """None when all is bound, "" when not yet, else why it never will be."""
+        """Return None when all is bound, "" if not yet, or the reason for failure."""
         volumes = self._written[: len(self._bindings)]
         for written, (_, claim) in zip(volumes, self._bindings, strict=True):
             answer = self._look_at_volume(written, claim, objects, reaches)
@@ -116,5 +116,5 @@ class BindingInProgress:
 
 
 def _older(seen: Any, written: Any) -> bool:
-    """Whether what the watch showed is from before our write."""
+    """Return whether the observed object predates our write."""
     return int(seen.metadata.resource_version or 0) < int(written.metadata.resource_version or 0)

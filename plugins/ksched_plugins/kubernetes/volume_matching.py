@@ -1,4 +1,4 @@
-"""Which existing volume a claim gets on a node: the smallest that will do.
+"""Matching a claim to the smallest suitable volume on a node.
 
 Upstream: staging/src/k8s.io/component-helpers/storage/volume/pv_helpers.go (FindMatchingVolume, v1.30). Everything but
 the node affinity is the same on all nodes and looked at once.
@@ -30,30 +30,29 @@ from ksched_plugins.kubernetes.node_selection import selector_matches
 
 
 def available_class(volume: PersistentVolume) -> str | None:
-    """The index of unclaimed volumes by their class; None for those that are not to be had."""
+    """Index unclaimed volumes by class; None for unavailable ones."""
     free = volume.spec.claim_ref is None and volume.status.phase == AVAILABLE
     return class_of(volume) if free else None
 
 
 def claimed_by(volume: PersistentVolume) -> tuple[str, str] | None:
-    """The index of volumes by the claim (namespace, name) they are reserved for or bound to."""
+    """Index volumes by the claim (namespace, name) they are reserved for or bound to."""
     ref = volume.spec.claim_ref
     return (ref.namespace or "", ref.name or "") if ref is not None else None
 
 
 def affinity_of(volume: PersistentVolume) -> NodeSelector | None:
-    """The nodes that can reach a volume, None for all."""
+    """Return the nodes that can reach a volume, None for all."""
     return volume.spec.node_affinity.required if volume.spec.node_affinity is not None else None
 
 
 def reaches(affinity: NodeSelector | None, labels: Mapping[str, str]) -> bool:
-    """Whether a node with these labels can use a volume with this affinity; its fields are not known to upstream here
-    (CheckNodeAffinity)."""
+    """Return whether node labels satisfy a volume's affinity; fields are unknown, as in CheckNodeAffinity."""
     return affinity is None or node_selector_matches(affinity, labels, "")
 
 
 def label_keys(affinity: NodeSelector | None) -> Iterator[str]:
-    """The node labels an affinity reads."""
+    """Return the node labels an affinity reads."""
     for term in affinity.node_selector_terms if affinity is not None else ():
         for requirement in term.match_expressions:
             yield requirement.key or ""
@@ -82,7 +81,7 @@ class VolumePool:
         self.others: list[Ranked] = []
 
     def refresh(self, objects: Listers) -> None:
-        """Look at the volumes that changed."""
+        """Apply the volume changes since the last refresh."""
         changed = objects.changed_since(PersistentVolume, self._version) if self._objects is objects else None
         self._objects, self._version = objects, objects.version(PersistentVolume)
         if changed is None:
@@ -126,7 +125,7 @@ class VolumePool:
                 del self.by_label[key][value]
 
     def _lists(self, volume: PersistentVolume) -> list[list[Ranked]]:
-        """Where a volume is to be found."""
+        """Return the index lists for a volume."""
         simple = _single_label(affinity_of(volume))
         if simple is None:
             return [self.others]
@@ -135,7 +134,7 @@ class VolumePool:
 
 
 def shape(claim: PersistentVolumeClaim) -> Shape:
-    """What claims must share to be served from one pool."""
+    """Return the key that claims must share to use one pool."""
     selector = LabelSelectorMatcher(claim.spec.selector) if claim.spec.selector is not None else None
     return (
         class_of(claim),
@@ -148,7 +147,7 @@ def shape(claim: PersistentVolumeClaim) -> Shape:
 
 
 class Candidates:
-    """The volumes one claim could get, ready to be asked about nodes.
+    """A claim's candidate volumes, prepared for evaluation per node.
 
     ``reserved``: volumes reserved for some claim. ``pool``: the free ones for claims of this shape, but for those named
     in ``gone``.
@@ -168,7 +167,7 @@ class Candidates:
         self._gone = gone
 
     def labels_read(self) -> Iterator[str]:
-        """The node labels that decide."""
+        """Return the node label keys that affect the result."""
         if self._own is not None:
             yield from label_keys(affinity_of(self._own))
             return
@@ -177,7 +176,7 @@ class Candidates:
             yield from label_keys(affinity_of(self._pool.volumes[name]))
 
     def best(self, labels: Mapping[str, str], taken: Set[str]) -> PersistentVolume | None:
-        """The volume for a node with these labels, None if there is none; volumes named in ``taken`` are gone too."""
+        """Return the best volume outside ``taken`` for a node with these labels, or None."""
         if self._own is not None:
             # A claim with a volume of its own gets no other, even where that one cannot be reached.
             return self._own if reaches(affinity_of(self._own), labels) else None
@@ -192,7 +191,7 @@ class Candidates:
         return next((rank for rank in ranked if rank[2] not in taken and rank[2] not in self._gone), None)
 
     def exist(self, nodes: NodeView) -> BoolArray:
-        """bool[n]: there is a volume for the node; what :meth:`best` would find, for all nodes at once."""
+        """Return the nodes for which :meth:`best` would find a volume, bool[n]."""
         if self._own is not None:
             return admits(affinity_of(self._own), nodes)
         found = np.zeros(len(nodes), dtype=np.bool_)
@@ -207,7 +206,7 @@ class Candidates:
         return found
 
     def _values_of_gone(self, key: str) -> Iterator[str]:
-        """Values of label ``key`` that volumes ask for which are gone."""
+        """Return the values of label ``key`` that the unavailable volumes require."""
         for name in self._gone:
             volume = self._pool.volumes.get(name)
             simple = _single_label(affinity_of(volume)) if volume is not None else None
@@ -216,7 +215,7 @@ class Candidates:
 
 
 def admits(affinity: NodeSelector | None, nodes: NodeView) -> BoolArray:
-    """bool[n]: :func:`reaches` for all nodes at once."""
+    """Evaluate :func:`reaches` for all nodes, bool[n]."""
     if affinity is None:
         return np.ones(len(nodes), dtype=np.bool_)
     if not any(term.match_fields for term in affinity.node_selector_terms):
@@ -230,7 +229,7 @@ def admits(affinity: NodeSelector | None, nodes: NodeView) -> BoolArray:
 
 
 def _single_label(affinity: NodeSelector | None) -> tuple[str, tuple[str, ...]] | None:
-    """(key, values) of an affinity that is nothing but one label In some values."""
+    """Return (key, values) if the affinity is a single In requirement."""
     if affinity is None or len(affinity.node_selector_terms) != 1:
         return None
     term = affinity.node_selector_terms[0]

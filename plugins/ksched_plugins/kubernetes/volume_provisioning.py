@@ -1,4 +1,4 @@
-"""Where a volume could be made for a claim: by the topology its class allows and the capacity the driver reports.
+"""Feasibility of dynamic provisioning, by allowed topologies and reported capacity.
 
 Upstream: pkg/scheduler/framework/plugins/volumebinding/binder.go (checkVolumeProvisions, hasEnoughCapacity, v1.30).
 """
@@ -23,7 +23,7 @@ from ksched_plugins.kubernetes.claims import storage_class
 
 
 class Verdict(Enum):
-    """Whether a volume could be made."""
+    """The result of a provisioning check."""
 
     YES = auto()
     NO = auto()
@@ -31,7 +31,7 @@ class Verdict(Enum):
 
 
 class Provisioning:
-    """Making a volume for one claim, ready to be asked node by node."""
+    """The provisioning check for one claim, prepared for evaluation per node."""
 
     def __init__(self, claim: PersistentVolumeClaim, objects: Listers) -> None:
         self.claim = claim
@@ -44,14 +44,14 @@ class Provisioning:
             self._pools = _pools_with_room(claim, found, objects)
 
     def labels_read(self) -> Iterator[str]:
-        """The node labels that decide."""
+        """Return the node label keys that affect the result."""
         for term in self._terms:
             yield from (requirement.key or "" for requirement in term.match_label_expressions)
         for pool in self._pools or ():
             yield from pool.nodes.keys
 
     def on(self, labels: Mapping[str, str]) -> Verdict:
-        """The answer for a node with these labels."""
+        """Return the verdict for a node with these labels."""
         if not self._possible or not topology_allows(self._terms, labels):
             return Verdict.NO
         if self._pools is not None and not any(pool.nodes.matches(labels) for pool in self._pools):
@@ -59,12 +59,12 @@ class Provisioning:
         return Verdict.YES
 
     def capacity(self, labels: Mapping[str, str]) -> int | None:
-        """Free bytes where the volume would be made for a node with these labels; None where that is not tracked."""
+        """Return the free bytes for provisioning on a node with these labels; None if not tracked."""
         return next((pool.capacity for pool in self._pools or () if pool.nodes.matches(labels)), None)
 
 
 def topology_allows(terms: tuple[TopologySelectorTerm, ...], labels: Mapping[str, str]) -> bool:
-    """Whether one of a class's allowedTopologies matches; none allow everything (MatchTopologySelectorTerms)."""
+    """Return whether allowedTopologies is empty or has a match (upstream: MatchTopologySelectorTerms)."""
     return not terms or any(
         term.match_label_expressions and all(labels.get(r.key or "") in r.values for r in term.match_label_expressions)
         for term in terms
@@ -72,7 +72,7 @@ def topology_allows(terms: tuple[TopologySelectorTerm, ...], labels: Mapping[str
 
 
 def capacity_class(capacity: CSIStorageCapacity) -> str | None:
-    """The index of capacities by storage class."""
+    """Index capacities by storage class."""
     return capacity.storage_class_name
 
 
@@ -84,7 +84,7 @@ class _Pool(NamedTuple):
 
 
 def _pools_with_room(claim: PersistentVolumeClaim, found: StorageClass, objects: Listers) -> list[_Pool] | None:
-    """The pools with room for the claim; None where the driver does not want capacity to be looked at."""
+    """Return the pools that fit the claim; None if the driver does not track capacity."""
     driver = objects.get(CSIDriver, "", found.provisioner or "")
     resources = claim.spec.resources
     if driver is None or not driver.spec.storage_capacity or resources is None or STORAGE not in resources.requests:
@@ -98,6 +98,6 @@ def _pools_with_room(claim: PersistentVolumeClaim, found: StorageClass, objects:
 
 
 def _room(capacity: CSIStorageCapacity) -> int:
-    """The largest volume a pool could still hold; -1 where it says nothing. maximumVolumeSize is more precise."""
+    """Return the largest volume a pool can hold, preferring maximumVolumeSize; -1 if unreported."""
     limit = capacity.maximum_volume_size if capacity.maximum_volume_size is not None else capacity.capacity
     return limit.value() if limit is not None else -1

@@ -48,11 +48,11 @@ class VolumeRestrictions:
         self._once_pod_reason = features.texts.read_write_once_pod
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without claims or disks."""
+        """Skip pods without claims or disks."""
         return not pod.info.volumes
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Pods that give their volumes back, new nodes, claims that appear."""
+        """Retry when a pod releases its volumes, or a node or claim is added."""
         return [
             EventToRegister(ClusterEvent(POD, Action.DELETE)),
             EventToRegister(ClusterEvent(NODE, Action.ADD)),
@@ -60,7 +60,7 @@ class VolumeRestrictions:
         ]
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """A missing claim rejects the pod; without disks and conflicts there is nothing to filter."""
+        """Reject the pod if a claim is missing; skip it if it has no disks or conflicts."""
         if not pod.info.volumes:
             return Status.skip()
         once: set[str] = set()
@@ -80,17 +80,17 @@ class VolumeRestrictions:
         return None
 
     def add_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> Status | None:
-        """Another pod is taken to run: it may use the same claim."""
+        """Count a simulated pod's uses of the same claims."""
         cycle.state[_STATE].count(other, 1)
         return None
 
     def remove_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> Status | None:
-        """Another pod is taken to be gone: it may have used the same claim."""
+        """Discount a removed pod's uses of the same claims."""
         cycle.state[_STATE].count(other, -1)
         return None
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray]:
-        """A disk conflict is reported before one about a claim; evicting pods resolves either."""
+        """Report disk conflicts before claim conflicts; both are resolvable by preemption."""
         taken = _conflicts(pod.volume_uses, nodes)
         result = {DISK_REASON: taken}
         if cycle.state[_STATE].conflicts > 0:
@@ -98,7 +98,7 @@ class VolumeRestrictions:
         return result
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The disks and the claims that another pod has to give up."""
+        """Report the disks and claims that another pod must release."""
         said = [
             f"pods on the node must give up the {use.source} disk {use.identity}"
             for use in pod.volume_uses
@@ -109,7 +109,7 @@ class VolumeRestrictions:
 
 
 def _conflicts(uses: Sequence[VolumeUse], nodes: NodeView) -> BoolArray:
-    """bool[n]: a pod on the node has one of the disks in a way that does not go together with ``uses``."""
+    """Return the nodes where a pod uses a disk in a way that conflicts with ``uses``, bool[n]."""
     volumes: VolumeColumns = nodes.volumes
     held = {
         row
@@ -130,7 +130,7 @@ def _clashing(use: VolumeUse, users: Users) -> Iterator[Iterator[int]]:
 
 
 def _shareable(source: str, ours: Hashable, theirs: Hashable) -> bool:
-    """Whether two pods may use one disk: only for reading, EBS not at all, RBD also if they use other monitors."""
+    """Return whether two pods may use one disk: only for reading, EBS not at all, RBD also if they use other monitors."""
     if source == EBS:
         return False
     if source == RBD:

@@ -34,7 +34,7 @@ class _Topology(NamedTuple):
 
 
 class _Rejection(Exception):
-    """PreFilter's verdict, from wherever it is found out."""
+    """An exception that carries PreFilter's rejection."""
 
 
 class VolumeZone:
@@ -43,11 +43,11 @@ class VolumeZone:
     name = "VolumeZone"
 
     def skips(self, point: str, pod: PodView) -> bool:
-        """Pods without claims or disks."""
+        """Skip pods without claims or disks."""
         return not pod.info.volumes
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Nodes, volumes, claims and storage classes that appear or change."""
+        """Retry when nodes, volumes, claims or storage classes are added or updated."""
         return [
             EventToRegister(ClusterEvent(STORAGE_CLASS, Action.ADD)),
             EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_TAINT)),
@@ -67,7 +67,7 @@ class VolumeZone:
         return None
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        """A node's old and new labels count; an old label of the volume may match the node's new one."""
+        """Match beta and GA labels; a volume's beta label may match the node's GA label."""
         wanted: list[_Topology] = cycle.state[_STATE]
 
         def conflicts(values: tuple[str | None, ...]) -> bool:
@@ -79,7 +79,7 @@ class VolumeZone:
         return [Reject(nodes.per_labels(_LABELS, conflicts, np.bool_), REASON, resolvable=False)]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        """The labels of the volumes that the node does not match."""
+        """Report the labels of the volumes that the node does not match."""
         own = node.objects[0].metadata.labels
         labels = {key: own.get(key) for key in _LABELS}
         return [
@@ -96,7 +96,7 @@ def _value(labels: dict[str, str | None], key: str) -> str | None:
 
 
 def _volumes(objects: Listers, pod: PodView) -> Iterator[PersistentVolume]:
-    """The volumes of the pod's bound claims. Raises _Rejection for a claim that should be bound and is not."""
+    """Return the volumes of the pod's bound claims. Raises _Rejection for a claim that should be bound and is not."""
     for name, ephemeral in pod_claims(pod):
         if ephemeral:
             continue
@@ -128,7 +128,7 @@ def _check_waits(objects: Listers, class_name: str) -> None:
 
 
 def _topologies(volume: PersistentVolume) -> Iterator[_Topology]:
-    """The volume's zone and region labels; one with an empty part among its values is ignored."""
+    """Return the volume's zone and region labels; one with an empty part among its values is ignored."""
     for key in _LABELS:
         text = volume.metadata.labels.get(key)
         if text is None:

@@ -1,1 +1,1 @@
-"""Policies that were trained, not written."""
+"""Learned policies."""

@@ -1,4 +1,4 @@
-"""LearnedScore: a small neural network looks at each node by itself, and the pod goes where it gives most.
+"""LearnedScore: scores each node independently with a small neural network.
 
 The network is trained in :mod:`ksched.gym` by MaskablePPO (Huang, Ontañón: A Closer Look at Invalid Action Masking in
 Policy Gradient Algorithms, FLAIRS 2022). That one network serves all nodes, as in Decima (Mao et al., SIGCOMM 2019),
@@ -31,7 +31,7 @@ class LearnedScoreArgs(PluginArgs):
 
 
 class LearnedScore:
-    """A small neural network looks at each node by itself, and the pod goes where it gives most.
+    """Scores each node independently with a small neural network.
 
     Source: trained in ksched.gym by MaskablePPO (Huang, Ontañón, FLAIRS 2022); one network for all nodes as in Decima
         (Mao et al., SIGCOMM 2019)
@@ -47,12 +47,12 @@ class LearnedScore:
         self._weights = read_weights(args.weights)
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
-        """float64[n], higher where the network would rather place the pod."""
+        """Return the network's preference for each node, float64[n]."""
         return scores(self._weights, of_nodes(cycle, nodes), of_pod(cycle, pod))
 
 
 def scores(weights: Mapping[str, FloatArray], nodes: Float32Array, pod: Float32Array) -> FloatArray:
-    """What the network gives each of ``nodes``: it sees the node, the pod, and what would be left on the node.
+    """Evaluate the network on each node's features, the pod's and the remaining capacity.
 
     Sums are taken one product after the other. A matrix product rounds differently from row to row, and equal nodes
     would be unequal.
@@ -65,7 +65,7 @@ def scores(weights: Mapping[str, FloatArray], nodes: Float32Array, pod: Float32A
 
 
 def read_weights(path: str) -> Mapping[str, FloatArray]:
-    """The arrays of a file of weights; InputError where it is none."""
+    """Load a weights file; raise InputError if it is invalid."""
     try:
         # numpy leaves a file open that it opened itself and cannot read.
         with open(path, "rb") as source, np.load(source, allow_pickle=False) as file:

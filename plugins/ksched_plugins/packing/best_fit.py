@@ -28,5 +28,5 @@ class BestFit:
         self._resources = args.resources
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
-        """float64[n], higher where less remains."""
+        """Score nodes higher the less capacity remains, float64[n]."""
         return -remaining(self._resources, cycle, pod, nodes)

@@ -25,7 +25,7 @@ class FirstFit:
     name = "FirstFit"
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]; the nodes scored are exactly the feasible ones, since the plugin is not node-local."""
+        """Score by name, int64[n]; the plugin is not node-local, so it receives exactly the feasible nodes."""
         points = np.zeros(len(nodes), dtype=np.int64)
         if len(nodes):
             points[nodes.names.argmin()] = 100

@@ -23,7 +23,7 @@ class Random:
     name = "Random"
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]: 100 for the node drawn. Which one is drawn does not depend on the order of the rows."""
+        """Give 100 to a random node, drawn independently of row order, int64[n]."""
         points = np.zeros(len(nodes), dtype=np.int64)
         if len(nodes):
             ranks, drawn = nodes.name_ranks, cycle.random() % len(nodes)

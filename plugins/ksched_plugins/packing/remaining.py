@@ -1,4 +1,4 @@
-"""How much of a node would remain with the pod on it: the measure behind best fit and worst fit."""
+"""Remaining capacity after placement, the measure behind best fit and worst fit."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class FitArgs(PluginArgs):
 
 
 def remaining(resources: dict[str, float], cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
-    """Weighted mean of what remains free per resource, as a fraction of the largest node's; float64[n] in 0..1.
+    """Return the weighted mean remaining capacity, as a fraction 0..1 of the largest node, float64[n].
 
     Dividing by the largest node, not by the node's own size, keeps "remaining" an amount: a small empty node has
     less of it than a large empty one. Resources no node has do not count.

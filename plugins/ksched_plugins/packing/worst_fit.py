@@ -26,5 +26,5 @@ class WorstFit:
         self._resources = args.resources
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
-        """float64[n], higher where more remains."""
+        """Score nodes higher the more capacity remains, float64[n]."""
         return remaining(self._resources, cycle, pod, nodes)

@@ -1,1 +1,1 @@
-"""Which job is next, and which has to make room for it."""
+"""Queue ordering and job preemption."""

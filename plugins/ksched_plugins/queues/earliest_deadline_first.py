@@ -18,5 +18,4 @@ class EarliestDeadlineFirst(JobOrder):
     name = "EarliestDeadlineFirst"
 
     def rank(self, pod: PodView, ran_s: float) -> float:
-        """The deadline."""
         return inf if pod.deadline_s is None else pod.deadline_s

@@ -16,5 +16,5 @@ class Fifo(JobOrder):
     name = "Fifo"
 
     def rank(self, pod: PodView, ran_s: float) -> float:
-        """All are equal, so the time of submission decides."""
+        """Rank all jobs equally, so that submission time decides."""
         return 0.0

@@ -1,4 +1,4 @@
-"""What queue policies share: jobs wait in an order, may wait for the one before them, and may have to make room.
+"""The base of queue policies: job ordering, head-of-line blocking and preemption.
 
 A gang is ranked and preempted as a whole, the replicas of any other job one by one. A policy says in ``rank`` which
 is next; the rest is the same for all.
@@ -40,7 +40,7 @@ class OrderArgs(PluginArgs):
 
 
 class _Claim(NamedTuple):
-    """A job for which others make room, and until when it is waited for (ns)."""
+    """A preempting job's claim on the freed capacity, and its expiry (ns)."""
 
     job: Job
     place: Place
@@ -48,7 +48,7 @@ class _Claim(NamedTuple):
 
 
 class _Placed(NamedTuple):
-    """A job that has nodes: its pods with the rows of those, and for how long it has run over all its attempts."""
+    """A running job: its pods with their node rows, and its run time over all attempts."""
 
     place: Place
     job: Job
@@ -96,17 +96,17 @@ class JobOrder:
         return not (self._args.head_of_line or self._args.preempt)
 
     def rank(self, pod: PodView, ran_s: float) -> float:
-        """Smaller is earlier; ``ran_s`` is for how long the job has run, over all its attempts."""
+        """Return the job's rank, smallest first; ``ran_s`` is its run time over all attempts."""
         raise NotImplementedError
 
     def falls_behind_in(self, pod: PodView, ran_s: float, rank: float) -> float | None:
-        """In how many seconds a running job comes after waiting ones of that ``rank``, if it runs on; None: never."""
+        """Return the seconds until a running job ranks behind pending jobs of ``rank``; None for never."""
         return None
 
     # -- waiting --------------------------------------------------------------------------------------------
 
     def queue_sort_key(self, pod: PodView, queued_at: int) -> Place:
-        """By priority, rank and time of submission."""
+        """Sort by priority, rank and submission time."""
         gang = pod.gang
         if gang is not None:
             self._gang_created.setdefault(job_of(pod), pod.pod.metadata.creation_timestamp or "")
@@ -132,7 +132,7 @@ class JobOrder:
             self._unblocked = set(self._line.first())
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Keeps a pod back that would overtake another."""
+        """Reject a pod that would overtake another."""
         if self._claim is None and not self._line:
             return None
         job, place = job_of(pod), self._place(pod)
@@ -156,7 +156,7 @@ class JobOrder:
         return Status.unschedulable(why, resolvable=False)
 
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """A pod starts: those it kept back may follow."""
+        """Activate the pods that the bound pod was blocking."""
         self._gang_created.pop(job_of(pod), None)
         if self._claim is not None and self._claim.job == job_of(pod):
             self._give_up_claim(cycle)
@@ -171,7 +171,7 @@ class JobOrder:
     # -- making room ----------------------------------------------------------------------------------------
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
-        """Evicts whole jobs that come after this one, the last of them first, if it fits then."""
+        """Preempt whole lower-ranked jobs, last first, if that makes this job fit."""
         if _KEPT_BACK in cycle.state:
             return Status.unschedulable()
         if cycle.awaits_admission:  # the jobs behind it may hold the quota that it waits for
@@ -217,7 +217,7 @@ class JobOrder:
         return PostFilterResult(nominated_node=helper.name(eviction.row), victims=victims, for_whole_job=True)
 
     def _running_jobs(self, cycle: Cycle) -> list[_Placed]:
-        """The jobs that have nodes, the last in order first; the same for all pods that are tried at one moment."""
+        """Return the running jobs, lowest-ranked first, cached for all pods tried at one instant."""
         running = cycle.running
         known = self._known
         if known is not None and known[0] is running.pods and known[1] == cycle.now:

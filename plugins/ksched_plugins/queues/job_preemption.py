@@ -1,4 +1,4 @@
-"""Which running jobs have to go so that some more pods fit."""
+"""Selection of whole jobs as preemption victims."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class RunningJob(NamedTuple):
 
 
 class Eviction(NamedTuple):
-    """The pods to evict, and the row of a node on which there is room then."""
+    """The pods to evict, and the row of a node that then fits the preemptor."""
 
     pods: tuple[PodView, ...]
     row: int
@@ -33,7 +33,7 @@ class Eviction(NamedTuple):
 def select_victims(
     pod: PodView, count: int, jobs: Sequence[RunningJob], nodes: NodeView, helper: PreemptionHelper
 ) -> Eviction | None:
-    """The first of ``jobs`` without which ``count`` pods like this one fit, less those that can stay all the same.
+    """Select the shortest prefix of ``jobs`` whose eviction fits ``count`` such pods, and reprieve unneeded jobs.
 
     None if it does not fit without any of them, or fits with all. What counts is free resources, on all ``nodes`` that
     no filter rejects for good. A dry run of the filters confirms each node that is needed.
@@ -57,7 +57,7 @@ def select_victims(
     numbers = np.arange(len(jobs))
 
     def capacity_without(gone: BoolArray) -> Int64Array:
-        """For how many pods each node has room without the jobs that are ``gone``, bool[jobs]."""
+        """Count the pods that fit on each node without the jobs in ``gone``, bool[jobs]."""
         left, free_again = free.copy(), gone[job_of]
         np.add.at(left, rows[free_again], held[free_again])
         return np.where(allowed, count_fitting(left.T, wanted), 0)
@@ -80,7 +80,7 @@ def select_victims(
 
 
 def _free_milli(pod: PodView, nodes: NodeView) -> Int64Array:
-    """Thousandths of GPUs, of wholly free ones for a pod that wants such."""
+    """Return the free milli-GPU, counting only completely free devices for a whole-GPU request."""
     assert pod.gpu is not None
     return nodes.devices.milli_free if pod.gpu.milli < WHOLE else nodes.devices.wholly_free * WHOLE
 

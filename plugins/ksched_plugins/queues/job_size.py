@@ -1,4 +1,4 @@
-"""How much a job holds while it runs, for policies that weigh time by it."""
+"""Job size, for policies that weight time by resources."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ from ksched.tables import PodView
 
 
 def job_size(pod: PodView) -> float:
-    """The GPUs of all pods that start together with this one; cores where it asks for none."""
+    """Return the total GPUs of the pods that start with this one, or their cores if it requests no GPU."""
     each = pod.gpu.total_milli if pod.gpu is not None else pod.requests.get(CPU, 0)
     return each / 1000 * pod.gang_min

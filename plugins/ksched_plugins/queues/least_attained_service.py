@@ -1,4 +1,4 @@
-"""LeastAttainedService: who has had little GPU time so far goes first, which needs no estimate."""
+"""LeastAttainedService: prefer the jobs with the least GPU time so far, which needs no estimate."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ksched_plugins.queues.job_size import job_size
 
 
 class LeastAttainedServiceArgs(OrderArgs):
-    """Where the queues end."""
+    """The thresholds between the queues."""
 
     preempt: bool = Field(default=True, description=PREEMPT)
     thresholds: tuple[float, ...] = Field(
@@ -47,11 +47,11 @@ class LeastAttainedService(JobOrder):
         self._thresholds = args.thresholds
 
     def rank(self, pod: PodView, ran_s: float) -> float:
-        """The number of the queue."""
+        """Return the index of the job's queue."""
         return bisect_right(self._thresholds, ran_s * job_size(pod))
 
     def falls_behind_in(self, pod: PodView, ran_s: float, rank: float) -> float | None:
-        """When the job passes the threshold at the end of that queue."""
+        """Return the seconds until the job passes that queue's threshold."""
         if rank >= len(self._thresholds):
             return None
         return max(self._thresholds[int(rank)] / max(job_size(pod), 1e-3) - ran_s, 1.0)

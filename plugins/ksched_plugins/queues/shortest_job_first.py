@@ -13,7 +13,7 @@ from ksched_plugins.queues.job_size import job_size
 
 
 class ShortestJobFirstArgs(OrderArgs):
-    """What counts as short."""
+    """The measure of job length."""
 
     by: Literal["time", "service"] = Field(
         default="time", description="the estimated run time (time), or that times the job's GPUs (service)"
@@ -37,7 +37,7 @@ class ShortestJobFirst(JobOrder):
         self._by_service = args.by == "service"
 
     def rank(self, pod: PodView, ran_s: float) -> float:
-        """What is left of the estimate, for a job that has run before."""
+        """Rank by the estimate less the time already run."""
         estimate = pod.estimated_run_s
         if estimate is None:
             return inf

@@ -1,4 +1,4 @@
-"""ShortestRemainingTime: shortest job first, where a shorter job stops a longer one."""
+"""ShortestRemainingTime: preemptive shortest job first."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from ksched_plugins.queues.shortest_job_first import ShortestJobFirst, ShortestJ
 
 
 class ShortestRemainingTimeArgs(ShortestJobFirstArgs):
-    """Those of ShortestJobFirst."""
+    """The arguments of ShortestJobFirst."""
 
     preempt: bool = Field(default=True, description=PREEMPT)
 
 
 class ShortestRemainingTime(ShortestJobFirst):
-    """The jobs run that have the least estimated time left; others make room for them and go on later.
+    """Runs the jobs with the least estimated remaining time; others are preempted and resume later.
 
     With ``by: service`` what is left counts times the job's GPUs (SRSF).
 

@@ -1,4 +1,4 @@
-"""Pods that wait in line, where none may start before the first."""
+"""The ordered pending pods for head-of-line blocking."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 
 class WaitingLine:
-    """Pods by place; those of one job do not wait for each other."""
+    """Pods by position; pods of one job do not block each other."""
 
     def __init__(self) -> None:
         self._places: dict[str, tuple[tuple[Any, ...], tuple[Any, ...]]] = {}
@@ -23,14 +23,13 @@ class WaitingLine:
         return uid in self._places
 
     def add(self, uid: str, place: tuple[Any, ...], job: tuple[Any, ...]) -> None:
-        """Line a pod up."""
         if self._places.get(uid) != (place, job):
             self._places[uid] = (place, job)
             self._pods_of.setdefault(job, {})[uid] = None
             heappush(self._heap, (place, job, uid))
 
     def remove(self, uid: str) -> None:
-        """The pod has left; nothing happens if it did not wait."""
+        """Remove a pod if it is waiting."""
         if uid in self._places:
             _, job = self._places.pop(uid)
             del self._pods_of[job][uid]
@@ -45,14 +44,14 @@ class WaitingLine:
         return bool(uids)
 
     def keep(self, uids: Set[str]) -> None:
-        """All others have left."""
+        """Remove all pods except the given ones."""
         for uid in self._places.keys() - uids:
             self.remove(uid)
         self._heap = [(*entry, uid) for uid, entry in self._places.items()]
         heapify(self._heap)
 
     def has_before(self, place: tuple[Any, ...], job: tuple[Any, ...]) -> bool:
-        """Whether another job waits that comes before ``place``."""
+        """Return whether another job waits ahead of ``place``."""
         first = self._first()
         return first is not None and first[0] < place and first[1] != job
 

@@ -1,4 +1,4 @@
-"""Which workloads get quota next: scheduling cycles as Kueue runs them, over the first workload of every queue.
+"""Kueue's admission cycles over the head workload of every queue.
 
 Upstream: pkg/scheduler/scheduler.go, fair_sharing_iterator.go and flavorassigner of kubernetes-sigs/kueue.
 """
@@ -22,7 +22,7 @@ Fair sharing and preemption within a queue can form a cycle in which jobs displa
 
 
 class _Waiting(NamedTuple):
-    """A workload in its place: higher priority first, then the older one."""
+    """A pending workload, ordered by priority and then by age."""
 
     order: tuple[int, int, str]
     shape: tuple[int, tuple[tuple[str, int], ...]]
@@ -43,7 +43,7 @@ class _Line:
         self._retry_due = False
 
     def first(self) -> Workload | None:
-        """The next to look at."""
+        """Return the next workload to consider."""
         is_preempting = self.untried and self.untried[0].workload is self.preemptor
         if self._retry_due and (self.queue.strict or not is_preempting):
             self.untried = sorted([*self.parked, *self.untried])
@@ -57,19 +57,19 @@ class _Line:
         return self.untried[0].workload
 
     def park(self) -> None:
-        """The first cannot be admitted before quota becomes free."""
+        """Park the head workload until quota is released."""
         if self.untried[0].workload is self.preemptor:
             self.preemptor = None
         insort(self.parked, self.untried.pop(0))
 
     def retry(self) -> None:
-        """Quota became free: look at the parked workloads again, after the preemptor."""
+        """Requeue the parked workloads behind the preemptor after quota was released."""
         self.hopeless.clear()
         self._retry_due = True
 
 
 class _Head(NamedTuple):
-    """The first workload of a queue: whether it fits now, and else what has to go for it."""
+    """A queue's head workload, with whether it fits and otherwise its preemption targets."""
 
     line: _Line
     workload: Workload
@@ -105,11 +105,11 @@ class Admission:
         self._preemptions.clear()
 
     def add(self, queue: ClusterQueue, workload: Workload) -> None:
-        """A workload waits."""
+        """Enqueue a workload."""
         insort(self._lines[queue.name].untried, _waiting(workload))
 
     def remove(self, queue: ClusterQueue, workload: Workload) -> None:
-        """A workload stops waiting."""
+        """Dequeue a workload."""
         line, waiting = self._lines[queue.name], _waiting(workload)
         for waits in (line.untried, line.parked):
             place = bisect_left(waits, waiting.order, key=lambda one: one.order)
@@ -117,12 +117,12 @@ class Admission:
                 del waits[place]
 
     def released(self, queue: ClusterQueue) -> None:
-        """Quota became free: all that could use it are looked at again."""
+        """Retry all workloads that could use the released quota."""
         for other in queue.in_cohort:
             self._lines[other.name].retry()
 
     def run(self) -> tuple[list[Workload], dict[str, list[Target]]]:
-        """Go on until nothing more can be admitted.
+        """Run cycles until nothing more can be admitted.
 
         Returns the workloads that were, and by name those for which others are now to be evicted.
         """
@@ -133,7 +133,7 @@ class Admission:
         return admitted, preempting
 
     def _cycle(self, admitted: list[Workload], preempting: dict[str, list[Target]]) -> bool:
-        """Judge the first workload of every queue; whether that changed anything."""
+        """Evaluate the head of every queue and return whether anything changed."""
         heads = [self._judged(line, one) for line in self._lines.values() if (one := line.first()) is not None]
         goes_on = False
         chosen: set[str] = set()
@@ -218,7 +218,7 @@ def _waiting(workload: Workload) -> _Waiting:
 
 
 def _reserved(queue: ClusterQueue, head: _Head) -> Amounts:
-    """What the others of this cycle leave to a workload that waits for an eviction."""
+    """Return the quota reserved in this cycle for a workload that awaits an eviction."""
     kept = {}
     for resource, amount in head.workload.requests.items():
         quota = queue.quota(resource)

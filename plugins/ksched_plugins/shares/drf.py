@@ -1,4 +1,4 @@
-"""Dominant resource fairness: next is a pod of the owner that has least."""
+"""Dominant resource fairness (DRF) as a queue order."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ksched_plugins.shares.owners import Holdings, OwnerArgs, offered, owner_of
 
 
 class DominantResourceFairness:
-    """Next is a pod of the owner with the smallest dominant share: what it has of the resource of which it has most.
+    """Prefers the owner with the smallest dominant share, which is its largest share of any resource.
 
     Source: Ghodsi et al., Dominant Resource Fairness, NSDI 2011
     Claimed: no owner would rather have another's share, nor gains by asking for more than it needs
@@ -26,11 +26,11 @@ class DominantResourceFairness:
         self._shares: dict[str, float] = {}
 
     def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:
-        """Higher priority first, then the smaller share, then the pod that has waited longer."""
+        """Sort by priority, then by smallest share, then by age."""
         return (-pod.priority, self._share(owner_of(pod, self._args.by)), queued_at)
 
     def _share(self, owner: str) -> float:
-        """The owner's dominant share over its weight."""
+        """Return the owner's dominant share over its weight."""
         share = self._shares.get(owner)
         if share is None:
             held = self._holdings.of.get(owner, {})
@@ -39,7 +39,6 @@ class DominantResourceFairness:
         return share
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """The owner has more."""
         total = offered(cycle)
         if total != self._offered:
             self._offered = total
@@ -48,9 +47,7 @@ class DominantResourceFairness:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """The owner has less."""
         self._shares.pop(self._holdings.give_back(pod) or "", None)
 
     def pod_gone(self, pod: PodView, now: int) -> None:
-        """The owner has less."""
         self._shares.pop(self._holdings.give_back(pod) or "", None)

@@ -1,4 +1,4 @@
-"""Which workloads are preempted under fair sharing: those of the queue that borrows most, as Kueue chooses them.
+"""Kueue's fair-sharing preemption, which targets the queue that borrows most.
 
 Upstream: pkg/scheduler/preemption/fairsharing of kubernetes-sigs/kueue, for cohorts without a parent.
 """
@@ -19,7 +19,8 @@ _ByQueue = dict[ClusterQueue, list[Workload]]
 def fair_targets(
     queue: ClusterQueue, workload: Workload, needed: Collection[str], strategies: Sequence[Strategy]
 ) -> list[Target]:
-    """The workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it lacks."""
+    """Return the workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it
+    lacks."""
     candidates = _candidates(queue, workload, needed)
     taken: list[Target] = []
 
@@ -46,7 +47,7 @@ def _candidates(queue: ClusterQueue, workload: Workload, needed: Collection[str]
 
 
 def _largest_first(queue: ClusterQueue, candidates: _ByQueue) -> Iterator[ClusterQueue]:
-    """Each time the queue with the largest share of those that have candidates left, and borrow or are ``queue``."""
+    """Yield repeatedly the largest-share queue that has candidates and borrows or is ``queue``."""
 
     def order(one: ClusterQueue) -> tuple[bool, float, bool, bool, int, int]:
         first = candidates[one][0]
@@ -69,7 +70,7 @@ def _first(
     taken: list[Target],
     fits: Callable[[], bool],
 ) -> tuple[bool, _ByQueue]:
-    """Whether it fits after preempting by the first strategy, and the workloads that this one would not preempt."""
+    """Apply the first strategy; return whether the workload fits, and the candidates that it skipped."""
     later: _ByQueue = {}
     entitled = queue.is_within_nominal(needed)
 
@@ -98,7 +99,7 @@ def _first(
 
 
 def _second(queue: ClusterQueue, candidates: _ByQueue, taken: list[Target], fits: Callable[[], bool]) -> bool:
-    """One workload more of each queue whose share is larger than that of ``queue``."""
+    """Preempt one more workload from each queue with a larger share than ``queue``."""
     for other in _largest_first(queue, candidates):
         one = candidates.pop(other)[0]
         if queue.share() < other.share():

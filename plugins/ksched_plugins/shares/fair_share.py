@@ -1,4 +1,4 @@
-"""Fair share as Slurm's multifactor priority has it: owners that used much lately wait longer."""
+"""Slurm's multifactor fair share: owners with high recent usage wait longer."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _UNITS = {"cpu": 1000, "memory": 1 << 30, GPU_MILLI: 1000}
 
 
 class BillingWeights(PluginArgs):
-    """What counts as usage."""
+    """The weight of each resource in usage."""
 
     cpu: float = Field(1.0, ge=0, description="a second of a core")
     memory: float = Field(0.0, ge=0, description="a second of a GiB")
@@ -37,7 +37,7 @@ class FairShareArgs(OwnerArgs):
 
 
 class _Usage:
-    """What an owner used, halved each half-life, and what is added to it each second."""
+    """An owner's exponentially decaying usage and its rate per second."""
 
     __slots__ = ("at", "decayed", "rate")
 
@@ -47,19 +47,19 @@ class _Usage:
         self.rate = 0.0
 
     def until(self, now: int, half_life_s: float) -> float:
-        """The usage at a later time."""
+        """Return the usage at a later time."""
         decay = math.log(2) / half_life_s
         left = math.exp(-decay * (now - self.at) / SECOND)
         return self.decayed * left + self.rate * (1 - left) / decay
 
     def change(self, now: int, half_life_s: float, rate: float) -> None:
-        """From ``now`` on ``rate`` more is used each second."""
+        """Add ``rate`` to the usage per second from ``now`` on."""
         self.decayed, self.at = self.until(now, half_life_s), now
         self.rate += rate
 
 
 class FairShare:
-    """Next is a pod of the owner that lately used least of its share; age and size of a job may count as well.
+    """Prefers the owner with the least recent usage relative to its share; job age and size may also count.
 
     Source: priority/multifactor of Slurm, with its classic fair-share factor
     Claimed: over weeks every owner gets its share, however much it submits at once
@@ -80,7 +80,7 @@ class FairShare:
         self._factors: dict[str, float] = {}
 
     def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:
-        """Higher priority of the pod first, then of Slurm's formula, then the pod that has waited longer."""
+        """Sort by pod priority, then by Slurm's priority, then by age."""
         owner, since = owner_of(pod, self._args.by), self._first_seen.setdefault(pod.uid, queued_at)
         if owner not in self._usage:
             self._usage[owner] = _Usage()
@@ -94,7 +94,7 @@ class FairShare:
         return (-pod.priority, -points, since)
 
     def factor(self, owner: str) -> float:
-        """Slurm's fair-share factor: 1 for an owner that used nothing, 0.5 for one that used its share."""
+        """Return Slurm's fair-share factor: 1 for an owner that used nothing, 0.5 for one that used its share."""
         if not self._factors:
             half_life, weights = self._args.priority_decay_half_life, self._args.weights
             usage = {name: one.until(self._now, half_life) for name, one in self._usage.items()}
@@ -105,17 +105,15 @@ class FairShare:
         return self._factors[owner]
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """From now on the pod counts as usage."""
+        """Start charging the pod's usage."""
         self._offered = offered(cycle)
         self._change(self._holdings.take(pod), pod, cycle.now, 1)
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """The pod stops counting as usage."""
         self._change(self._holdings.give_back(pod), pod, cycle.now, -1)
 
     def pod_gone(self, pod: PodView, now: int) -> None:
-        """The pod stops counting as usage."""
         self._first_seen.pop(pod.uid, None)
         self._change(self._holdings.give_back(pod), pod, now, -1)
 

@@ -82,11 +82,11 @@ class Kueue:
     # -- what is asked of it --------------------------------------------------------------------------------
 
     def observe(self, objects: Listers) -> None:
-        """Keep the objects that say which members of a gang count toward its quorum."""
+        """Store the listers that determine a gang's quorum."""
         self._objects = objects
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """A pod that ends frees quota: for the pods whose workload gets it."""
+        """Retry the pods whose workload gets the quota that an ended pod releases."""
         events = (ClusterEvent(POD, Action.DELETE), UNSCHEDULED_POD_DELETE)
         return [EventToRegister(event, self._is_released) for event in events]
 
@@ -95,12 +95,12 @@ class Kueue:
         return pod.uid in self._released
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
-        """Notes a new pod, and keeps none out."""
+        """Register a new pod without gating it."""
         self._note(pod)
         return None
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Not before the workload has quota."""
+        """Reject the pod until its workload is admitted."""
         # A pod that was never enqueued takes no quota: an autoscaler only asks where it would fit.
         job = self._job_of.get(pod.uid) if cycle.others is None else self._note(pod)
         if job is None:
@@ -117,7 +117,7 @@ class Kueue:
         self._released.pop(pod.uid, None)
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
-        """Has the workloads evicted that hold what this one is entitled to."""
+        """Preempt the workloads that hold quota to which this one is entitled."""
         self._activate_released(cycle, pod)  # another plugin may have rejected the pod before PreFilter got here
         job = self._job_of.get(pod.uid)
         if job is None or not job.evicts:
@@ -139,14 +139,14 @@ class Kueue:
         )
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Notes where the pod is."""
+        """Record the pod's node."""
         job = self._job_of.get(pod.uid)
         if job is not None and job.waiting.pop(pod.uid, None) is not None:
             job.placed[pod.uid] = (pod, node_name)
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """The pod waits again, and keeps its quota unless it was preempted."""
+        """Mark the pod as pending; it keeps its quota unless it was preempted."""
         job = self._job_of.get(pod.uid)
         if job is None or job.placed.pop(pod.uid, None) is None:
             return
@@ -156,7 +156,7 @@ class Kueue:
             self._note(pod)
 
     def pod_gone(self, pod: PodView, now: int) -> None:
-        """Its quota is free."""
+        """Release the pod's quota."""
         job = self._job_of.get(pod.uid)
         if job is not None:
             if not job.is_evicted:
@@ -166,8 +166,7 @@ class Kueue:
     # -- workloads ------------------------------------------------------------------------------------------
 
     def _note(self, pod: PodView) -> _Job | None:
-        """The job of a pod, which joins the one that waits or begins another; None if it needs no quota, or none has
-        it."""
+        """Add a pod to its pending job or a new one and return that; None if it needs no quota or cannot get any."""
         job = self._job_of.get(pod.uid)
         if job is not None:
             return job
@@ -216,7 +215,7 @@ class Kueue:
             self._with_quota.pop(job.key, None)
 
     def _leave(self, job: _Job, pod: PodView) -> None:
-        """A pod has gone, or belongs to another job from now on."""
+        """Remove a pod that has ended or moved to another job."""
         workload, queue, requests = job.workload, job.queue, self._requests(pod, job.queue)
         self._dequeue(job)
         self._revoke_quota(job, [pod.uid])
@@ -243,7 +242,7 @@ class Kueue:
             self._spare(job)
 
     def _admit(self) -> list[str]:
-        """Admit what can be admitted: the pods that may be tried since."""
+        """Run admission and return the pods that may now be scheduled."""
         found: list[str] = []
         while self._changed:
             self._changed = False
@@ -274,7 +273,7 @@ class Kueue:
         job.evicts = []
 
     def _evict(self, job: _Job) -> list[tuple[PodView, str]]:
-        """Preempt a job: the pods to evict, with their nodes. Those that have none wait for quota again."""
+        """Preempt a job and return its placed pods with their nodes. The others wait for quota again."""
         job.is_evicted = True
         self._revoke_quota(job, [*job.waiting, *job.placed])
         placed = list(job.placed.values())
@@ -289,7 +288,7 @@ class Kueue:
         return owner_of(pod, self._args.local_queue_from) or None
 
     def _queue_of(self, pod: PodView) -> ClusterQueue | None:
-        """The ClusterQueue a pod belongs to."""
+        """Return the ClusterQueue a pod belongs to."""
         name, known = self._local_queue(pod), self._args.local_queues
         return None if name is None else self._queues.get(known.get(name, known.get("*", name)))
 
@@ -297,13 +296,13 @@ class Kueue:
         return {resource: amount for resource, amount in requests_of(pod).items() if resource in queue.quotas}
 
     def _undeclared(self, pod: PodView, queue: ClusterQueue) -> Iterable[str]:
-        """Resources that keep a pod out since its queue has no quota for them."""
+        """Return the resources that block a pod because its queue has no quota for them."""
         if self._args.quota_check_strategy == "IgnoreUndeclared":
             return ()
         return [resource for resource in requests_of(pod) if resource not in queue.quotas]
 
     def _missing(self, pod: PodView) -> str | None:
-        """Why a pod without a job never gets quota; None for one that needs none."""
+        """Return why a pod without a job can never get quota; None if it needs none."""
         name, queue = self._local_queue(pod), self._queue_of(pod)
         if name is None:
             return None
@@ -325,7 +324,7 @@ class Kueue:
 
 
 def _name_of(key: _Key) -> str:
-    """The workload's name, with its namespace unless that is the default one."""
+    """Return the workload's name, with its namespace unless that is the default one."""
     namespace, name = key
     return name if namespace == DEFAULT_NAMESPACE else f"{namespace}/{name}"
 

@@ -27,7 +27,7 @@ Amount = Annotated[str | int | float, AfterValidator(_checked)]
 
 
 class ResourceQuota(PluginArgs):
-    """What a queue has of a resource."""
+    """A queue's quota for one resource."""
 
     name: str = Field(description="as pods request it")
     nominal_quota: Amount = Field(description="what the queue is entitled to")
@@ -57,14 +57,14 @@ class ResourceGroup(PluginArgs):
 
 
 class BorrowWithinCohort(PluginArgs):
-    """Whether a queue may preempt workloads of others where it would borrow afterwards, and up to which priority."""
+    """The policy and priority limit for preempting in other queues while borrowing."""
 
     policy: Literal["Never", "LowerPriority"] = Field("Never", description="of which priority they may be")
     max_priority_threshold: int | None = Field(None, description="and at most this")
 
 
 class Preemption(PluginArgs):
-    """Which workloads a queue may preempt: its own, and those of queues of its cohort that borrow."""
+    """The policies for preempting within the queue and from borrowers in its cohort."""
 
     within_cluster_queue: Literal["Never", "LowerPriority", "LowerOrNewerEqualPriority"] = Field(
         "Never", description="which of its own"
@@ -78,7 +78,7 @@ class Preemption(PluginArgs):
 
 
 class QueueWeight(PluginArgs):
-    """How a queue counts under fair sharing."""
+    """A queue's weight under fair sharing."""
 
     weight: Amount = Field(1, description="one of weight 2 may borrow twice as much as others")
 
@@ -108,7 +108,7 @@ class FairSharing(PluginArgs):
 
 
 def _by_name(given: Any) -> Any:
-    """Whole manifests as name -> spec."""
+    """Convert manifests to a mapping from name to spec."""
     if not isinstance(given, Sequence) or isinstance(given, str):
         return given
     found = {}
@@ -145,13 +145,13 @@ class KueueArgs(PluginArgs):
 
 
 def requests_of(pod: PodView) -> dict[str, int]:
-    """What a pod needs quota for: thousandths of cores and GPUs, other resources in their own unit."""
+    """Return a pod's quota requests: millicores, milli-GPU, and other resources in their own unit."""
     found = {name: amount for name, amount in pod.requests.items() if amount and _key(name) == name}
     return found if pod.gpu is None else found | {GPU_MILLI: pod.gpu.total_milli}
 
 
 def _key(resource: str) -> str:
-    """All names of GPUs mean the same devices."""
+    """Map all GPU resource names to one key."""
     return GPU_MILLI if resource in WHOLE_GPU_RESOURCES else resource
 
 
@@ -163,7 +163,7 @@ def _amount(resource: str, amount: str | int | float) -> int:
 
 
 def cluster_queues(specs: Mapping[str, ClusterQueueSpec]) -> dict[str, ClusterQueue]:
-    """The queues behind their specs, those of one cohort joined."""
+    """Build the queues from their specs and join them into cohorts."""
     cohorts: dict[str, Cohort] = {}
     found = {}
     for name, spec in specs.items():

@@ -1,4 +1,4 @@
-"""Whose a pod is, and what each owner's pods hold at the moment."""
+"""Pod ownership and the current allocation of each owner."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ UNKNOWN = ""
 
 
 class OwnerArgs(PluginArgs):
-    """Whose shares are compared, and what each is entitled to."""
+    """The kind of owner and each owner's entitlement."""
 
     by: By | None = Field(None, description="by default the first of queue, tenant and user that a pod names")
     weights: dict[str, Annotated[float, Field(gt=0)]] = Field(
@@ -27,12 +27,12 @@ class OwnerArgs(PluginArgs):
 
 
 def owner_of(pod: PodView, by: By | None) -> str:
-    """The user, tenant or queue of a pod."""
+    """Return the user, tenant or queue of a pod."""
     return (getattr(pod, by) if by else pod.queue or pod.tenant or pod.user) or UNKNOWN
 
 
 def amounts_of(pod: PodView) -> dict[str, int]:
-    """What a pod requests, GPUs as thousandths."""
+    """Return a pod's requests, with GPUs in thousandths."""
     found = dict(pod.requests)
     if pod.gpu is not None:
         found[GPU_MILLI] = pod.gpu.total_milli
@@ -40,7 +40,7 @@ def amounts_of(pod: PodView) -> dict[str, int]:
 
 
 class Holdings:
-    """What the pods of each owner hold, from Reserve until they have gone."""
+    """The resources allocated to each owner, from Reserve until the pod ends."""
 
     def __init__(self, by: By | None) -> None:
         self._by = by
@@ -49,7 +49,7 @@ class Holdings:
         """Owner -> resource -> amount."""
 
     def take(self, pod: PodView) -> str | None:
-        """A pod gets a node: its owner, None if it had one already."""
+        """Charge a pod and return its owner; None if it was already charged."""
         if pod.uid in self._pods:
             return None
         owner, amounts = self._pods[pod.uid] = owner_of(pod, self._by), amounts_of(pod)
@@ -57,7 +57,7 @@ class Holdings:
         return owner
 
     def give_back(self, pod: PodView) -> str | None:
-        """A pod loses its node: its owner, None if it had none."""
+        """Release a pod and return its owner; None if it was not charged."""
         owner, amounts = self._pods.pop(pod.uid, (None, {}))
         if owner is not None:
             self._add(owner, amounts, -1)
@@ -70,7 +70,7 @@ class Holdings:
 
 
 def offered(cycle: Cycle) -> dict[str, int]:
-    """What all nodes offer of cpu, memory and GPUs."""
+    """Return the cluster's total cpu, memory and GPUs."""
     nodes = cycle.cluster
     found = {name: int(nodes.allocatable(name).sum()) for name in (CPU, MEMORY)}
     found[GPU_MILLI] = int(nodes.devices.capacity.sum())

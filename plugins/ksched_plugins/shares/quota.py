@@ -18,7 +18,7 @@ Policy = Literal["Never", "LowerPriority", "LowerOrNewerEqualPriority", "Any"]
 
 @dataclass(frozen=True)
 class Quota:
-    """What a queue has of a resource; None where nothing limits what it borrows or lends."""
+    """A queue's quota for one resource; None means no borrowing or lending limit."""
 
     nominal: int
     borrowing_limit: int | None = None
@@ -26,7 +26,7 @@ class Quota:
 
     @property
     def kept(self) -> int:
-        """What is never lent to the cohort."""
+        """The guaranteed quota, which is never lent."""
         return 0 if self.lending_limit is None else max(0, self.nominal - self.lending_limit)
 
 
@@ -47,7 +47,7 @@ class Workload:
 
 @dataclass(eq=False)
 class ClusterQueue:
-    """A queue with quotas: which workloads hold them, and whom it may preempt."""
+    """A queue with its quotas, admitted workloads and preemption policy."""
 
     name: str
     quotas: Mapping[str, Quota]
@@ -70,45 +70,45 @@ class ClusterQueue:
 
     @property
     def in_cohort(self) -> Sequence[ClusterQueue]:
-        """The queues of its cohort with itself; itself alone where it has none."""
+        """All queues of its cohort, or only this queue if it has none."""
         return (self,) if self.cohort is None else self.cohort.queues
 
     def admit(self, workload: Workload) -> None:
-        """Let it hold quota."""
+        """Charge a workload to the quota."""
         self.workloads[workload.name] = workload
         self.add(workload.requests)
 
     def release(self, workload: Workload) -> None:
-        """Take its quota back."""
+        """Release a workload's quota."""
         del self.workloads[workload.name]
         self.add(workload.requests, -1)
 
     def add(self, requests: Amounts, sign: int = 1) -> None:
-        """Count requests as usage, or take them back."""
+        """Add requests to the usage, or subtract them."""
         for resource, amount in requests.items():
             self.usage[resource] += sign * amount
 
     @contextmanager
     def having(self, requests: Amounts, sign: int = 1) -> Iterator[None]:
-        """As if these were (``sign`` -1: were not) used."""
+        """Temporarily add requests to the usage, or subtract them with ``sign`` -1."""
         self.add(requests, sign)
         yield
         self.add(requests, -sign)
 
     def quota(self, resource: str) -> Quota:
-        """What it has of a resource: nothing where its spec does not name it."""
+        """Return the quota for a resource; zero if the spec omits it."""
         return self.quotas.get(resource, _NOTHING)
 
     def used(self, resource: str) -> int:
-        """What its workloads hold."""
+        """Return the usage of the admitted workloads."""
         return self.usage[resource]
 
     def available(self, resource: str) -> int:
-        """What it could still admit, its own and borrowed."""
+        """Return the amount still available, including borrowing."""
         return self._reach(resource, self.used(resource), lambda cohort: cohort.free(resource))
 
     def most(self, resource: str) -> int:
-        """What it could admit if nothing was in use."""
+        """Return the amount available if nothing were in use."""
         return self._reach(resource, 0, lambda cohort: cohort.lent(resource))
 
     def _reach(self, resource: str, used: int, free: Callable[[Cohort], int]) -> int:
@@ -122,24 +122,24 @@ class ClusterQueue:
         return max(0, quota.kept - used) + shared
 
     def fits(self, requests: Amounts, *, borrowing: bool = True) -> bool:
-        """Whether a workload can be admitted now."""
+        """Return whether a workload can be admitted now."""
         enough = all(amount <= self.available(resource) for resource, amount in requests.items())
         return enough and (borrowing or not self.borrows_for(requests))
 
     def borrows(self, resource: str, more: int = 0) -> bool:
-        """Whether it holds more than its nominal quota, ``more`` included."""
+        """Return whether it holds more than its nominal quota, ``more`` included."""
         return self.used(resource) + more > self.quota(resource).nominal
 
     def borrows_for(self, requests: Amounts) -> bool:
-        """Whether it borrows any of these resources once it has admitted the requests."""
+        """Return whether it borrows any of these resources once it has admitted the requests."""
         return any(self.borrows(resource, amount) for resource, amount in requests.items())
 
     def is_within_nominal(self, resources: Iterable[str]) -> bool:
-        """Whether it borrows none of these."""
+        """Return whether the queue borrows none of these resources."""
         return not any(map(self.borrows, resources))
 
     def share(self) -> tuple[bool, float]:
-        """By which queues of a cohort are compared under fair sharing, the lower the better.
+        """Return the share that orders a cohort's queues under fair sharing, lowest first.
 
         What it borrows of what the cohort can lend, in thousandths, for the resource of which that is most, over its
         weight. A queue of weight 0 that borrows is behind all others.
@@ -165,11 +165,11 @@ class Cohort:
     queues: list[ClusterQueue] = field(default_factory=list)
 
     def lent(self, resource: str) -> int:
-        """What its queues put into it."""
+        """Return the quota that the queues lend to the cohort."""
         return sum(queue.quota(resource).nominal - queue.quota(resource).kept for queue in self.queues)
 
     def free(self, resource: str) -> int:
-        """What is left of that; negative while more is in use than there is."""
+        """Return the unused lent quota; negative when overcommitted."""
         used = sum(max(0, queue.used(resource) - queue.quota(resource).kept) for queue in self.queues)
         return self.lent(resource) - used
 

@@ -1,4 +1,4 @@
-"""Which workloads are preempted so that another can have quota: classical preemption, as Kueue does it.
+"""Kueue's classical preemption.
 
 Upstream: pkg/scheduler/preemption of kubernetes-sigs/kueue, for cohorts without a parent.
 """
@@ -14,7 +14,7 @@ from ksched_plugins.shares.quota import ClusterQueue, Policy, Workload
 
 
 class Reason(StrEnum):
-    """Why a workload is preempted, in Kueue's words."""
+    """Kueue's preemption reasons."""
 
     IN_QUEUE = "InClusterQueue"
     RECLAIM = "InCohortReclamation"
@@ -37,12 +37,12 @@ class _Candidate(NamedTuple):
 
 
 def short_of(queue: ClusterQueue, workload: Workload) -> frozenset[str]:
-    """The resources of which not enough quota is free."""
+    """Return the resources with insufficient free quota."""
     return frozenset(r for r, amount in workload.requests.items() if amount > queue.available(r))
 
 
 def _satisfies(policy: Policy, preemptor: Workload, candidate: Workload) -> bool:
-    """Whether a preemption policy lets ``preemptor`` have ``candidate`` preempted."""
+    """Return whether a policy lets ``preemptor`` preempt ``candidate``."""
     if policy == "Any":
         return True
     if policy == "Never":
@@ -54,7 +54,7 @@ def _satisfies(policy: Policy, preemptor: Workload, candidate: Workload) -> bool
 def preemptible(
     other: ClusterQueue, queue: ClusterQueue, workload: Workload, needed: Collection[str]
 ) -> list[Workload]:
-    """The workloads of ``other`` that ``queue`` may have preempted for ``workload``: they hold what it needs."""
+    """Return the workloads of ``other`` that hold needed resources and that ``queue`` may preempt for ``workload``."""
     policy = queue.within_queue if other is queue else queue.reclaim
     return [
         one
@@ -64,12 +64,13 @@ def preemptible(
 
 
 def eviction_order(workload: Workload) -> tuple[bool, int, int, str]:
-    """Sorts workloads of one queue: those on their way out, of low priority, admitted last."""
+    """Return the sort key within a queue: already evicted, then lowest priority, then latest admitted."""
     return (not workload.evicted, workload.priority, -workload.admitted, workload.name)
 
 
 def targets(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> list[Target]:
-    """The workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it lacks."""
+    """Return the workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it
+    lacks."""
     candidates = _candidates(queue, workload, needed)
     foreign = [one for one in candidates if one.target.queue is not queue]
     below = all(queue.used(resource) < queue.quota(resource).nominal for resource in needed)
@@ -90,7 +91,7 @@ def targets(queue: ClusterQueue, workload: Workload, needed: Collection[str]) ->
 def _offered(
     candidates: Iterable[_Candidate], queue: ClusterQueue, needed: Collection[str], *, borrowing: bool
 ) -> Iterator[Target]:
-    """Those that may be preempted, judged when their turn comes: their queue may have ceased to borrow by then."""
+    """Yield the candidates lazily, because their queue may have stopped borrowing by their turn."""
     for one in candidates:
         other = one.target.queue
         if other is queue or ((one.lets_borrow or not borrowing) and not other.is_within_nominal(needed)):
@@ -98,7 +99,7 @@ def _offered(
 
 
 def _take(offered: Iterable[Target], fits: Callable[[], bool]) -> list[Target]:
-    """Targets in the order offered until it ``fits``, without those that can be spared; [] if it never does.
+    """Take targets in order until the workload ``fits``, then drop unneeded ones; [] if it never fits.
 
     The queues are as before afterwards.
     """
@@ -117,7 +118,7 @@ def _take(offered: Iterable[Target], fits: Callable[[], bool]) -> list[Target]:
 
 
 def spare(taken: list[Target], fits: Callable[[], bool]) -> list[Target]:
-    """Give back, the last first, what is not needed; the last one is."""
+    """Restore unneeded targets in reverse order; the last one is always needed."""
     for i in range(len(taken) - 2, -1, -1):
         target = taken[i]
         target.queue.admit(target.workload)
@@ -131,13 +132,13 @@ def spare(taken: list[Target], fits: Callable[[], bool]) -> list[Target]:
 
 
 def restore(taken: Iterable[Target]) -> None:
-    """Let them hold their quota again."""
+    """Restore the targets' quota usage."""
     for target in taken:
         target.queue.admit(target.workload)
 
 
 def _candidates(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> list[_Candidate]:
-    """All that may be preempted, in the order in which it is tried: from other queues first."""
+    """Return all preemption candidates in order, those of other queues first."""
     own = preemptible(queue, queue, workload, needed)
     found = [*_foreign(queue, workload, needed)]
     found.sort(key=lambda one: eviction_order(one.target.workload))

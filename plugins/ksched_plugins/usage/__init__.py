@@ -1,1 +1,1 @@
-"""Policies that look at what nodes really use, as a metrics server tells it."""
+"""Policies based on node usage from a metrics server."""

@@ -1,4 +1,4 @@
-"""LoadVariationRiskBalancing: the node with the lowest mean and deviation of what it uses.
+"""LoadVariationRiskBalancing: the node with the lowest mean and deviation of usage.
 
 After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/trimaran/loadvariationriskbalancing).
 """
@@ -23,7 +23,7 @@ class LoadVariationRiskBalancingArgs(PluginArgs):
 
 
 class LoadVariationRiskBalancing:
-    """Balance the risk that nodes run out of CPU or memory: what they use on average, and how much that varies.
+    """Balance the risk that nodes run out of CPU or memory: the mean and variation of their usage.
 
     Source: Trimaran, kubernetes-sigs/scheduler-plugins
     Claimed: fewer nodes overloaded by bursts than with equal averages
@@ -37,7 +37,7 @@ class LoadVariationRiskBalancing:
         self._sensitivity = args.safe_variance_sensitivity
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]: the worse of CPU and memory, or the one that is known; 0 where neither is."""
+        """Score by the worse of CPU and memory, or by the known one, int64[n]; 0 if neither is known."""
         scores = [
             safety(
                 nodes.usage_mean(resource),
@@ -56,7 +56,7 @@ class LoadVariationRiskBalancing:
 def safety(
     mean: FloatArray, deviation: FloatArray, request: float, room: Int64Array, margin: float, sensitivity: float
 ) -> FloatArray:
-    """0 to 100 by node, float64[n]; NaN where nothing is known of it."""
+    """Return each node's safety from 0 to 100, float64[n]; NaN without metrics."""
     there = np.where(room > 0, room, np.nan)
     mu = np.clip((np.clip(mean, 0, there) + request) / there, 0, 1)
     sigma = np.clip(deviation / there, 0, 1)

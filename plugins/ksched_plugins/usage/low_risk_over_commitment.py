@@ -26,7 +26,7 @@ _WEIGHTS = {CPU: 0.5, MEMORY: 0.5}
 
 class LowRiskOverCommitmentArgs(PluginArgs):
     """``smoothingWindowSize``: how many values of usage the metrics server averages. ``riskLimitWeights``: by resource,
-    how much the risk counts that limits allow, against the one that was measured."""
+    the weight of the risk from limits against the measured risk."""
 
     smoothing_window_size: int = Field(default=5, gt=0)
     risk_limit_weights: dict[str, float] = Field(default=_WEIGHTS)
@@ -47,7 +47,7 @@ class LowRiskOverCommitment:
         self._weights = _WEIGHTS | args.risk_limit_weights
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Any:
-        """int64[n]: 0 for pods without requests and limits, and where nothing is known of a node."""
+        """Score by risk, int64[n]; 0 for pods without requests and limits, and for nodes without metrics."""
         if not any(limit_of(pod, resource) for resource in (CPU, MEMORY)):
             return np.zeros(len(nodes), dtype=np.int64)
         risks = [self._risk(cycle, pod, nodes, resource) for resource in (CPU, MEMORY)]
@@ -71,13 +71,13 @@ class LowRiskOverCommitment:
 
 
 def limit_of(pod: PodView | SpecInfo, resource: str) -> int:
-    """The limits of the pod's containers, and never less than it requests."""
+    """Return the total limit of the pod's containers, at least its request."""
     limits = [container.resources.limits.get(resource) for container in pod.spec.containers]
     return max(sum(amount(resource, limit) for limit in limits if limit is not None), pod.requests.get(resource, 0))
 
 
 def _beyond_requests(cycle: Cycle, nodes: NodeView, resource: str) -> FloatArray:
-    """How much more than they request the limits allow the pods of each node, float64[n]."""
+    """Return the excess of limits over requests on each node, float64[n]."""
     running = cycle.running
 
     @cache  # most pods share their spec with others
@@ -102,7 +102,8 @@ def risk(
     deviation: Any,
     weight: float,
 ) -> FloatArray:
-    """0 to 1 by node, float64[n]. Requests and limits are of all pods with the new one, and ``before`` it."""
+    """Return each node's risk from 0 to 1, float64[n]; requests and limits are totals with the new pod and ``before``
+    it."""
     by_limits = np.where(limit > room, (limit - room) / np.maximum(limit - request, 1), 0)
     there = np.maximum(room, 1)
     mu = np.clip(mean / there, 0, 1)
@@ -119,7 +120,7 @@ def risk(
 
 
 def _probability(mu: FloatArray, sigma: FloatArray, threshold: FloatArray) -> FloatArray:
-    """That a share with this mean and deviation is within the threshold, if it follows a beta distribution."""
+    """Return the probability that a beta-distributed share with this mean and deviation is within the threshold."""
     spreads = (sigma > 0) & (mu > 0)
     size = np.where(spreads, mu * (1 - mu) / np.where(spreads, sigma, 1) ** 2 - 1, 1)
     beta = betainc(np.where(spreads, mu * size, 1), np.where(spreads, (1 - mu) * size, 1), threshold)

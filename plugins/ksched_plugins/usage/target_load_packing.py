@@ -50,7 +50,7 @@ class TargetLoadPacking:
         """Time, node and expected use of the latest pods."""
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """int64[n]: highest where the pod brings a node to the target; 0 where nothing is known of it."""
+        """Score highest where the pod brings a node to the target, int64[n]; 0 without metrics."""
         used, room = nodes.usage(CPU), nodes.allocatable(CPU)
         expected = used + self._expected(pod.spec) + self._unreported(cycle, nodes)
         percent: FloatArray = np.where(room > 0, 100 * expected / np.maximum(room, 1), 0)
@@ -62,11 +62,11 @@ class TargetLoadPacking:
         return whole
 
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Remember the pod until its node's usage has it."""
+        """Track the pod until its node's metrics include it."""
         self._bound.append((cycle.now, node_name, self._expected(pod.spec)))
 
     def _unreported(self, cycle: Cycle, nodes: NodeView) -> Int64Array:
-        """What pods are expected to use that came too late for what their nodes said last, int64[n]."""
+        """Return the expected usage of pods bound too recently to appear in the metrics, int64[n]."""
         missing, scraped = np.zeros(len(cycle.cluster), dtype=np.int64), nodes.usage_time
         while self._bound and scraped is not None and self._bound[0][0] <= scraped - _REPORTED:
             self._bound.popleft()
