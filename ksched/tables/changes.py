@@ -13,7 +13,8 @@ from ksched.tables.arrays import IntArray
 _KEEP = 1 << 15
 """Entries kept; a reader older than that recomputes everything, which is cheaper by then."""
 _FEW = 24
-"""Up to so many rows come as a list: 6 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py)."""
+"""Up to this many rows are returned as a list: 6 % of a decision in SchedulingBasic
+(tests/benchmarks/test_scheduler_perf.py)."""
 
 
 class ChangeLog:

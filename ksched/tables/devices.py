@@ -26,7 +26,7 @@ NO_DEVICE = -1
 class DeviceState:
     """The ``model`` of a node's devices and their ``free`` milli, ascending.
 
-    ``idle`` is all that is free together, ``used`` the rest of the devices' milli.
+    ``idle`` is the total free milli, and ``used`` the rest.
 
     Equal states are one object (:func:`device_state`), so results that follow from a state can be kept by it (Memo).
     """
@@ -43,14 +43,14 @@ class DeviceState:
     def choices(self, request: GpuRequest) -> dict[int, DeviceState]:
         """Return the possible states after ``request``, keyed by the free milli of the devices used; {} if none fit.
 
-        All of its devices have equally much free: a pod either shares one, or takes whole ones.
+        A pod's devices all have the same free amount: it either shares one or takes whole ones.
         """
         key = milli, count = request.milli, request.count
         found = self._choices.get(key)
         if found is None:
             free = self.free
-            rooms = dict.fromkeys(free[bisect_left(free, milli) :])
-            found = {room: self.taking(room, milli, count) for room in rooms if free.count(room) >= count}
+            amounts = dict.fromkeys(free[bisect_left(free, milli) :])
+            found = {amount: self.taking(amount, milli, count) for amount in amounts if free.count(amount) >= count}
             self._choices[key] = found
         return found
 
@@ -81,14 +81,14 @@ class DeviceColumns:
     """``free`` int64[slots, capacity] milli per device, ``count``, ``memory`` (bytes per device) and model ids.
 
     ``holders`` int32[1 + slots, capacity] counts the pods on a node by the whole devices each holds, those that share
-    one as 0. ``room`` int64[3, capacity] sums ``free`` up: the milli of all devices, those of the freest one, and how
-    many devices are wholly free (TOTAL, LARGEST, WHOLLY_FREE).
+    one as 0. ``summary`` int64[3, capacity] aggregates ``free``: the milli of all devices, those of the freest one, and
+    how many devices are wholly free (TOTAL, LARGEST, WHOLLY_FREE).
     """
 
     def __init__(self, capacity: int) -> None:
         self._set_free(np.full((1, capacity), NO_DEVICE, dtype=np.int64))
         self._set_holders(np.zeros((2, capacity), dtype=np.int32))
-        self._set_room(np.zeros((3, capacity), dtype=np.int64))
+        self._set_summary(np.zeros((3, capacity), dtype=np.int64))
         self._lists: dict[int, list[int]] = {}
         """``free`` by row as lists: single numbers are read and written faster there."""
         self._states: dict[int, DeviceState] = {}
@@ -104,8 +104,8 @@ class DeviceColumns:
     def _set_holders(self, array: Int32Array) -> None:
         self._holders, self.holders = array, readonly(array)
 
-    def _set_room(self, array: Int64Array) -> None:
-        self._room, self.room = array, readonly(array)
+    def _set_summary(self, array: Int64Array) -> None:
+        self._summary, self.summary = array, readonly(array)
 
     def set_row(self, row: int, devices: NodeDevices | None) -> None:
         """Read a row's devices from its Node. If their number changed, all become free."""
@@ -133,9 +133,9 @@ class DeviceColumns:
         self._free_changed(row, free)
 
     def _free_changed(self, row: int, free: list[int]) -> None:
-        room = self._room
-        room[TOTAL, row], room[WHOLLY_FREE, row] = sum(free), free.count(WHOLE)
-        room[LARGEST, row] = max(free) if free else 0
+        summary = self._summary
+        summary[TOTAL, row], summary[WHOLLY_FREE, row] = sum(free), free.count(WHOLE)
+        summary[LARGEST, row] = max(free) if free else 0
         self._states.pop(row, None)
 
     def hold(self, row: int, request: GpuRequest | None, devices: tuple[int, ...], sign: int) -> None:
@@ -165,11 +165,11 @@ class DeviceColumns:
 
     def held(self, rows: IntArray) -> tuple[Int64Array, Int32Array, Int64Array]:
         """Snapshot the allocations on ``rows`` for :meth:`restore`."""
-        return self._free[:, rows], self._holders[:, rows], self._room[:, rows]
+        return self._free[:, rows], self._holders[:, rows], self._summary[:, rows]
 
     def restore(self, rows: IntArray, held: tuple[Int64Array, Int32Array, Int64Array]) -> None:
         """Restore the allocations on ``rows``."""
-        self._free[:, rows], self._holders[:, rows], self._room[:, rows] = held
+        self._free[:, rows], self._holders[:, rows], self._summary[:, rows] = held
         for row in rows.tolist():
             self._lists.pop(row, None)
             self._states.pop(row, None)
@@ -189,7 +189,7 @@ class DeviceColumns:
             found = self._states[row] = device_state(model, self._list(row))
         return found
 
-    def fullest_with_room(self, row: int, request: GpuRequest) -> tuple[int, ...]:
+    def fullest_fitting(self, row: int, request: GpuRequest) -> tuple[int, ...]:
         """Return the ``request.count`` fullest devices with ``request.milli`` free each; () if there are too few."""
         fitting = [(free, device) for device, free in enumerate(self._list(row)) if free >= request.milli]
         if len(fitting) < request.count:
@@ -200,7 +200,7 @@ class DeviceColumns:
         """Grow to ``capacity`` rows."""
         self._set_free(grown(self._free, capacity, NO_DEVICE))
         self._set_holders(grown(self._holders, capacity))
-        self._set_room(grown(self._room, capacity))
+        self._set_summary(grown(self._summary, capacity))
         self.count = grown(self.count, capacity)
         self.memory = grown(self.memory, capacity)
         self.model_ids = grown(self.model_ids, capacity)
@@ -213,8 +213,8 @@ class DeviceColumns:
         self._holders[:, count - 1] = 0
         self._lists.clear()
         self._states.clear()
-        self._room[:, row : count - 1] = self._room[:, row + 1 : count]
-        self._room[:, count - 1] = 0
+        self._summary[:, row : count - 1] = self._summary[:, row + 1 : count]
+        self._summary[:, count - 1] = 0
         for array in (self.count, self.memory, self.model_ids):
             array[row : count - 1] = array[row + 1 : count]
             array[count - 1] = 0

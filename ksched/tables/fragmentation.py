@@ -39,7 +39,7 @@ _LACK_BOTH, _LACK_GPU, _LACK_CPU, _NO_GPU_FITS, _NO_GPU_LACKS_CPU, _NO_ACCESS, _
 _FEW = 8
 """Up to here bisecting one by one is faster than numpy."""
 POPULARITY = 0.95
-"""The most usual shapes that make up this share of all pods are typical; the rest does not count."""
+"""The most frequent shapes that make up this share of all pods are typical; the rest does not count."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ def typical_pods(expected: Iterable[ExpectedPod]) -> tuple[TypicalPod, ...]:
         counts[pod.info.requests.get(CPU, 0), gpu.milli if gpu else 0, gpu.count if gpu else 0, models] += pod.count
     everything, covered = counts.total(), 0
     chosen = []
-    # Of equally usual ones the larger first; models compare as the text "A|B".
+    # Ties put the larger shape first; models compare as the text "A|B".
     for shape in sorted(counts, key=lambda s: (counts[s], *s[:3], "|".join(s[3])), reverse=True):
         if covered >= POPULARITY * everything:
             break
@@ -80,13 +80,13 @@ def typical_pods(expected: Iterable[ExpectedPod]) -> tuple[TypicalPod, ...]:
 class ModelSeen(NamedTuple):
     """A device model's compatibility with the typical pods.
 
-    ``usable`` bool[typical pods]: which pods may use it. ``with_room``, ``without_room`` intp[levels, typical pods]:
-    the bucket of what a pod cannot use, by whether it finds room.
+    ``usable`` bool[typical pods]: which pods may use it. ``if_fitting``, ``if_not_fitting`` intp[levels, typical pods]:
+    the bucket of what a pod cannot use, by whether it fits.
     """
 
     usable: BoolArray
-    with_room: IntArray
-    without_room: IntArray
+    if_fitting: IntArray
+    if_not_fitting: IntArray
 
 
 class Fragmentation:
@@ -154,10 +154,10 @@ class Fragmentation:
             return np.zeros((len(self._enough), len(BUCKETS)))
         seen = self._seen.get(state.model) or self._see(state.model)
         first = np.array(free).searchsorted(self._milli)
-        room = seen.usable & (len(free) - first >= self._gpus)
+        fits = seen.usable & (len(free) - first >= self._gpus)
         too_full = np.array([0, *accumulate(free)])[first]
-        terms = np.where(self._enough[levels], weights * np.where(room, too_full, idle), weights * idle)
-        buckets = np.where(room, seen.with_room[levels], seen.without_room[levels])
+        terms = np.where(self._enough[levels], weights * np.where(fits, too_full, idle), weights * idle)
+        buckets = np.where(fits, seen.if_fitting[levels], seen.if_not_fitting[levels])
         # bincount adds the terms of a bucket one by one in the order of the typical pods.
         masses = np.bincount(buckets.ravel(), terms.ravel(), self._enough.shape[0] * len(BUCKETS))
         return masses.astype(np.float64, copy=False).reshape(-1, len(BUCKETS))
@@ -174,7 +174,7 @@ class Fragmentation:
             of_level = np.where(self._enough, with_cpu, without_cpu)
             return of_level + len(BUCKETS) * np.arange(len(of_level))[:, np.newaxis]
 
-        # With enough cpu and room what lies on devices too full for the pod is what it cannot use.
+        # For a pod that fits, only the capacity of devices too full for it is unusable.
         found = ModelSeen(~(without_gpu | wrong), buckets(_LACK_GPU, _LACK_CPU), buckets(_LACK_GPU, _LACK_BOTH))
         self._seen[model] = found
         return found

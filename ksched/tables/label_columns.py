@@ -39,7 +39,7 @@ class LabelColumn:
 def map_distinct(
     ids: Int32Array, values: Sequence[object], fn: Callable[..., object], dtype: npt.DTypeLike
 ) -> AnyArray:
-    """Return ``fn(values[id])`` for each id, calling ``fn`` once per distinct value or once per id, whichever is less."""
+    """Return ``fn(values[id])`` for each id, calling ``fn`` once per distinct value or per id, whichever is less."""
     if len(ids) < len(values):
         return np.array([fn(values[i]) for i in ids.tolist()], dtype=dtype)
     return np.array([fn(value) for value in values], dtype=dtype)[ids]

@@ -14,8 +14,8 @@ _LIMIT = 1 << 13
 class Memo(dict[K, V]):
     """A dict of results that depend on their key alone, so dropping any of them changes no answer.
 
-    That makes it the one thing a node-local plugin may keep. It forgets everything when it grows too large, and is
-    empty in a copy.
+    This is the only state that a node-local plugin may keep. It is cleared when it grows too large, and copies are
+    empty.
     """
 
     def __setitem__(self, key: K, value: V) -> None:

@@ -34,7 +34,7 @@ from ksched.tables.taints import TaintColumn
 from ksched.tables.volumes import VolumeColumns
 
 NODE = 1
-"""Column group: what the Node object says (labels, taints, allocatable, ...)."""
+"""Column group: fields of the Node object (labels, taints, allocatable, ...)."""
 USAGE = 2
 """Column group: what the pods on the node hold (requested, ports, devices, ...)."""
 IMAGES = 4
@@ -311,7 +311,7 @@ class NodeTable:
         """Give devices to a pod that was added before its node was known."""
         if placed.devices or placed.pod.gpu is None:
             return placed
-        chosen = PlacedPod(placed.pod, self.devices.fullest_with_room(row, placed.pod.gpu))
+        chosen = PlacedPod(placed.pod, self.devices.fullest_fitting(row, placed.pod.gpu))
         self._pods[self._node_of[uid]][uid] = chosen
         return chosen
 
@@ -337,8 +337,8 @@ class NodeTable:
     def add_pod(self, pod: PodView, node_name: str, devices: tuple[int, ...] | None = None) -> None:
         """Count ``pod`` on ``node_name``.
 
-        ``devices`` are the GPU devices it holds; by default those its annotation names, and where it names none,
-        the fullest that still have room (so that a pod bound by another scheduler is counted on devices it could have).
+        ``devices`` are the GPU devices it holds; by default those its annotation names, and where it names none, the
+        fullest that fit it (so that a pod bound by another scheduler is counted on devices it could have).
         """
         uid = pod.uid
         if uid in self._node_of:
@@ -369,7 +369,7 @@ class NodeTable:
         named = pod.device_indices
         if named or row is None:
             return named
-        return self.devices.fullest_with_room(row, pod.gpu)
+        return self.devices.fullest_fitting(row, pod.gpu)
 
     def remove_pod(self, uid: str) -> PlacedPod:
         """Stop counting a pod; KeyError if it is on no node."""
@@ -391,8 +391,8 @@ class NodeTable:
     def renew_pod(self, uid: str, pod: Pod, node_name: str | None = None) -> bool:
         """Replace the pod object where neither its requests nor its labels changed.
 
-        Its view is of ``pod`` from now on. What was compiled from the spec stays, so that a pod costs no compilation
-        for every node it may be bound to. False, and nothing happens, if it is not on ``node_name`` (None: on any).
+        The view switches to ``pod`` and keeps its compiled spec, to avoid recompiling per node. Returns False without
+        effect if the pod is not on ``node_name`` (None: on any node).
         """
         counted_on = self._node_of.get(uid)
         if counted_on is None or (node_name is not None and counted_on != node_name):

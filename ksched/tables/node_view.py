@@ -265,8 +265,8 @@ class NodeView:
     def usage(self, resource: str) -> FloatArray:
         """Return the measured usage of cpu (millicores) or memory (bytes) from the metrics server, float64[n].
 
-        It is as old as the last scrape. NaN: nothing is known, as the node is new or did not answer, or the cluster has
-        no metrics server (the key ``usage``). Pods that started since the last scrape are not in it.
+        Values date from the last scrape and exclude pods started since. They are NaN for a new or unresponsive node, or
+        without a metrics server (the key ``usage``).
         """
         return self._metric("latest", resource)
 
@@ -404,23 +404,23 @@ class DeviceView:
     @property
     def milli_free(self) -> Int64Array:
         """Free milli summed over the node's devices, int64[n]."""
-        return self._room(TOTAL)
+        return self._summary(TOTAL)
 
     @property
     def largest_free(self) -> Int64Array:
         """Free milli of the node's freest device, int64[n]; 0 without devices."""
-        return self._room(LARGEST)
+        return self._summary(LARGEST)
 
     @property
     def wholly_free(self) -> Int64Array:
         """Number of devices wholly free, int64[n]."""
-        return self._room(WHOLLY_FREE)
+        return self._summary(WHOLLY_FREE)
 
-    def _room(self, what: int) -> Int64Array:
+    def _summary(self, what: int) -> Int64Array:
         view = self._view
         view.reads |= USAGE | NODE
-        room: Int64Array = view._table.devices.room[what][view.select]
-        return room
+        summary: Int64Array = view._table.devices.summary[what][view.select]
+        return summary
 
     @property
     def states(self) -> list[DeviceState]:

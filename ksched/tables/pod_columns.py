@@ -15,7 +15,7 @@ from ksched.tables.unknown_names import note
 class PodColumns:
     """Read-only arrays with an entry for each of ``pods``, in their order; ``len(columns)`` is n.
 
-    A column is made when it is first read.
+    Columns are built on first use.
     """
 
     __slots__ = ("_made", "pods")
@@ -39,15 +39,15 @@ class PodColumns:
 
     def column(self, name: str, of_pod: Callable[[PodView], object], dtype: npt.DTypeLike) -> AnyArray:
         """Return ``of_pod(pod)`` of each pod, dtype[n]; kept under ``name``."""
-        made = self._made.get(name)
-        return self._keep(name, [of_pod(pod) for pod in self.pods], dtype) if made is None else made
+        column = self._made.get(name)
+        return self._keep(name, [of_pod(pod) for pod in self.pods], dtype) if column is None else column
 
     def _keep(self, name: str, values: Sequence[object] | AnyArray, dtype: npt.DTypeLike) -> AnyArray:
-        made = self._made[name] = readonly(np.array(values, dtype=dtype))
-        return made
+        column = self._made[name] = readonly(np.array(values, dtype=dtype))
+        return column
 
     def request(self, resource: str) -> Int64Array:
-        """Return effective requests, int64[n]: cpu in millicores, memory and storage in bytes, else units; 0 if absent."""
+        """Return effective requests, int64[n]: millicores of cpu, bytes of memory or storage, else units; default 0."""
         asked = self.column(f"request {resource}", lambda pod: pod.info.requests.get(resource, 0), np.int64)
         if not asked.any():
             note("resource", resource)

@@ -1,8 +1,8 @@
 """Incremental per-node counts of the pods that match a selector or have an affinity term.
 
-This is what makes inter-pod rules cost nothing per placed pod: a selector is matched once per *pod class* (pods no
-selector can tell apart), and its column of counts, with the sums per topology domain that were asked for, is adjusted
-by one whenever a pod is added or removed. Columns exist for what was asked for; the longest unused give way.
+Inter-pod rules cost nothing per placed pod: a selector is matched once per *pod class* (pods that no selector can
+distinguish), and its counts and domain sums are updated as pods are added and removed. Columns are created on demand,
+and the least recently used are evicted.
 """
 
 from __future__ import annotations
@@ -214,7 +214,7 @@ class PodCounts:
         self._classes: dict[tuple[str, LabelKey, bool], PodClass] | None = None
         """None until a selector is first asked for: clusters without inter-pod rules pay nothing."""
         self.counting = False
-        """Whether a selector was ever asked for: until then :meth:`hold` need not be told of pods without terms."""
+        """Whether any selector was requested; until then :meth:`hold` can be skipped for pods without terms."""
         self._by_label: dict[tuple[str, str], dict[PodClass, None]] = {}
         self._selectors: dict[PodSelector, SelectorColumn] = {}
         self._selector_index: AnchorIndex[SelectorColumn] = AnchorIndex()

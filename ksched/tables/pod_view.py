@@ -77,7 +77,7 @@ class SpecInfo:
     image_volumes: tuple[str, ...]
     gpu: GpuRequest | None
     pod_affinity: bool
-    """Whether it says anything about which pods it belongs near or away from."""
+    """Whether the pod has pod affinity or anti-affinity."""
     scheduler_name: str
     volumes: tuple[Volume, ...]
     """Claims and disks; not what needs nothing but the node (emptyDir, configMap, ...)."""
@@ -96,9 +96,9 @@ class PodView:
 
     Attributes: ``name``, ``namespace``, ``uid``, ``labels``, ``annotations``, ``spec``, ``priority``, ``requests``,
     ``nonzero_requests``, ``tolerations``, ``host_ports``, ``images``, ``gpu``, ``scheduler_name``, ``owner``,
-    ``workload`` (pairing id), ``index`` (completion index) and the whole ``pod``. What its trace says of it, None where
-    that is nothing: ``user``, ``tenant``, ``queue``, ``app``, ``model``, ``deadline_s``, ``requested_run_s``, ``gang``;
-    and ``estimated_run_s``, which a replay gives it if its options say so.
+    ``workload`` (pairing id), ``index`` (completion index) and the whole ``pod``. From the trace, None where unknown:
+    ``user``, ``tenant``, ``queue``, ``app``, ``model``, ``deadline_s``, ``requested_run_s``, ``gang``; and
+    ``estimated_run_s``, if the replay has estimates.
     """
 
     __slots__ = ("_label_key", "gpu", "info", "key", "name", "namespace", "pod", "uid", "workload")
@@ -110,13 +110,13 @@ class PodView:
         self.info = info = compiled[1] if compiled is not None else compile_spec(spec)
         self.gpu: GpuRequest | None = info.gpu
         """GPU devices wanted, None for a pod without GPUs."""
-        # What a pod is called never changes, and is asked for all the way from the queue to the binding.
+        # A pod's identity is immutable and read at every step from queue to binding.
         name = meta.name
         self.name: str = name or ""
         self.namespace: str = meta.namespace or DEFAULT_NAMESPACE
         self.key = key = f"{self.namespace}/{name}"
         self.uid: str = meta.uid or key
-        """The key itself where no api-server gave one."""
+        """The pod's key if no api-server assigned a uid."""
         self.workload: str = pairing_id(meta.annotations, key)
         """The pairing id: the trace workload, or the pod's own key where it belongs to none."""
         self._label_key: tuple[tuple[str, str], ...] | None = None
@@ -362,5 +362,5 @@ def _host_ports(containers: Iterable[Container]) -> tuple[HostPort, ...]:
 
 
 def normalized_image(name: str) -> str:
-    """Return ``name`` with ":latest" where no tag follows the last "/" (upstream: imagelocality.normalizedImageName)."""
+    """Return ``name`` with ":latest" if no tag follows the last "/" (upstream: imagelocality.normalizedImageName)."""
     return name if name.rfind(":") > name.rfind("/") else f"{name}:latest"

@@ -26,7 +26,7 @@ Kind = Literal["resource", "label", "usage", "estimate"]
 _TABLES = __name__.rpartition(".")[0]
 _KUBERNETES = "ksched_plugins.kubernetes."
 """Its plugins read the labels that pods and volumes name, and those Kubernetes spreads pods over by default; and CPU
-and memory, whether a trace tells them or not."""
+and memory, whether a trace provides them or not."""
 
 
 class UnknownName(NamedTuple):
@@ -45,7 +45,7 @@ class UnknownName(NamedTuple):
         if self.kind == "estimate":
             return f"pods have no estimated run time: the replay lacks the key estimates ({self.place})"
         known = table.offered() if self.kind == "resource" else table.labels.keys()
-        close = _meant(self.name, known)
+        close = _closest_name(self.name, known)
         if close == GPU_MILLI:
             hint = f'; did you mean "{close}", which counts thousandths of a GPU?'
         elif close is not None:
@@ -92,7 +92,7 @@ def _module(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__"))
 
 
-def _meant(name: str, known: Iterable[str]) -> str | None:
+def _closest_name(name: str, known: Iterable[str]) -> str | None:
     """Return the known name most similar to ``name``, ignoring the domain."""
     by_ending = {_ending(other): other for other in sorted(known, reverse=True)}
     ending = _ending(name)

@@ -1,7 +1,7 @@
 """Volumes the pods on nodes use: claims, and disks named in the pod itself.
 
-Few pods use any, so sparse maps beat columns. What a claim stands for is not known here: that is a matter of the claim,
-the volume and the storage class, which change without the pod.
+Few pods use any, so sparse maps beat columns. Claims are not resolved here: that depends on the claim, the volume and
+the storage class, which change without the pod.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
 def capacity_shortfall(pod: PodView, count: int, nodes: NodeView, among: frozenset[str] | None = None) -> str:
     """Return why free resources cannot hold ``count`` such pods together; "" if they may.
 
-    ``among`` are the names of the only nodes that count; None: all.
+    ``among`` restricts the nodes by name; None means all.
     """
     if count < 2:
         return ""
@@ -59,8 +59,8 @@ def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) 
 class FreeCapacity:
     """Free resources and GPUs of ``nodes``, for a plan about ``pods``.
 
-    ``free`` int64[resources, nodes] is of all that some pod requests, and of pods; ``devices`` int64[nodes, slots] is
-    what is free of each GPU, in thousandths, -1 where there is none.
+    ``free`` int64[resources, nodes] covers pod slots and every requested resource. ``devices`` int64[nodes, slots] is
+    the free milli of each GPU, -1 for an empty slot.
     """
 
     def __init__(self, pods: Sequence[PodView], nodes: NodeView) -> None:
@@ -96,7 +96,7 @@ class FreeCapacity:
     def put(self, pod: PodView, row: int, device: int | None = None) -> tuple[int, ...]:
         """Allocate the pod on a node where it fits and return its GPUs.
 
-        A share goes to ``device``, or to the fullest that has room.
+        A share goes to ``device``, or to the fullest that fits it.
         """
         self.free[:, row] -= self.request_of(pod)
         if pod.gpu is None or not self.has_devices:

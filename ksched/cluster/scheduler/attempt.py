@@ -18,13 +18,13 @@ class Attempt:
     queued: QueuedPod
     decision: Decision
     node: str
-    """The chosen one, "" for none."""
+    """The selected node, or ""."""
     post: Callable[[Attempt], None]
     """Sends the Binding of the pod to the node that was reserved for it."""
     announced: bool = False
     """Whether the pod's status names the node because binding takes time."""
-    awaits_answer: bool = False
-    """Whether PreBind goes on when the api-server has answered."""
+    awaits_response: bool = False
+    """Whether PreBind resumes on the next API response."""
     post_filter_plugin: str = ""
     """The last PostFilter plugin that was called."""
     posted: bool = False

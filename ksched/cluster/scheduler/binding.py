@@ -28,8 +28,7 @@ class BindingCycles:
     def add(self, attempt: Attempt) -> None:
         """Queue a binding cycle to start after this instant's scheduling cycles.
 
-        Upstream it runs beside them, so neither has to wait for the other. One kind of work after the other is faster
-        than both in turns: each fills the processor's caches with code of its own.
+        Upstream runs both concurrently. Batching each kind of work uses the CPU caches better than alternating.
         """
         if self._features.binding_failures_back_off:
             self._scheduler.queue.binding(attempt.pod.uid)
@@ -62,7 +61,7 @@ class BindingCycles:
             later = self._kernel.now + int(status.timeout_s * SECOND)
             self._kernel.call_at(later, self._continue, attempt, priority=SCHEDULE)
         else:
-            attempt.awaits_answer = True
+            attempt.awaits_response = True
 
     def announce(self, attempt: Attempt) -> None:
         """Publish the reserved node as the pod's nominated node while binding is pending."""
@@ -73,8 +72,8 @@ class BindingCycles:
 
     def _answered(self, attempt: Attempt) -> None:
         """Resume PreBind if it is waiting for an API response."""
-        if attempt.awaits_answer:
-            attempt.awaits_answer = False
+        if attempt.awaits_response:
+            attempt.awaits_response = False
             self._kernel.call_at(self._kernel.now, self._continue, attempt, priority=SCHEDULE)
 
     def _continue(self, attempt: Attempt) -> None:

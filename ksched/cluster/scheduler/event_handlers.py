@@ -65,7 +65,7 @@ def pod_change(old: Pod, new: Pod) -> Action:
     return action or Action.UPDATE_OTHER
 
 
-def preemption_looks_at(old: Pod, new: Pod) -> bool:
+def affects_eviction_order(old: Pod, new: Pod) -> bool:
     """Return whether a bound pod's start time or DisruptionTarget changed: the order of eviction depends on both."""
     before, after = old.status, new.status
     return before.start_time != after.start_time or (
@@ -74,7 +74,7 @@ def preemption_looks_at(old: Pod, new: Pod) -> bool:
     )
 
 
-def counts_differently(old: Pod, new: Pod) -> bool:
+def affects_table(old: Pod, new: Pod) -> bool:
     """Return whether a bound pod's spec, labels or deletion state changed."""
     before, after = old.metadata, new.metadata
     return (
@@ -140,7 +140,7 @@ class GangMembers:
 class EventHandlers:
     """The handlers of one scheduler, the ``instance``-th of those that share the cluster's pods.
 
-    ``has_hints``: plugins say whether an event may help a pod.
+    ``has_hints``: queueing hints are enabled.
     """
 
     def __init__(self, scheduler: Scheduler, kernel: Kernel, *, instance: int, has_hints: bool) -> None:
@@ -179,7 +179,7 @@ class EventHandlers:
             self._gangs.put(pod)
         if pod.spec.node_name:
             self._cache.add_pod(pod)
-            self.moved(ASSIGNED_POD_ADD, None, pod, check=self._wants_near)
+            self.moved(ASSIGNED_POD_ADD, None, pod, check=self._has_affinity_to)
         elif self._responsible(pod):
             pending = PodView(pod)
             self._progress.version += 1
@@ -195,13 +195,13 @@ class EventHandlers:
                 self._pending_updated(old, new)
         elif not old.spec.node_name:
             self._assigned(new)
-        elif counts_differently(old, new):
+        elif affects_table(old, new):
             self._cache.update_pod(new)
-            self.moved(ASSIGNED_POD_UPDATE, old, new, check=self._wants_near)
-        elif preemption_looks_at(old, new):
+            self.moved(ASSIGNED_POD_UPDATE, old, new, check=self._has_affinity_to)
+        elif affects_eviction_order(old, new):
             self._cache.renew_pod(new)
 
-    def _wants_near(self, pod: PodView, other: Pod) -> bool:
+    def _has_affinity_to(self, pod: PodView, other: Pod) -> bool:
         """Return whether a pending pod's required affinity matches ``other`` (upstream:
         getUnschedulablePodsWithMatchingAffinityTerm)."""
         namespace, labels, namespaces = other.namespace, other.metadata.labels, self._cache.table.namespaces
@@ -221,7 +221,7 @@ class EventHandlers:
         self._queue.delete(uid)
         self._nominator.remove(uid)
         self._cache.add_pod(pod)
-        self.moved(ASSIGNED_POD_ADD, None, pod, check=self._wants_near)
+        self.moved(ASSIGNED_POD_ADD, None, pod, check=self._has_affinity_to)
 
     def pod_gone(self, pod: Pod) -> None:
         """Release the resources of a finished or deleted pod."""
@@ -249,7 +249,7 @@ class EventHandlers:
     ) -> None:
         """Requeue the pods that an event may make schedulable.
 
-        ``check`` says it of a pod; where plugins have hints, those alone do.
+        ``check`` filters the pods, unless queueing hints are enabled.
         """
         self._progress.version += 1
         if self._queue.move(event, self._kernel.now, old=old, new=new, check=None if self._has_hints else check):
@@ -266,7 +266,7 @@ class EventHandlers:
         return crc32(unit.encode()) % self._instances == self._instance
 
 
-def tell_of_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) -> None:
+def watch_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) -> None:
     """Subscribe the plugins' ``pod_ended`` hooks, if there are any.
 
     The scheduler's own watch leaves out finished pods, as upstream's does, and so never learns how they ended.
@@ -274,18 +274,18 @@ def tell_of_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) ->
     plugins = [plugin for framework in frameworks for plugin in framework.plugins.values()]
     asking = [plugin for plugin in plugins if has_method(plugin, "pod_ended")]
 
-    def tell(pod: Pod) -> None:
+    def notify(pod: Pod) -> None:
         if pod.spec.node_name:
             for plugin in asking:
                 call_plugin(plugin, "pod_ended", PodView(pod), pod.spec.node_name, pod.status.phase)
 
     def updated(old: Pod, new: Pod) -> None:
         if new.status.phase in FINISHED and old.status.phase not in FINISHED:
-            tell(new)
+            notify(new)
 
     def deleted(pod: Pod) -> None:
         if pod.status.phase not in FINISHED:
-            tell(pod)
+            notify(pod)
 
     if asking:
         cluster.watch_all_pods(Handlers(on_update=updated, on_delete=deleted))
@@ -294,7 +294,7 @@ def tell_of_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) ->
 def pod_handlers(events: EventHandlers, groups: PodGroups | None) -> Handlers:
     """Return the pod event handlers, which also keep ``groups`` current.
 
-    A pod without a node that comes is an event for those that wait for it (upstream: addPodToSchedulingQueue).
+    A new pending member raises an event for the pods that wait for it (upstream: addPodToSchedulingQueue).
     """
     if groups is None:
         return Handlers(events.pod_added, events.pod_updated, events.pod_gone)

@@ -42,8 +42,8 @@ class _Preemption:
 class Evictions:
     """Evicts victims for preemptors.
 
-    ``reject_waiting(uid)`` refuses a pod that Permit holds and says whether it did: such a victim was never bound, so
-    there is nothing to delete. ``still_there(pod)`` says whether the pod exists and is not being deleted.
+    ``reject_waiting(uid)`` rejects a pod that Permit holds and returns whether it did: such a victim was never bound,
+    so there is nothing to delete. ``still_there(pod)`` returns whether the pod exists and is not being deleted.
     """
 
     def __init__(
@@ -71,18 +71,18 @@ class Evictions:
     ) -> None:
         """Evict ``victims``, then call ``done(errors)``; a victim that is already gone is not an error.
 
-        The scheduling cycle waits for that, so latencies of the api-server are time the scheduler spends. Pods of lower
-        priority nominated to the node lose their nomination: the room is taken.
+        The scheduling cycle blocks until then, so API latency adds to it. Lower-priority pods nominated to the node
+        lose their nomination.
         """
 
         def finish(errors: list[Exception]) -> None:
             if not errors:
-                self._withdraw_below(preemptor, node_name)
+                self._clear_lower_nominations(preemptor, node_name)
             done(errors)
 
         self._evict_all(preemptor, [pod for pod in victims if not self._reject_waiting(pod.uid)], finish)
 
-    def start_beside(
+    def start_async(
         self,
         preemptor: PodView,
         node_name: str,
@@ -98,7 +98,7 @@ class Evictions:
         """
         preemption = self._running[preemptor.uid] = _Preemption()
         requeue()
-        self._withdraw_below(preemptor, node_name)
+        self._clear_lower_nominations(preemptor, node_name)
         deleting = [pod for pod in victims if not self._reject_waiting(pod.uid) and not pod.terminating]
 
         def evict_last(errors: list[Exception]) -> None:
@@ -149,7 +149,7 @@ class Evictions:
 
         self._cluster.evict(victim, condition, finish)
 
-    def _withdraw_below(self, preemptor: PodView, node_name: str) -> None:
+    def _clear_lower_nominations(self, preemptor: PodView, node_name: str) -> None:
         """Clear the nominations of lower-priority pods to the node; the scheduler learns of it through its watch."""
         for pod in self._nominator.pods_on(node_name):
             if pod.priority < preemptor.priority and pod.pod.status.nominated_node_name:

@@ -1,8 +1,7 @@
 """Scheduling cycles that decide all pods of a group together.
 
-Each pod is tried as usual, with those before it counted on the nodes they would get. If plugins then say that the group
-may start, all that found a node go on to be bound; if not, none does, and nothing was reserved in between. Upstream:
-pkg/scheduler/schedule_one_podgroup.go, since v1.36.
+Each pod is tried with the earlier ones assumed on their nodes. If the plugins accept the group, all pods that found a
+node are bound; otherwise nothing stays reserved. Upstream: pkg/scheduler/schedule_one_podgroup.go, since v1.36.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ _PREEMPTING = "pod group is waiting for preemption to complete"
 
 
 @dataclass(slots=True)
-class _Way:
+class _Trial:
     """The result of simulating a group on one placement."""
 
     placement: str
@@ -51,12 +50,12 @@ class _Way:
     post_filters: bool = True
     """Whether PostFilter is run for pods that find no node."""
     evicts_for_all: bool = False
-    """Whether one PostFilter result makes room for the whole group, so that no further pod is tried."""
+    """Whether one PostFilter result preempts for the whole group, so that no further pod is tried."""
     attempts: list[Attempt] = field(default_factory=list)
     status: Status | None = None
     """Why the group cannot start there."""
     evictions: dict[str, PostFilterResult] = field(default_factory=dict)
-    """By uid of a pod: what has to go to make room for it."""
+    """Preemption results by pod uid."""
     hopeless: dict[Hashable, Decision] = field(default_factory=dict)
     """Why pods with these signatures found no node, since the last pod that found one."""
 
@@ -75,7 +74,7 @@ class Steps:
     failed: Callable[[Attempt, str, frozenset[str], str | None], None]
     over: Callable[[], None]
     others: OtherPods
-    """For plugins that let other pods go: not while a group is only tried."""
+    """Access to held pods, withheld from plugins during simulation."""
 
 
 class GroupCycles:
@@ -97,11 +96,13 @@ class GroupCycles:
         self._steps = steps
         self._condition = features.texts.pod_group_scheduled
         self._placements = {name: Placements(f.profile, f.plugins) for name, f in scheduler.frameworks.items()}
-        self._judges = {name: judges_of(framework) for name, framework in scheduler.frameworks.items()}
+        self._feasibility_plugins = {
+            name: feasibility_plugins(framework) for name, framework in scheduler.frameworks.items()
+        }
         self._needs_post_filter = {name: _needs_post_filter(f) for name, f in scheduler.frameworks.items()}
         self._activations = DeferredActivations()
 
-    def takes(self, queued: QueuedPod) -> bool:
+    def try_schedule(self, queued: QueuedPod) -> bool:
         """Start a group cycle if the pod :meth:`belongs` to a group, and return whether it does."""
         name = GroupName.of(queued.pod)
         if name is None or not self.belongs(queued):
@@ -116,7 +117,7 @@ class GroupCycles:
 
     def belongs(self, queued: QueuedPod) -> bool:
         """Return whether the pod is scheduled together with its group."""
-        return GroupName.of(queued.pod) is not None and bool(self._judges[queued.pod.scheduler_name])
+        return GroupName.of(queued.pod) is not None and bool(self._feasibility_plugins[queued.pod.scheduler_name])
 
     def _members(self, name: GroupName, first: QueuedPod) -> list[QueuedPod]:
         """Pop the group's pods from the queue, ordered by priority and then by age."""
@@ -139,13 +140,13 @@ class GroupCycles:
             else:
                 scheduler.queue.done(queued.pod.uid)
         if wanted:
-            way = self._best_way(self._info(name, wanted), wanted)
-            if way.status is None and not way.evictions:
-                self._start(way)
+            trial = self._best_trial(self._info(name, wanted), wanted)
+            if trial.status is None and not trial.evictions:
+                self._start(trial)
                 self._report(name, "True", "Scheduled", "")
             else:
-                self._put_back(way, wanted)
-                why = way.status or Status.unschedulable(_PREEMPTING)
+                self._requeue_all(trial, wanted)
+                why = trial.status or Status.unschedulable(_PREEMPTING)
                 reason = "SchedulerError" if why.code is Code.ERROR else "Unschedulable"
                 self._report(name, "False", reason, "; ".join(why.reasons))
         activated, self._activations.uids = self._activations.uids, []
@@ -161,35 +162,34 @@ class GroupCycles:
 
     # -- finding nodes for all ------------------------------------------------------------------------------
 
-    def _best_way(self, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Way:
+    def _best_trial(self, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Trial:
         """Return the best placement on which the group can start, or the first that was tried if there is none."""
         framework, cycle = self._scheduler.cycle_of(members[0])
         schedulers = {queued.pod.scheduler_name for queued in members}
         if len(schedulers) > 1:
             text = f"all pods in a single pod group should have the same .spec.schedulerName set: {sorted(schedulers)}"
-            return _Way("", None, status=Status.error(text))
+            return _Trial("", None, status=Status.error(text))
         placements = self._placements[framework.profile.scheduler_name]
         generated = placements.generate(cycle, group)
         if isinstance(generated, Status):
-            return _Way("", None, status=generated)
-        ways = self._try_all(generated, framework, group, members)
-        good = [way for way in ways if way.status is None]
+            return _Trial("", None, status=generated)
+        trials = self._try_all(generated, framework, group, members)
+        good = [trial for trial in trials if trial.status is None]
         if not good:
-            first = ways[0]
-            if len(ways) > 1 and first.status is not None:
-                text = (
-                    f"0/{len(ways)} placements are available, first placement status: {'; '.join(first.status.reasons)}"
-                )
+            first = trials[0]
+            if len(trials) > 1 and first.status is not None:
+                reasons = "; ".join(first.status.reasons)
+                text = f"0/{len(trials)} placements are available, first placement status: {reasons}"
                 first.status = Status(first.status.code, (text,), first.status.plugin)
             return first
         table = self._scheduler.cache.table
         offered = [
             PodGroupAssignments(
-                way.placement,
-                NodeView(table, None if way.nodes is None else [table.index[name] for name in sorted(way.nodes)]),
-                way.assignments,
+                trial.placement,
+                NodeView(table, None if trial.nodes is None else [table.index[name] for name in sorted(trial.nodes)]),
+                trial.assignments,
             )
-            for way in good
+            for trial in good
         ]
         return good[placements.best(cycle, group, offered)]
 
@@ -199,70 +199,70 @@ class GroupCycles:
         framework: Framework,
         group: PodGroupInfo,
         members: Sequence[QueuedPod],
-    ) -> list[_Way]:
+    ) -> list[_Trial]:
         """Try the placements. A plugin that evicts for a whole group relies on it, so that ends the search."""
         if group.needs_post_filter and len(placements) > 1:
-            ways = [_Way(name, nodes, post_filters=False) for name, nodes in placements.items()]
-            if free := [way for way in ways if self._try(way, framework, group, members).status is None]:
+            trials = [_Trial(name, nodes, post_filters=False) for name, nodes in placements.items()]
+            if free := [trial for trial in trials if self._try(trial, framework, group, members).status is None]:
                 return free
-        ways = [_Way(name, nodes) for name, nodes in placements.items()]
-        for way in ways:
-            if self._try(way, framework, group, members).evicts_for_all:
-                return [way]
-        return ways
+        trials = [_Trial(name, nodes) for name, nodes in placements.items()]
+        for trial in trials:
+            if self._try(trial, framework, group, members).evicts_for_all:
+                return [trial]
+        return trials
 
-    def _try(self, way: _Way, framework: Framework, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Way:
+    def _try(self, trial: _Trial, framework: Framework, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Trial:
         """Simulate placing the pods in order, then restore the table and the plugins."""
         scheduler, nominator = self._scheduler, self._scheduler.nominator
         nominated = {pod.uid: node for pod in group.pods if (node := nominator.node_of(pod.uid)) is not None}
         progress = PlacementProgress(len(group.nodes), len(members))
         with scheduler.cache.table.fork():
-            way.status = status = self._judge(way, group, members[0], progress)
+            trial.status = status = self._check_feasible(trial, group, members[0], progress)
             for queued in members:
                 if status is not None and status.code is not Code.WAIT:
                     break
-                attempt = self._attempt(way, queued)
-                way.attempts.append(attempt)
-                if way.evicts_for_all:
-                    way.status = None
+                attempt = self._attempt(trial, queued)
+                trial.attempts.append(attempt)
+                if trial.evicts_for_all:
+                    trial.status = None
                     break
                 if attempt.decision.outcome is Outcome.ERROR:
-                    way.status = Status.error(
+                    trial.status = Status.error(
                         f"failed to schedule other pod from a pod group: {attempt.decision.message()}"
                     )
                     break
                 progress = PlacementProgress(progress.scheduled + bool(attempt.node), progress.remaining - 1)
-                way.status = status = self._judge(way, group, queued, progress)
-            for attempt in reversed(way.attempts):
+                trial.status = status = self._check_feasible(trial, group, queued, progress)
+            for attempt in reversed(trial.attempts):
                 if attempt.node:
                     framework.unreserve(attempt.cycle, attempt.pod, attempt.node)
                     attempt.cycle.devices = attempt.cycle.claimed_devices = None
         for pod in group.pods:
             if pod.uid in nominated:
                 nominator.add(pod, nominated[pod.uid])
-        return way
+        return trial
 
-    def _attempt(self, way: _Way, queued: QueuedPod) -> Attempt:
+    def _attempt(self, trial: _Trial, queued: QueuedPod) -> Attempt:
         """Simulate one pod and assume it on its selected or nominated node."""
         scheduler, table = self._scheduler, self._scheduler.cache.table
         framework, cycle = scheduler.cycle_of(queued)
-        if way.nodes is not None:
-            cycle.state[PLACEMENT] = way.nodes
+        if trial.nodes is not None:
+            cycle.state[PLACEMENT] = trial.nodes
         cycle.others = self._activations
         signature = sign_pod(framework.deciding, queued.pod)
-        if signature in way.hopeless:
-            same = way.hopeless[signature].of(queued.pod, cycle.attempt)
+        if signature in trial.hopeless:
+            same = trial.hopeless[signature].of(queued.pod, cycle.attempt)
             return Attempt(framework, cycle, queued, same, "", scheduler.bindings.post)
         decision = framework.schedule(queued.pod, cycle, top=scheduler.config.candidates)
         attempt = Attempt(framework, cycle, queued, decision, decision.node or "", scheduler.bindings.post)
-        if decision.outcome is Outcome.UNSCHEDULABLE and way.post_filters:
+        if decision.outcome is Outcome.UNSCHEDULABLE and trial.post_filters:
             tried = self._steps.post_filter(attempt)
             if signature is not None and tried.status is not None:
-                way.hopeless[signature] = decision
+                trial.hopeless[signature] = decision
             if tried.status is None and tried.nominated_node:
-                way.evictions[queued.pod.uid] = tried
+                trial.evictions[queued.pod.uid] = tried
                 if tried.for_whole_job:
-                    way.evicts_for_all = True
+                    trial.evicts_for_all = True
                     return attempt
                 attempt.node = tried.nominated_node
                 for victim in tried.victims:
@@ -270,60 +270,62 @@ class GroupCycles:
         if attempt.node:
             status = framework.reserve(cycle, queued.pod, attempt.node)
             if status is None:
-                way.hopeless.clear()
+                trial.hopeless.clear()
                 scheduler.nominator.remove(queued.pod.uid)
                 devices = cycle.devices if cycle.claimed_devices is None else cycle.claimed_devices
                 table.add_pod(queued.pod, attempt.node, devices)
             else:
-                way.evictions.pop(queued.pod.uid, None)
+                trial.evictions.pop(queued.pod.uid, None)
                 attempt.node = ""
                 attempt.decision = rejected(decision, status)
         return attempt
 
-    def _judge(self, way: _Way, group: PodGroupInfo, queued: QueuedPod, progress: PlacementProgress) -> Status | None:
+    def _check_feasible(
+        self, trial: _Trial, group: PodGroupInfo, queued: QueuedPod, progress: PlacementProgress
+    ) -> Status | None:
         """Run PlacementFeasible: None if the group may start, WAIT if not yet, otherwise the rejection."""
         waiting: Status | None = None
         framework, cycle = self._scheduler.cycle_of(queued)
-        if way.nodes is not None:
-            cycle.state[PLACEMENT] = way.nodes
-        for plugin in self._judges[framework.profile.scheduler_name]:
+        if trial.nodes is not None:
+            cycle.state[PLACEMENT] = trial.nodes
+        for plugin in self._feasibility_plugins[framework.profile.scheduler_name]:
             cycle.plugin = plugin.name
-            said = call_plugin(plugin, "placement_feasible", cycle, group, progress)
-            status = None if said is None else failure(plugin, "placement_feasible", said)
+            result = call_plugin(plugin, "placement_feasible", cycle, group, progress)
+            status = None if result is None else failure(plugin, "placement_feasible", result)
             if status is not None and status.code is not Code.WAIT:
                 return status
             waiting = waiting or status
         return waiting
 
-    # -- what comes of it -----------------------------------------------------------------------------------
+    # -- applying the result --------------------------------------------------------------------------------
 
-    def _start(self, way: _Way) -> None:
+    def _start(self, trial: _Trial) -> None:
         """Place all pods that found a node. The others wait for another turn of the group."""
-        for attempt in way.attempts:
+        for attempt in trial.attempts:
             if attempt.node:
                 attempt.cycle.others = self._steps.others
                 self._steps.place(attempt)
             else:
                 self._steps.failed(attempt, attempt.decision.message(), attempt.decision.plugins, "")
-            self._tell(attempt.decision)
+            self._publish(attempt.decision)
 
-    def _put_back(self, way: _Way, members: Sequence[QueuedPod]) -> None:
+    def _requeue_all(self, trial: _Trial, members: Sequence[QueuedPod]) -> None:
         """Requeue all pods of a group that does not fit or must preempt first."""
-        known = {attempt.pod.uid: attempt for attempt in way.attempts}
-        awaits_admission = any(attempt.cycle.awaits_admission for attempt in way.attempts)
+        known = {attempt.pod.uid: attempt for attempt in trial.attempts}
+        awaits_admission = any(attempt.cycle.awaits_admission for attempt in trial.attempts)
         for queued in members:
             attempt = known.get(queued.pod.uid) or self._untried(queued)
             attempt.cycle.awaits_admission = awaits_admission
-            if way.status is None and queued.pod.uid in way.evictions:
-                self._steps.preempt(attempt, way.evictions[queued.pod.uid])
-            elif way.status is not None or not attempt.node:
-                self._refuse(attempt, way.status or Status.unschedulable(_PREEMPTING))
+            if trial.status is None and queued.pod.uid in trial.evictions:
+                self._steps.preempt(attempt, trial.evictions[queued.pod.uid])
+            elif trial.status is not None or not attempt.node:
+                self._refuse(attempt, trial.status or Status.unschedulable(_PREEMPTING))
             else:
                 attempt.decision = rejected(attempt.decision, Status.unschedulable(_PREEMPTING))
                 self._steps.failed(attempt, _PREEMPTING, frozenset(), attempt.node)
-            # Retries of a group that waits are told of by the pods that were tried, or by the first.
+            # A retry records decisions only for the first pod and those that were tried.
             if attempt.decision.attempt == 1 or queued.pod.uid in known or queued is members[0]:
-                self._tell(attempt.decision)
+                self._publish(attempt.decision)
 
     def _refuse(self, attempt: Attempt, status: Status) -> None:
         """Requeue a pod with its own reason if it found no node, otherwise with the group's and a back-off."""
@@ -351,12 +353,12 @@ class GroupCycles:
         new = Condition(type=self._condition, status=status, reason=reason, message=message)
         self._scheduler.cluster.report_group(group, new)
 
-    def _tell(self, decision: Decision) -> None:
+    def _publish(self, decision: Decision) -> None:
         for observe in self._scheduler.on_decision:
             observe(decision)
 
 
-def judges_of(framework: Framework) -> list[Any]:
+def feasibility_plugins(framework: Framework) -> list[Any]:
     """Return the PlacementFeasible plugins of a profile."""
     return [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 Released = Callable[[Attempt, int, bool], object]
-"""Told of a pod that is held no longer, for how long it was (ns), and whether it may be bound."""
+"""Called on release with the attempt, the time held (ns) and whether the pod may be bound."""
 
 
 @dataclass(slots=True, eq=False)
@@ -26,7 +26,7 @@ class _Held:
     attempt: Attempt
     since: int
     timers: dict[str, Timer]
-    """By plugin that still holds it: the timer of that plugin's timeout."""
+    """The timeout of each plugin that still holds the pod."""
 
 
 class HeldPods:
@@ -96,8 +96,8 @@ class HeldPods:
             self._refused(held.attempt, Status.unschedulable(f"rejected while waiting on permit: {why}").by(plugin))
 
     def _release(self, held: _Held, *, allowed: bool) -> None:
-        for told in self.on_release:
-            told(held.attempt, self._kernel.now - held.since, allowed)
+        for callback in self.on_release:
+            callback(held.attempt, self._kernel.now - held.since, allowed)
 
 
 @dataclass(frozen=True, slots=True)

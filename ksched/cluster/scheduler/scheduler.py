@@ -1,7 +1,7 @@
 """kube-scheduler's main loop, connected to a cluster by a :class:`~ksched.cluster.scheduler.port.ClusterPort`.
 
-The framework decides; this module owns time and the api-server. One pod is decided after another, binding runs beside
-it (upstream: pkg/scheduler/scheduler.go, schedule_one.go).
+The framework makes decisions; this module times and applies them. Scheduling cycles are serial, and binding cycles run
+concurrently (upstream: pkg/scheduler/scheduler.go, schedule_one.go).
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.api_port import PortOrClient, as_port
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.cluster.scheduler.binding import BindingCycles
-from ksched.cluster.scheduler.event_handlers import EventHandlers, pod_handlers, tell_of_ended_pods
+from ksched.cluster.scheduler.event_handlers import EventHandlers, pod_handlers, watch_ended_pods
 from ksched.cluster.scheduler.event_recorder import EventRecorder
 from ksched.cluster.scheduler.evictions import Evictions
-from ksched.cluster.scheduler.group_cycle import GroupCycles, Steps, judges_of
+from ksched.cluster.scheduler.group_cycle import GroupCycles, Steps, feasibility_plugins
 from ksched.cluster.scheduler.held_pods import HeldPods, OtherPods
 from ksched.cluster.scheduler.port import Handlers
 from ksched.cluster.scheduler.progress import Progress, StallDetector
@@ -70,15 +70,13 @@ _AFTER_EVICTION = [EventToRegister(ClusterEvent(POD, Action.DELETE), lambda pod,
 class SchedulerModel(Options):
     """Scheduler options that are not part of KubeSchedulerConfiguration.
 
-    ``decision``: how long one scheduling cycle takes; pods wait for each other that long. ``tie_break``: how one of
-    several equally good nodes is chosen. ``candidates``: how many best nodes a decision record keeps.
-    ``queueing_hints``: ask plugins whether an event is worth a retry, where otherwise any event of a kind the plugin
-    registered for is (upstream's feature gate SchedulerQueueingHints; by default as the version has it, on since 1.32).
-    ``algorithm``: how nodes are filtered and scored. ``cached`` keeps what it found out about a node until the node
-    changes, ``plain`` computes everything for every pod. Results are the same; ``plain`` takes longer and is there to
-    check that. ``instances``: so many schedulers share the pods, each with a cache of its own, which lags as the
-    cluster's latencies say. Two may choose the same room: the kubelet refuses the pod that comes second (OutOfcpu), and
-    its controller makes another.
+    ``decision``: the duration of one scheduling cycle; cycles run serially. ``tie_break``: how to choose among equally
+    good nodes. ``candidates``: the number of top nodes in a decision record. ``queueing_hints``: let plugins decide
+    whether a registered event warrants a retry (feature gate SchedulerQueueingHints; the default follows the version,
+    on since 1.32). ``algorithm``: ``cached`` reuses a node's filter and score results until it changes; ``plain``
+    recomputes them for every pod, as a slower check with the same results. ``instances``: the number of schedulers that
+    share the pods, each with its own cache, which lags by the cluster's latencies. If two choose the same capacity, the
+    kubelet rejects the second pod (OutOfcpu) and its controller replaces it.
     """
 
     decision: Delay = Constant()
@@ -103,10 +101,10 @@ class Scheduler:
     ``on_decision`` is called with every :class:`~ksched.framework.Decision` once it is made and the pod that found a
     node assumed there.
 
-    ``clock`` reads the times in objects.
+    ``client`` is a ClusterPort or an api-server client. ``clock`` parses the timestamps in objects.
 
-    With ``stepwise`` it stops before every decision: the pod is ``held``, time must stand still, and :meth:`decide`
-    goes on. Nothing comes out differently, because a decision is the last thing that happens in its event.
+    With ``stepwise`` it pauses before every decision: the pod is ``held``, and time must not advance until
+    :meth:`decide` is called. Results are unchanged, because a decision is the last action of its event.
     """
 
     def __init__(
@@ -173,7 +171,7 @@ class Scheduler:
         self.stepwise = False
         self.held: QueuedPod | None = None
         self.cycle_began = 0
-        """When the pod that is being decided about was taken from the queue (ns); known where that takes time."""
+        """When the current pod was popped (ns); set only if decisions have a latency."""
         self._kernel = kernel
         self.cluster = cluster = as_port(client)
         self._candidates = self.config.candidates
@@ -187,7 +185,7 @@ class Scheduler:
         self._evictions = Evictions(
             cluster, self.nominator, self._reject_victim, self.still_wanted, recorders=self.recorders
         )
-        self._is_blind = False
+        self._is_disconnected = False
         """Whether the connection to the api-server is lost: nothing is decided until the cache is up to date again."""
         self._groups = self._group_cycles()
         awaited = {interest.event.resource for interests in events.values() for interest in interests}
@@ -197,12 +195,16 @@ class Scheduler:
         self.pods = cluster.watch_pods(pod_handlers(handlers, self.objects.pod_groups))
         for subscription in (self.nodes, self.pods):
             subscription.on_connection += (self._connection_changed,)
-        tell_of_ended_pods(cluster, self.frameworks.values())
+        watch_ended_pods(cluster, self.frameworks.values())
 
     def _group_cycles(self) -> GroupCycles | None:
         """Create the group cycles if a profile schedules pod groups as a whole."""
         groups = self.objects.pod_groups
-        if groups is None or not self._features.pod_groups or not any(map(judges_of, self.frameworks.values())):
+        if (
+            groups is None
+            or not self._features.pod_groups
+            or not any(map(feasibility_plugins, self.frameworks.values()))
+        ):
             return None
         steps = Steps(self._place, self._post_filter, self._preempt, self._failed, self._cycle_over, self._others)
         return GroupCycles(self, self._kernel, self._features, groups, self._decision_time, steps)
@@ -215,7 +217,7 @@ class Scheduler:
             vars(part).clear()
 
     def _connection_changed(self) -> None:
-        self._is_blind = self.nodes.is_lost or self.pods.is_lost
+        self._is_disconnected = self.nodes.is_lost or self.pods.is_lost
         self.wake()
 
     def next_change(self) -> int | None:
@@ -226,10 +228,10 @@ class Scheduler:
         in an unchanged cluster do not count. None means never. The answer covers the ``peers`` and takes one pass over
         the pending pods.
         """
-        times = [*map(self._next_chance, self.queue.pending()), *(peer.next_change() for peer in self.peers)]
+        times = [*map(self._next_attempt_time, self.queue.pending()), *(peer.next_change() for peer in self.peers)]
         return min((time for time in times if time is not None), default=None)
 
-    def _next_chance(self, queued: QueuedPod) -> int | None:
+    def _next_attempt_time(self, queued: QueuedPod) -> int | None:
         uid, now = queued.pod.uid, self._kernel.now
         if self._evictions.is_running(uid) or (self.cache.is_assumed(uid) and uid not in self._held):
             return now
@@ -243,7 +245,7 @@ class Scheduler:
 
     def wake(self) -> None:
         """Schedule the next cycle or the next timed flush of the queue."""
-        if self._is_blind:
+        if self._is_disconnected:
             return
         kernel = self._kernel
         if self.queue.has_active:
@@ -267,15 +269,17 @@ class Scheduler:
 
     def _begin_cycle(self) -> None:
         self._next_cycle()
-        self._go_on()
+        self._run_due_cycles()
 
     def _end_cycle(self, queued: QueuedPod) -> None:
         self._schedule_one(queued)
-        self._go_on()
+        self._run_due_cycles()
 
-    def _go_on(self) -> None:
+    def _run_due_cycles(self) -> None:
         """Run further cycles inline while no other event is due before them."""
-        while self.queue.has_active and not self._busy and not self._is_blind and self._kernel.comes_next(SCHEDULE):
+        while (
+            self.queue.has_active and not self._busy and not self._is_disconnected and self._kernel.comes_next(SCHEDULE)
+        ):
             self._busy = True
             self._next_cycle()
         if not self._busy:
@@ -306,7 +310,7 @@ class Scheduler:
     def consider(self, top: int) -> Considered | None:
         """Evaluate the ``held`` pod, keeping the ``top`` scored nodes, without applying the decision.
 
-        None for a pod that is decided about with its group.
+        Returns None for a pod that is scheduled with its group.
         """
         if self.held is None:
             raise RuntimeError("no pod is held")
@@ -319,7 +323,7 @@ class Scheduler:
     def decide(self, considered: Considered | None = None) -> None:
         """Schedule the ``held`` pod, or apply the ``considered`` decision."""
         self._decide(self._released(), considered)
-        self._go_on()
+        self._run_due_cycles()
 
     def decline(self, considered: Considered, status: Status) -> None:
         """Requeue the ``held`` pod as if ``status.plugin`` had rejected it in Reserve."""
@@ -329,7 +333,7 @@ class Scheduler:
         for observe in self.on_decision:
             observe(decision)
         self._busy = False
-        self._go_on()
+        self._run_due_cycles()
 
     def _released(self) -> QueuedPod:
         queued, self.held = self.held, None
@@ -357,7 +361,7 @@ class Scheduler:
     def _decide(self, queued: QueuedPod, considered: Considered | None = None) -> None:
         """Run one scheduling cycle. With synchronous preemption it ends when the evictions complete."""
         if considered is None:
-            if self._groups is not None and self._groups.takes(queued):
+            if self._groups is not None and self._groups.try_schedule(queued):
                 return
             framework, cycle = self.cycle_of(queued)
             cycle.others = self._others
@@ -426,7 +430,7 @@ class Scheduler:
         self.stalls.record_preemption(attempt)
         if self._features.scheduler_async_preemption:
             requeue, done = partial(self._unschedulable, attempt, node_name), partial(self._evicted, attempt.queued)
-            self._evictions.start_beside(attempt.pod, node_name, tried.victims, requeue, done)
+            self._evictions.start_async(attempt.pod, node_name, tried.victims, requeue, done)
             return False
 
         def evicted(errors: list[Exception]) -> None:
@@ -506,9 +510,9 @@ class Scheduler:
     def _is_helped(self, attempt: Attempt, other: PodView, _: object) -> bool:
         """Return whether the pending pod ``other`` may use the capacity that ``attempt`` releases.
 
-        Upstream says so of all others. What a gang that cannot start gives back was free before: it helps only pods
-        that were tried in between, and none of the gang, which needs it all. Otherwise two gangs for which there is
-        no room would wake each other for ever.
+        Upstream requeues all other pods. Capacity released by a failed gang was free before, so it helps only pods
+        outside the gang that were tried in between. Otherwise two gangs that do not fit would requeue each other
+        forever.
         """
         pod = attempt.queued.pod
         if pod.gang_min == 1 or other.uid == pod.uid:
@@ -543,12 +547,12 @@ class Scheduler:
         reason = "SchedulerError" if attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
         if attempt.cycle.awaits_admission:
             reason = "SchedulingGated"
-        if attempt.announced or not _says(current, reason, message, nominated):
+        if attempt.announced or not _is_reported(current, reason, message, nominated):
             self.cluster.report_unschedulable(attempt.pod, reason, message, nominated)
 
 
-def _says(pod: Pod, reason: str, message: str, nominated: str | None) -> bool:
+def _is_reported(pod: Pod, reason: str, message: str, nominated: str | None) -> bool:
     """Return whether the pod's status already has this reason, message and nomination."""
     known = condition_of(pod.status.conditions, "PodScheduled")
-    told = known is not None and (known.status, known.reason, known.message) == ("False", reason, message)
-    return told and nominated in (None, pod.status.nominated_node_name or "")
+    same = known is not None and (known.status, known.reason, known.message) == ("False", reason, message)
+    return same and nominated in (None, pod.status.nominated_node_name or "")

@@ -1,9 +1,9 @@
 """Backfill: start later jobs early if that delays no reservation.
 
 Jobs start in the order of priority and arrival. One that has to wait gets a reservation: the earliest time at which all
-its pods will have room, as far as run times are what is expected of them. With one reservation this is EASY (Lifka, The
-ANL/IBM SP Scheduling System, 1995), with one for every job conservative backfilling, both as in Mu'alem and Feitelson
-(IEEE TPDS 12(6), 2001).
+its pods will fit, given the expected run times. With one reservation this is EASY (Lifka, The ANL/IBM SP Scheduling
+System, 1995), with one for every job conservative backfilling, both as in Mu'alem and Feitelson (IEEE TPDS 12(6),
+2001).
 """
 
 from __future__ import annotations

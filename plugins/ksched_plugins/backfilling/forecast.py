@@ -30,7 +30,7 @@ class Start(NamedTuple):
 class Forecast:
     """Free resources int64[resources, nodes] in steps: ``_free[k]`` holds from ``_times[k]`` seconds on until the next.
 
-    Steps are made only as far into the future as a question goes.
+    Steps are computed lazily, only as far ahead as a query needs.
     """
 
     def __init__(self, free: Int64Array, releases: Iterable[Release]) -> None:

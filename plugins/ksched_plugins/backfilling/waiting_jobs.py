@@ -30,7 +30,7 @@ class Job(NamedTuple):
     numbers: tuple[int | None, ...]
     """Their numbers in the batch, None for one that cannot be placed just now."""
     wanted: tuple[Int64Array, ...]
-    """What each requests, int64[resources]."""
+    """The request of each pod, int64[resources]."""
     length: float
     """How long they are expected to run, in seconds; infinite where that is unknown."""
 
@@ -114,7 +114,7 @@ class WaitingJobs:
     def able(self, job: Job) -> list[BoolArray]:
         """Return the nodes that pass all filters now for each pod, bool[nodes].
 
-        Pods of a group that wait for the others' turn are asked when theirs comes.
+        Group members that wait for their siblings are filtered in their own cycle.
         """
         return [
             self._may_run_on(pod) if number is None else self._batch.fitting(number)

@@ -35,9 +35,9 @@ class Programme:
         self._free_during = capacity
         self._variables: list[Choice | None] = []
         self._values: list[float] = []
-        """What each variable adds to the sum that is to be largest."""
+        """The objective coefficients, to be maximized."""
         self._limits: dict[Hashable, tuple[int, float]] = {}
-        """Of a constraint: its number, and what its entries may add up to."""
+        """Each constraint's index and upper bound."""
         self._entries: list[tuple[float, int, int]] = []
         """(factor, constraint, variable)"""
         self._opened: dict[tuple[int, int], int] = {}

@@ -13,7 +13,7 @@ from ksched_plugins.plugin_args import PluginArgs
 class HighNodeUtilizationArgs(PluginArgs):
     """A node at or below all ``thresholds`` (percentages of what it offers, by resource) is underutilized.
 
-    ``numberOfNodes``: nothing is done unless more nodes are.
+    ``numberOfNodes``: act only if more nodes than this are underutilized.
     """
 
     thresholds: dict[str, float]

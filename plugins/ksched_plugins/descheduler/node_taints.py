@@ -14,7 +14,7 @@ from ksched_plugins.plugin_args import PluginArgs
 class NodeTaintsArgs(PluginArgs):
     """Taints count by ``key`` or ``key=value``: all but ``excludedTaints``, or only ``includedTaints``.
 
-    ``includePreferNoSchedule``: taints that only ask to stay away count, too.
+    ``includePreferNoSchedule``: also count PreferNoSchedule taints.
     """
 
     excluded_taints: tuple[str, ...] = ()

@@ -75,7 +75,7 @@ class RemovePodsViolatingTopologySpreadConstraint:
 def _surplus(domains: Iterable[list[PodView]], skew: int, cycle: DeschedulingCycle) -> Iterator[PodView]:
     """Select the pods to move from large to small domains without raising those above the average.
 
-    From the end of a domain: pods that may go come last, those of low priority behind the others.
+    Pods are taken from the end of a domain, where evictable pods of low priority are sorted.
     """
     ordered = sorted((sorted(pods, key=lambda pod: (cycle.may_evict(pod), -pod.priority)) for pods in domains), key=len)
     if not ordered or len(ordered[-1]) - len(ordered[0]) <= skew:

@@ -50,22 +50,22 @@ class Utilization:
     ) -> Iterator[PodView]:
         """Select pods on ``sources`` that fit on ``targets`` up to ``most`` percent utilization.
 
-        ``until_below``: a source gives only until it is below that itself, the fullest first; else all, the emptiest
+        With ``until_below``, drain the fullest sources first, down to that limit; otherwise drain completely, emptiest
         first.
         """
         cap = self.offered * self.limits(most) / _ALL
-        room = (cap - self.used)[:, targets].sum(axis=1)
+        headroom = (cap - self.used)[:, targets].sum(axis=1)
         order = np.flatnonzero(sources)
         weight = self.used.sum(axis=0)[order]
         names = self.nodes.names
         for row in order[np.argsort(-weight if until_below else weight, kind="stable")].tolist():
             used = self.used[:, row].copy()
             for pod in sorted(cycle.pods_on(str(names[row])), key=first_to_go):
-                if (room <= 0).any() or (until_below and (used <= cap[:, row]).all()):
+                if (headroom <= 0).any() or (until_below and (used <= cap[:, row]).all()):
                     break
                 if not cycle.may_evict(pod) or not tolerated(pod, self.nodes)[targets].any():
                     continue
                 asked = np.array([1 if name == PODS else pod.requests.get(name, 0) for name in self.resources])
-                room -= asked
+                headroom -= asked
                 used -= asked
                 yield pod

@@ -1,9 +1,9 @@
 """DemandFGD: weights FGD's typical pods by GPU demand instead of by count.
 
-To FGD a hundred pods with a tenth of a GPU are as usual as a hundred with eight GPUs, and pods without GPUs, which call
-every idle GPU a fragment wherever it is, are many. Counted by demand, large pods have a larger say and those without
-GPUs none. The simulator of Weng et al. (https://github.com/hkust-adsl/kubernetes-scheduler-simulator) has the same as
-an option (GpuResWeight), which their evaluation leaves off.
+To FGD a hundred pods with a tenth of a GPU weigh as much as a hundred with eight GPUs, and pods without GPUs, which
+call every idle GPU a fragment wherever it is, are many. Counted by demand, large pods weigh more and those without GPUs
+nothing. The simulator of Weng et al. (https://github.com/hkust-adsl/kubernetes-scheduler-simulator) has the same as an
+option (GpuResWeight), which their evaluation leaves off.
 """
 
 from __future__ import annotations

@@ -2,11 +2,11 @@
 
 Weng, Yang, Yu, Wang, Tang, Yang, Zhang: Beware of Fragmentation: Scheduling GPU-Sharing Workloads with Fragmentation
 Gradient Descent, USENIX ATC 2023, section 4. With F the fragments of a node in milli
-(:mod:`ksched.tables.fragmentation`), judged by the pods that are usual in the workload:
+(:mod:`ksched.tables.fragmentation`), measured against the workload's typical pods:
 
     score = 100 sigmoid((F(node) - F(node with the pod)) / 1000), truncated
 
-A pod that shares a device is tried on every device with room; the best one gives the score and, when the pod is
+A pod that shares a device is tried on every device that can hold it; the best one gives the score and, when the pod is
 reserved, is the one it gets.
 """
 
@@ -67,8 +67,8 @@ class FGD:
         free = cycle.free_devices(node_name)
         points = free
         if pod.gpu.milli < WHOLE:
-            by_room = self._points_by_room(pod, pod.gpu, cycle.node(node_name))
-            points = [by_room.get(room, -1) for room in free]
+            by_free_milli = self._points_by_free_milli(pod, pod.gpu, cycle.node(node_name))
+            points = [by_free_milli.get(free_milli, -1) for free_milli in free]
         cycle.devices = choose_devices(free, pod.gpu, points)
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
@@ -89,13 +89,15 @@ class FGD:
         # The fewer fragments the higher the score, so the best choice of devices leaves the fewest.
         return _sigmoid(fragments(state)[before] - min([fragments(choice)[after] for choice in left]))
 
-    def _points_by_room(self, pod: PodView, gpu: GpuRequest, node: NodeView) -> dict[int, int]:
+    def _points_by_free_milli(self, pod: PodView, gpu: GpuRequest, node: NodeView) -> dict[int, int]:
         """Return the score of each feasible device choice, keyed by its free milli."""
         (state,) = node.devices.states
         free = node.free(CPU).item()
         level, fragments = self._fragmentation.level, self._fragmentation.fragments
         now, after = fragments(state)[level(free)], level(free - pod.request(CPU))
-        return {room: _sigmoid(now - fragments(choice)[after]) for room, choice in state.choices(gpu).items()}
+        return {
+            free_milli: _sigmoid(now - fragments(choice)[after]) for free_milli, choice in state.choices(gpu).items()
+        }
 
 
 def _sigmoid(milli: float) -> int:

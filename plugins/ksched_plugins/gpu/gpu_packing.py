@@ -1,7 +1,7 @@
 """GpuPacking: fill devices in use before free ones, and nodes in use before free ones.
 
 The policy of Weng et al. (MLaaS in the Wild, NSDI 2022) as compared with in Weng et al., USENIX ATC 2023. Three ranges
-of points, each higher the fewer free devices or the less room is used up:
+of points, each higher the fewer free devices or the less capacity is used up:
 
     51..100  the pod fits on devices that are in use already
     33..49   it needs some free devices of a node in use
@@ -61,4 +61,4 @@ def points(free: tuple[int, ...], request: GpuRequest) -> int:
     newly_used = chosen.count(WHOLE)
     if newly_used:
         return max(50 - newly_used, 33)
-    return max(100 - sum(room * 100 // WHOLE for room in chosen) // 10, 50)
+    return max(100 - sum(free_milli * 100 // WHOLE for free_milli in chosen) // 10, 50)

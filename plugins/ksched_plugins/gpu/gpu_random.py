@@ -27,7 +27,7 @@ class GpuRandom(Random):
         if pod.gpu is None:
             return
         free = cycle.free_devices(node_name)
-        fitting = [device for device, room in enumerate(free) if room >= pod.gpu.milli]
+        fitting = [device for device, free_milli in enumerate(free) if free_milli >= pod.gpu.milli]
         points = [0] * len(free)
         if fitting:
             points[fitting[cycle.random(1) % len(fitting)]] = 1

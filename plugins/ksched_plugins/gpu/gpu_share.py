@@ -1,9 +1,10 @@
 """GpuShare: places GPU pods on devices, not on a node's sum of devices.
 
-A pod either shares one device (fewer than 1000 milli) or takes whole ones, so two half-free devices do not make room
-for a whole one. The model is the one of Alibaba's GPU-share scheduler (https://github.com/AliyunContainerService/gpushare-scheduler-extender)
-and of the openb trace, whose simulator (FGD, Weng et al., USENIX ATC 2023, https://github.com/hkust-adsl/kubernetes-scheduler-simulator)
-packs shares onto the fullest device that has room.
+A pod either shares one device (fewer than 1000 milli) or takes whole ones, so two half-free devices do not suffice
+for a whole one. The model is the one of Alibaba's GPU-share scheduler
+(https://github.com/AliyunContainerService/gpushare-scheduler-extender) and of the openb trace, whose simulator (FGD,
+Weng et al., USENIX ATC 2023, https://github.com/hkust-adsl/kubernetes-scheduler-simulator) packs shares onto the
+fullest device that fits it.
 """
 
 from __future__ import annotations
@@ -64,8 +65,8 @@ class GpuShare:
         count = int(node.devices.count[0])
         free = node.devices.free[0][:count].tolist()
         enough = sum(milli >= pod.gpu.milli for milli in free)
-        room = f"free milli per device: {', '.join(map(str, free))}" if free else "the node has no GPU"
-        return [f"{pod.gpu.count - enough} more device(s) with {pod.gpu.milli} milli free; {room}"]
+        available = f"free milli per device: {', '.join(map(str, free))}" if free else "the node has no GPU"
+        return [f"{pod.gpu.count - enough} more device(s) with {pod.gpu.milli} milli free; {available}"]
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Choose the devices, unless the policy has done so already.
@@ -90,10 +91,10 @@ class GpuShare:
 def choose_devices(free: Sequence[int], request: GpuRequest, points: Sequence[int]) -> tuple[int, ...] | None:
     """Return device indices for ``request``, given a node's ``free`` milli per device; None if it does not fit.
 
-    A share goes to the device with the most ``points`` among those with room, whole devices are the first free ones.
-    Ties go to the lowest index.
+    A share goes to the device with the most ``points`` among those that can hold it, whole devices are the first free
+    ones. Ties go to the lowest index.
     """
-    fitting = [device for device, room in enumerate(free) if room >= request.milli]
+    fitting = [device for device, free_milli in enumerate(free) if free_milli >= request.milli]
     if len(fitting) < request.count:
         return None
     if request.milli < WHOLE:
@@ -102,7 +103,7 @@ def choose_devices(free: Sequence[int], request: GpuRequest, points: Sequence[in
 
 
 _POINTS: dict[str, Callable[[Sequence[int]], Sequence[int]]] = {
-    "best_fit": lambda free: [-room for room in free],
+    "best_fit": lambda free: [-free_milli for free_milli in free],
     "worst_fit": lambda free: free,
     "first_fit": lambda free: [0] * len(free),
 }

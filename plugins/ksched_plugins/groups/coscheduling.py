@@ -1,11 +1,11 @@
 """Coscheduling: the pods of a gang start together or not at all.
 
-After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/coscheduling). What that one reads of a PodGroup
-stands on the pods here: the name of their gang, and how many of them must be able to start.
+After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/coscheduling). Here the gang's name and minimum
+size come from the pods, not from a PodGroup.
 
-A pod that finds a node is held by Permit, and its siblings are tried next; with enough of them held, all start. If one
-finds no node, all give theirs back, so two gangs never wait for each other. From then on that pod alone is tried when
-something happens that may help it, and the others follow once it has found a node.
+Permit holds a pod that finds a node, and its siblings are tried next; all start once a quorum is held. If one finds no
+node, all release theirs, so two gangs never deadlock. Events then retry only that pod, and the others follow once it
+has a node.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ class Coscheduling:
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         """Reject the pod if members are missing, another must be tried first, or the gang cannot fit.
 
-        Where preemption can make room, each pod has to ask for it.
+        If preemption can help, each pod must request it individually.
         """
         # A pod that was never enqueued joins no gang: an autoscaler only asks where it would fit.
         gang = self._gang(pod) if cycle.others is None else self._join(pod)
@@ -139,7 +139,7 @@ class Coscheduling:
         if gang is not None and cycle.awaits_admission and not gang.held:
             self._try_first(gang, None)  # all its pods are tried on admission
         elif gang is not None and gang.first is None and len(gang.pods) >= self._missing(gang, pod) > 1:
-            self._give_back(cycle, gang, pod)
+            self._release(cycle, gang, pod)
         return Status.unschedulable()
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
@@ -158,7 +158,7 @@ class Coscheduling:
             gang.started.remove(pod.uid)
             gang.pods[pod.uid] = pod.info
         elif pod.uid in gang.held:
-            self._give_back(cycle, gang, pod)
+            self._release(cycle, gang, pod)
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Hold the pod until the quorum is reserved, then allow all members."""
@@ -200,7 +200,7 @@ class Coscheduling:
             self._first.add(uid)
         gang.first = uid
 
-    def _give_back(self, cycle: Cycle, gang: _Gang, pod: PodView) -> None:
+    def _release(self, cycle: Cycle, gang: _Gang, pod: PodView) -> None:
         """Release the gang's reservations because ``pod`` cannot start."""
         held, gang.held = gang.held, set()
         self._try_first(gang, pod.uid)

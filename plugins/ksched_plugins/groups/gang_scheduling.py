@@ -28,7 +28,7 @@ from ksched_plugins.capacity import capacity_shortfall
 from ksched_plugins.groups.quorum import group_policy, quorum
 
 _TIMEOUT_S = 5 * 60
-"""A group that is not complete this long after its first pod found a node gives all nodes back."""
+"""A group that is not complete this long after its first pod found a node releases its reservations."""
 _TOO_FEW = "waiting for minCount pods from a gang to appear in scheduling queue"
 
 
@@ -135,16 +135,16 @@ class GangScheduling:
         text = f"{progress.scheduled} scheduled, {progress.remaining} remaining"
         if progress.scheduled + progress.remaining < least:
             return Status.unschedulable(f"minCount ({least}) cannot be satisfied: {text}")
-        if progress.remaining == len(group.pods) and (short := _no_room(cycle, group, least - progress.scheduled)):
+        if progress.remaining == len(group.pods) and (short := _shortfall(cycle, group, least - progress.scheduled)):
             return Status.unschedulable(short)
         return Status.wait(0) if progress.scheduled < least else None
 
 
-def _no_room(cycle: Cycle, group: PodGroupInfo, least: int) -> str:
+def _shortfall(cycle: Cycle, group: PodGroupInfo, least: int) -> str:
     """Return why the group cannot fit, to avoid trying each pod; "" if it may.
 
-    Upstream tries them. A group that waits long costs a small part of that this way. Where preemption can make room,
-    each pod has to ask for it.
+    Upstream tries each pod; this shortcut makes a long wait much cheaper. If preemption can help, each pod must request
+    it individually.
     """
     first = group.pods[0]
     alike = least - sum(pod.info is not first.info for pod in group.pods)

@@ -1,7 +1,7 @@
 """Attached volumes per node and attach limit.
 
-Kept current row by row: a pod that comes or goes touches its row, a claim that changes the rows of its users. So a
-decision costs nothing for the volumes that are already there.
+Counts are updated per row when a pod or one of its claims changes, so a decision's cost does not depend on the volumes
+already attached.
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ class Reservations:
         self._pod = pod
         self._extended = offer.extended if offer is not None else None
         self.pending: list[Pending] = []
-        self.made: ResourceClaim | None = None
+        self.created: ResourceClaim | None = None
         self._sharing = [c for c in claims if c.status.allocation is not None and not is_reserved_for(c, pod)]
         self._outstanding: int | None = None
         self._error: str | None = None
@@ -72,20 +72,20 @@ class Reservations:
     def withdraw(self, api: Api) -> None:
         """Withdraw the pod's reservations."""
         for claim in self._written:
-            if self.made is not None and claim.name == self.made.name:
+            if self.created is not None and claim.name == self.created.name:
                 api.delete(claim)
             else:
                 api.patch_status(claim, partial(_released, self._pod.uid), lambda result, error: None)
         self._written = []
 
-    def _created(self, api: Api, assumed: ResourceClaim, made: Any, error: str | None) -> None:
+    def _created(self, api: Api, assumed: ResourceClaim, created: Any, error: str | None) -> None:
         if error is not None:
             self._answered(None, None, error)
             return
-        self.made = made
-        self._reserve(api, made, assumed.status.allocation)
+        self.created = created
+        self._reserve(api, created, assumed.status.allocation)
         assert self._extended is not None
-        status = {"resourceClaimName": made.name, "requestMappings": [r.to_dict() for r in self._extended.requests]}
+        status = {"resourceClaimName": created.name, "requestMappings": [r.to_dict() for r in self._extended.requests]}
         api.patch_status(self._pod.pod, partial(_with_extended_claim, status), lambda result, error: None)
 
     def _reserve(self, api: Api, claim: ResourceClaim, allocation: AllocationResult | None) -> None:

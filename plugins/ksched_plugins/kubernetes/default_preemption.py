@@ -219,7 +219,7 @@ class DefaultPreemption:
     skips_hopeless_groups = True
 
     def __init__(self, args: DefaultPreemptionArgs, features: Features = DEFAULT_FEATURES) -> None:
-        self._said = features.texts.preempting
+        self._message_format = features.texts.preempting
         self._percentage = args.min_candidate_nodes_percentage
         self._absolute = args.min_candidate_nodes_absolute
 
@@ -241,15 +241,17 @@ class DefaultPreemption:
             message = search.message(helper.n)
             return PostFilterResult(Status.unschedulable(f"preemption: {message}"), nominated_node="")
         if helper.has_extenders:
-            return self._told(_with_extenders(helper, search))
+            return self._success(_with_extenders(helper, search))
         row = _pick(search, helper)
-        return self._told(PostFilterResult(nominated_node=helper.name(row), victims=search.candidate(row).victims))
+        return self._success(PostFilterResult(nominated_node=helper.name(row), victims=search.candidate(row).victims))
 
-    def _told(self, result: PostFilterResult) -> PostFilterResult:
+    def _success(self, result: PostFilterResult) -> PostFilterResult:
         """Return a success with its status message, which is empty before v1.37."""
-        if result.status is not None or not self._said:
+        if result.status is not None or not self._message_format:
             return result
-        return replace(result, message=self._said.format(node=result.nominated_node, victims=len(result.victims)))
+        return replace(
+            result, message=self._message_format.format(node=result.nominated_node, victims=len(result.victims))
+        )
 
     @renamed_argument("rejected", "helper")
     def analyse(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> Analysis:

@@ -17,7 +17,7 @@ from ksched_plugins.kubernetes.device_pools import DeviceInventory, Pool
 from ksched_plugins.kubernetes.extended_resource_claims import ExtendedClaim, extended_claim
 
 _SEARCHES = 64
-"""Combinations of claims whose findings are kept."""
+"""The number of claim combinations whose results are cached."""
 
 _shapes: IdentityCache[DeviceClaim, str] = IdentityCache()
 
@@ -64,7 +64,7 @@ class DeviceAllocations:
         """By node, with its labels."""
         self._searches: OrderedDict[tuple[str, ...], _Search] = OrderedDict()
         self._pending: dict[Key, Pending] = {}
-        self._made: dict[Key, tuple[ResourceClaim, Key]] = {}
+        self._created: dict[Key, tuple[ResourceClaim, Key]] = {}
         """Assumed claims that the api-server has under another name, until the watch shows them allocated."""
 
     def offers(
@@ -78,7 +78,7 @@ class DeviceAllocations:
     ) -> list[Offer]:
         """Return each node's offer for ``claims`` and for device-backed extended resources.
 
-        ``served``: such a resource, and on which nodes its devices are needed. ``classes``: who serves each of them.
+        ``served``: such a resource, and on which nodes its devices are needed. ``classes``: the device class of each.
         """
         self._refresh(objects)
         if self._inventory.by_labels:
@@ -153,10 +153,10 @@ class DeviceAllocations:
             self._classes = {device_class.name: device_class for device_class in objects.list(DeviceClass)}
             self._pools.clear()
             self._searches.clear()
-        for key, (assumed, made) in tuple(self._made.items()):
-            claim = objects.get(ResourceClaim, *made)
+        for key, (assumed, created) in tuple(self._created.items()):
+            claim = objects.get(ResourceClaim, *created)
             if claim is not None and claim.status.allocation is not None:
-                del self._made[key]
+                del self._created[key]
                 objects.remove(assumed)
         for device in self._claimed.refresh(objects):
             self._forget(self._inventory.node_of(device[:2]))
@@ -184,10 +184,10 @@ class DeviceAllocations:
             else:
                 objects.put(change.before)
 
-    def written(self, pending: Iterable[Pending], made: ResourceClaim | None) -> None:
+    def written(self, pending: Iterable[Pending], created: ResourceClaim | None) -> None:
         """Record that the allocations are stored; ``created`` is the generated claim."""
         for change in pending:
             key = key_of(change.after)
             self._pending.pop(key, None)
-            if change.before is None and made is not None:
-                self._made[key] = (change.after, key_of(made))
+            if change.before is None and created is not None:
+                self._created[key] = (change.after, key_of(created))

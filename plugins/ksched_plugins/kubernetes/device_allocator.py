@@ -26,7 +26,7 @@ from ksched.objects.apis.devices import (
     ExactDeviceRequest,
 )
 from ksched_plugins.kubernetes.device_pools import CounterId, Pool, PoolDevice
-from ksched_plugins.kubernetes.shared_devices import has_room, taken
+from ksched_plugins.kubernetes.shared_devices import has_capacity, taken
 
 MOST_DEVICES = 32
 """A claim cannot hold more (upstream: AllocationResultsMaxSize)."""
@@ -36,7 +36,7 @@ _PREVENTING = ("NoSchedule", "NoExecute")
 class AllocationError(Exception):
     """An invalid claim, class or pool.
 
-    ``claim`` is the number of the claim that the message is about, if it is one: its name is to be put before it.
+    ``claim`` is the index of the affected claim, if any, whose name prefixes the message.
     """
 
     def __init__(self, text: str, claim: int | None = None) -> None:
@@ -202,7 +202,7 @@ class Allocator:
                     return True
             finally:
                 if not done:
-                    self._give_back(claim)
+                    self._release(claim)
         return False
 
     def _suits(self, device: PoolDevice, claim: int, wanted: Wanted) -> bool:
@@ -217,11 +217,11 @@ class Allocator:
                     of = f"class {device_class.name}" if chosen_by is None else ""
                     kind = "compile" if isinstance(error, CompilationError) else "runtime"
                     raise AllocationError(f"{of}: selector #{number}: CEL {kind} error: {error}", chosen_by) from None
-        return self._has_room(device, wanted)
+        return self._has_capacity(device, wanted)
 
-    def _has_room(self, device: PoolDevice, wanted: Wanted) -> bool:
+    def _has_capacity(self, device: PoolDevice, wanted: Wanted) -> bool:
         amounts = taken(device.device, wanted.request.capacity)
-        return amounts is not None and has_room(device.device, amounts, self._consumed(device.id))
+        return amounts is not None and has_capacity(device.device, amounts, self._consumed(device.id))
 
     def _consumed(self, device: DeviceId) -> Mapping[str, int]:
         claimed, consuming = self._claimed.consumed.get(device), self._consuming.get(device)
@@ -257,7 +257,7 @@ class Allocator:
             for earlier in self._constraints[claim][:number]:
                 earlier.remove(wanted)
             return False
-        if must and not self._has_room(device, wanted):
+        if must and not self._has_capacity(device, wanted):
             return False  # an earlier request took a share of it
         consumed = taken(device.device, wanted.request.capacity) if shared else None
         if shared:
@@ -267,7 +267,7 @@ class Allocator:
         self._found[claim].append(Allocated(wanted, device, consumed))
         return True
 
-    def _give_back(self, claim: int) -> None:
+    def _release(self, claim: int) -> None:
         """Undo the claim's last :meth:`_take`."""
         wanted, device, consumed = self._found[claim].pop()
         for constraint in self._constraints[claim]:

@@ -32,7 +32,7 @@ class PoolDevice:
     """Its place in the slice."""
     shape: DeviceShape
     counters: tuple[tuple[CounterId, int], ...]
-    """What it takes while it is allocated, in nanos."""
+    """The counters consumed while it is allocated, in nanos."""
 
 
 @dataclass(slots=True, eq=False)

@@ -47,9 +47,9 @@ from ksched_plugins.plugin_args import PluginArgs
 _STATE = "DynamicResources"
 _NONE_LEFT = "cannot allocate all claims"
 _ALTERNATIVES = 8
-"""What the first alternative of a request is worth (upstream: FirstAvailableDeviceRequestMaxSize)."""
+"""The score of a request's first alternative (upstream: FirstAvailableDeviceRequestMaxSize)."""
 _MOST_CONSUMERS = 256
-"""So many pods at most share a claim (upstream: ResourceClaimReservedForMaxSize)."""
+"""The maximum number of pods that share a claim (upstream: ResourceClaimReservedForMaxSize)."""
 
 
 @dataclass(slots=True)
@@ -63,7 +63,7 @@ class _State:
     """By the resource they serve."""
     offers: dict[str, Offer] = field(default_factory=dict)
     unavailable: set[int] = field(default_factory=set)
-    """Places of allocated claims that some node cannot use."""
+    """Positions of allocated claims that some node cannot use."""
     reservations: Reservations | None = None
     waiting: list[ResourceClaim] = field(init=False)
     """The claims to be allocated."""
@@ -156,12 +156,12 @@ class DynamicResources:
         if not claims and not extended:
             return Status.skip()
         for claim in claims:
-            if wrong := self._wrong(claim, pod, cycle.objects):
+            if wrong := self._claim_problem(claim, pod, cycle.objects):
                 return Status.unschedulable(wrong, resolvable=False)
         cycle.state[_STATE] = _State(claims, extended, classes)
         return None
 
-    def _wrong(self, claim: ResourceClaim, pod: PodView, objects: Listers) -> str:
+    def _claim_problem(self, claim: ResourceClaim, pod: PodView, objects: Listers) -> str:
         """Return why a claim is unusable; "" if it is usable."""
         if claim.status.allocation is not None:
             full = len(claim.status.reserved_for) >= _MOST_CONSUMERS and not is_reserved_for(claim, pod)
@@ -236,7 +236,7 @@ class DynamicResources:
         """Deallocate a claim that is allocated where the pod cannot run."""
         state: _State | None = cycle.state.get(_STATE)
         if state is None and not helper.skipped(self.name):
-            # An earlier plugin rejected the pod for good: upstream misses what PreFilter would have kept, and says so.
+            # An earlier plugin rejected the pod as unresolvable; upstream reports the missing PreFilter state.
             return PostFilterResult(Status.error("not found"))
         if state is None or not (state.claims or state.extended):
             return PostFilterResult(Status.unschedulable("no new claims to deallocate"))
@@ -296,7 +296,7 @@ class DynamicResources:
             return None
         status = state.reservations.write(cycle.api)
         if status is None:
-            self._allocations.written(state.reservations.pending, state.reservations.made)
+            self._allocations.written(state.reservations.pending, state.reservations.created)
         return status
 
 
@@ -342,14 +342,14 @@ class ClaimProblem(Exception):
 def claims_of(pod: Pod, objects: Listers) -> list[ResourceClaim]:
     """Return the pod's claims in the order of its spec, without those that were deliberately not made."""
     namespace = pod.namespace or DEFAULT_NAMESPACE
-    made = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
+    created = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     claims = []
     for wanted in pod.spec.resource_claims:
         name = wanted.resource_claim_name
         if name is None:
-            if wanted.name not in made:
+            if wanted.name not in created:
                 raise ClaimProblem(f'pod "{namespace}/{pod.name}": ResourceClaim not created yet')
-            name = made[wanted.name]
+            name = created[wanted.name]
             if name is None:
                 continue
         claim = objects.get(ResourceClaim, namespace, name)

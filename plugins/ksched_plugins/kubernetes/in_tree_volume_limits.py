@@ -27,7 +27,7 @@ REASON = "node(s) exceed max volume count"
 _INSTANCE_TYPES = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
 _NITRO = re.compile(r"^[cmr]5.*|t3|z1d")
 _UNRESOLVED = "claim:"
-"""Stands before the names of claims whose volume is not known, so that they differ from every volume's."""
+"""A prefix for claims without a known volume, to distinguish them from volume names."""
 
 
 class InTreeVolumeLimits:

@@ -60,7 +60,7 @@ class Incoming:
 
     terms: PodTerms
     near: PodSelector | None
-    """Pods that all required affinity terms mean: a pod counts for one term only if it matches them all."""
+    """Pods that all required affinity terms match: a pod counts for one term only if it matches them all."""
     near_keys: tuple[str, ...]
     apart: tuple[tuple[str, PodSelector], ...]
     preferred: tuple[tuple[str, PodSelector, int], ...]
@@ -135,23 +135,23 @@ class InterPodAffinity:
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the topology domain and the pods that are missing from it or conflict."""
-        incoming, labels, said = self._compiled(pod, node.namespaces), node.objects[0].metadata.labels, []
+        incoming, labels, remedies = self._compiled(pod, node.namespaces), node.objects[0].metadata.labels, []
         if incoming.near is not None and self._not_near(incoming, pod, node)[0]:
             for key in incoming.near_keys:
                 if key not in labels:
-                    said.append(f"required pod affinity: the node needs label {key}")
+                    remedies.append(f"required pod affinity: the node needs label {key}")
                 elif not _count_at(node, key, incoming.near):
                     wanted = " and ".join(map(str, incoming.near.matchers))
                     anywhere = next(_matching(incoming.near, cycle.cluster.pods()), None)
                     where = f"in {key}={labels[key]}" if anywhere else "on any node"
                     spaces = sorted(incoming.near.namespaces or ())
                     among = f" of namespace {' or '.join(spaces)}" if spaces else ""
-                    said.append(f"required pod affinity: no pod{among} with {wanted} runs {where}")
+                    remedies.append(f"required pod affinity: no pod{among} with {wanted} runs {where}")
         for key, selector in incoming.apart:
             if key in labels and (count := _count_at(node, key, selector)):
                 old = other_revisions(pod, selector, count, partial(_count_at, node, key))
                 there = first(_matching(selector, _neighbours(cycle.cluster, key, labels[key])))
-                said.append(f"required pod anti-affinity: {there} in {key}={labels[key]} keeps the pod away{old}")
+                remedies.append(f"required pod anti-affinity: {there} in {key}={labels[key]} keeps the pod away{old}")
         for column in node.existing_terms(TermKind.REQUIRED_ANTI, pod):
             key = column.term.topology_key
             domains = node.domains(key)
@@ -159,8 +159,8 @@ class InterPodAffinity:
             if domain and node.terms_per_domain(column, domains)[domain]:
                 others = _neighbours(cycle.cluster, key, labels[key])
                 there = first(other for other in others if column.term in terms_of(other).required_anti)
-                said.append(f"the required anti-affinity of {there} in {key}={labels[key]} keeps the pod away")
-        return said
+                remedies.append(f"the required anti-affinity of {there} in {key}={labels[key]} keeps the pod away")
+        return remedies
 
     def _apart(self, incoming: Incoming, nodes: NodeView) -> _Banned:
         banned = _Banned(nodes)
@@ -351,8 +351,8 @@ def after_pod_change(pod: PodView, old: Pod | None, new: Pod | None) -> bool:
         return True
     if old is None:
         return False
-    kept_away = any(_means(term, old) and not (new and _means(term, new)) for term in terms.required_anti)
-    return kept_away or (new is None and any(_means(term, pod) for term in terms_of(PodView(old)).required_anti))
+    kept_away = any(_term_matches(term, old) and not (new and _term_matches(term, new)) for term in terms.required_anti)
+    return kept_away or (new is None and any(_term_matches(term, pod) for term in terms_of(PodView(old)).required_anti))
 
 
 def after_node_change(pod: PodView, old: Node | None, new: Node) -> bool:
@@ -366,10 +366,10 @@ def after_node_change(pod: PodView, old: Node | None, new: Node) -> bool:
 
 def _wanted(terms: tuple[AffinityTerm, ...], other: Pod) -> bool:
     """Return whether one pod matches all affinity terms."""
-    return bool(terms) and all(_means(term, other) for term in terms)
+    return bool(terms) and all(_term_matches(term, other) for term in terms)
 
 
-def _means(term: AffinityTerm, other: Pod | PodView) -> bool:
+def _term_matches(term: AffinityTerm, other: Pod | PodView) -> bool:
     """Return whether a term matches the pod, assuming that any namespace selector matches."""
     if other.namespace not in term.namespaces and term.namespace_selector is None:
         return False

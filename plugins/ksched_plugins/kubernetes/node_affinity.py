@@ -108,7 +108,7 @@ class NodeAffinity:
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the missing or differing labels for nodeSelector and for each alternative term."""
         labels, name = node.objects[0].metadata.labels, str(node.names[0])
-        said = [
+        remedies = [
             f"nodeSelector: the node needs label {key}={value}, {has(key, labels)}"
             for key, value in pod.spec.node_selector.items()
             if labels.get(key) != value
@@ -117,8 +117,8 @@ class NodeAffinity:
         for whose, selector in rules.items():
             if selector is not None and not node_selector_matches(selector, labels, name):
                 terms = [unmatched(term, labels, name) for term in selector.node_selector_terms]
-                said.append(f"{whose}: {', or '.join(terms) or 'it has no term, which matches nothing'}")
-        return said
+                remedies.append(f"{whose}: {', or '.join(terms) or 'it has no term, which matches nothing'}")
+        return remedies
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:
         """Skip where neither the pod nor the profile prefers anything."""

@@ -48,15 +48,15 @@ class NodePorts:
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the ports that are taken, and by which pods."""
-        said = []
+        remedies = []
         for port in self._ports(pod):
             if node.port_conflicts([port])[0]:
                 holders = (
                     other for other in node.pods() if any(_conflict(port, taken) for taken in self._ports(other))
                 )
                 why = ", which its hostNetwork makes of a containerPort," if pod.spec.host_network else ""
-                said.append(f"host port {port.port}/{port.protocol}{why} is taken by {first(holders)}")
-        return said
+                remedies.append(f"host port {port.port}/{port.protocol}{why} is taken by {first(holders)}")
+        return remedies
 
     def _ports(self, pod: PodView) -> tuple[HostPort, ...]:
         return (*pod.host_ports, *pod.info.sidecar_ports) if self._with_sidecars else pod.host_ports

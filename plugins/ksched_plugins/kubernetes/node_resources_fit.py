@@ -99,7 +99,7 @@ class NodeResourcesFitArgs(PluginArgs):
 class Needs(NamedTuple):
     """A pod's required ``amounts`` int64[k, 1] of ``resources``, with the rejection reasons.
 
-    ``extended``: the places of those resources that devices may serve instead.
+    ``extended``: the positions of those resources that devices may serve instead.
     """
 
     resources: tuple[str, ...]
@@ -170,7 +170,7 @@ class NodeResourcesFit:
         return [_shortage(resource, wanted, node) + _parts(resource, wanted, pod) for resource, wanted in short]
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """Return the weighted mean of the resource scores in 0..100, int64[n]; resources that a node lacks are ignored."""
+        """Return the weighted mean of the resource scores in 0..100, int64[n]; absent resources are ignored."""
         share: PodShare | None = cycle.state.get(("Score", self.name))
         if share is None:
             share = cycle.state["Score", self.name] = pod_share(self._resources, pod, with_defaults=True)
@@ -243,13 +243,13 @@ def _parts(resource: str, wanted: int, pod: PodView) -> str:
     spec = pod.spec
     overhead = amount(resource, spec.overhead[resource]) if resource in spec.overhead else 0
     sidecars = _sum(resource, (container for container in spec.init_containers if is_sidecar(container)))
-    said = f"; {shown(resource, sidecars)} of it for sidecars, which run beside the containers" if sidecars else ""
+    remedies = f"; {shown(resource, sidecars)} of it for sidecars, which run beside the containers" if sidecars else ""
     if overhead:
-        said += f"; {shown(resource, overhead)} of it is the overhead of RuntimeClass {spec.runtime_class_name}"
+        remedies += f"; {shown(resource, overhead)} of it is the overhead of RuntimeClass {spec.runtime_class_name}"
     largest = max(spec.init_containers, key=lambda one: _sum(resource, [one]), default=None)
     if largest is not None and not spec.resources and wanted > _sum(resource, spec.containers) + sidecars + overhead:
-        said += f"; init container {largest.name} alone wants {shown(resource, _sum(resource, [largest]))}"
-    return said
+        remedies += f"; init container {largest.name} alone wants {shown(resource, _sum(resource, [largest]))}"
+    return remedies
 
 
 def _sum(resource: str, containers: Iterable[Container]) -> int:

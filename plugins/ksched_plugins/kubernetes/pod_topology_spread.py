@@ -219,15 +219,15 @@ class PodTopologySpread:
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the missing label or excess pods for every failed constraint."""
         state: HardState = cycle.state["PreFilter", self.name]
-        layout, row, said = self._layout(state.constraints, pod, cycle), int(node.rows[0]), []
+        layout, row, remedies = self._layout(state.constraints, pod, cycle), int(node.rows[0]), []
         for constraint, part, change in zip(state.constraints.each, layout.parts, state.changes, strict=True):
             domain = int(part.domains.ids[row])
             too_many = _too_many(constraint, part, change, node)
             if not domain and not part.every:
-                said.append(f"the node needs label {constraint.key}, by whose values the pod is spread")
+                remedies.append(f"the node needs label {constraint.key}, by whose values the pod is spread")
             elif too_many is not None and too_many[domain]:
-                said.append(_skew(constraint, part, domain, pod, node, cycle.cluster))
-        return said
+                remedies.append(_skew(constraint, part, domain, pod, node, cycle.cluster))
+        return remedies
 
     # -- score ----------------------------------------------------------------------------------------------
 
@@ -275,7 +275,7 @@ class PodTopologySpread:
     # -- constraints ----------------------------------------------------------------------------------------
 
     def _constraints(self, cycle: Cycle, pod: PodView, action: str) -> Constraints | None:
-        """Return the pod's constraints of one kind, None if it has none; equal ones of different pods are one object."""
+        """Return the pod's constraints of one kind, None if it has none; equal ones of different pods are shared."""
         own = pod.spec.topology_spread_constraints
         key: Hashable
         if own:
@@ -293,12 +293,12 @@ class PodTopologySpread:
         if key in self._compiled:
             return self._compiled[key]
         if own:
-            made = Constraints(compile_constraints(own, action, pod))
+            compiled = Constraints(compile_constraints(own, action, pod))
         else:
             selector = owner_selector(pod, cycle.objects)
             each = compile_constraints(self._defaults, action, pod, selector) if selector else ()
-            made = Constraints(each, all_keys=not self._system)
-        kept = made if made.each else None
+            compiled = Constraints(each, all_keys=not self._system)
+        kept = compiled if compiled.each else None
         _keep(self._compiled, key, kept)
         return kept
 
@@ -389,17 +389,17 @@ def _skew(constraint: Constraint, part: Part, domain: int, pod: PodView, node: N
     emptiest = int(inhabited[pods[inhabited].argmin()])
     rows = np.flatnonzero(part.eligible.ids == emptiest)
     other = f"{key}={cluster.label(key)[rows[0]]}"
-    said = f"{here} and {other} has {pods[emptiest]}: one more breaks maxSkew {constraint.max_skew}"
+    message = f"{here} and {other} has {pods[emptiest]}: one more breaks maxSkew {constraint.max_skew}"
     if not constraint.honor_taints and not _tolerated(pod, cluster)[rows].any():
-        return f"{said}; {other} counts although its taints keep the pod away, unless nodeTaintsPolicy is Honor"
+        return f"{message}; {other} counts although its taints keep the pod away, unless nodeTaintsPolicy is Honor"
     if not constraint.honor_affinity and not selected_by(pod.spec, cluster)[rows].any():
-        return f"{said}; {other} counts although its labels keep the pod away, unless nodeAffinityPolicy is Honor"
+        return f"{message}; {other} counts although its labels keep the pod away, unless nodeAffinityPolicy is Honor"
 
     def count(selector: PodSelector) -> int:
         return int(node.pods_per_domain(selector, part.eligible)[domain])
 
     old = other_revisions(pod, constraint.counted, int(pods[domain]), count) if constraint.counted else ""
-    return f"{said}{old or f'; pods must leave there, or come to {other} first'}"
+    return f"{message}{old or f'; pods must leave there, or come to {other} first'}"
 
 
 def _pods(constraint: Constraint, part: Part, nodes: NodeView) -> Int64Array:

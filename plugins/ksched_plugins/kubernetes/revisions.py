@@ -1,4 +1,4 @@
-"""Pods of other revisions: during a rollout, selectors of a Deployment's pods match those of its old ReplicaSets too."""
+"""Pods of other revisions: during a rollout, selectors of a Deployment's pods match its old ReplicaSets too."""
 
 from __future__ import annotations
 

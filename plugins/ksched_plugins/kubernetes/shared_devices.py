@@ -20,7 +20,7 @@ def taken(device: Device, wanted: CapacityRequirements | None) -> dict[str, int]
     return None if any(_refused(amounts[name], device.capacity[name]) for name in amounts) else amounts
 
 
-def has_room(device: Device, amounts: Mapping[str, int], consumed: Mapping[str, int]) -> bool:
+def has_capacity(device: Device, amounts: Mapping[str, int], consumed: Mapping[str, int]) -> bool:
     """Return whether ``amounts`` fit in the device's capacities on top of ``consumed``."""
     return all(amounts[name] + consumed.get(name, 0) <= nano(device.capacity[name].value) for name in amounts)
 
@@ -31,7 +31,7 @@ def nano(quantity: Quantity | None) -> int:
 
 
 def _amount(wanted: Quantity | None, capacity: DeviceCapacity) -> int:
-    """Return the request, rounded up to what the policy allows; without a request the policy's default or everything."""
+    """Return the request, rounded up by the policy; without a request the policy's default or everything."""
     policy = capacity.request_policy
     if wanted is None:
         return nano(policy.default if policy is not None and policy.default is not None else capacity.value)

@@ -31,7 +31,7 @@ SYSTEM_DEFAULTS = (
     TopologySpreadConstraint(topology_key=HOSTNAME_LABEL, when_unsatisfiable=SOFT, max_skew=3),
     TopologySpreadConstraint(topology_key=ZONE_LABEL, when_unsatisfiable=SOFT, max_skew=5),
 )
-"""What kube-scheduler applies to pods of services and controllers that say nothing themselves."""
+"""kube-scheduler's defaults for pods of services and controllers that have no constraints."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)

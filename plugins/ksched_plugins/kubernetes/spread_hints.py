@@ -14,7 +14,7 @@ from ksched_plugins.kubernetes.spread_constraints import HARD, selector_of
 def after_pod_change(pod: PodView, old: Pod | None, new: Pod | None) -> bool:
     """Return whether a change to a placed pod in the namespace affects a constraint's count.
 
-    So is the pod itself, or it has a new toleration where a constraint looks at taints.
+    Also true if the pod itself is counted differently, or has a new toleration and a constraint honours taints.
     """
     constraints = [c for c in pod.spec.topology_spread_constraints if c.when_unsatisfiable == HARD]
     if not constraints:

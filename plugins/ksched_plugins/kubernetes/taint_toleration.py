@@ -37,7 +37,7 @@ _CONDITIONS = {
     "node.kubernetes.io/network-unavailable": "the node's network must be set up",
     "node.cloudprovider.kubernetes.io/uninitialized": "the cloud controller manager must initialise the node",
 }
-"""What has to change about nodes that Kubernetes itself taints."""
+"""Remedies for the taints that Kubernetes itself sets."""
 
 
 class TaintToleration:
@@ -80,12 +80,12 @@ class TaintToleration:
         """Report every untolerated taint."""
         hard = [taint for taint in node.objects[0].spec.taints if taint.effect in HARD_EFFECTS]
         bad = [taint for taint in hard if not any(tolerates(toleration, taint) for toleration in pod.tolerations)]
-        said = [_CONDITIONS.get(taint.key or "") or _remedy(taint, pod.tolerations) for taint in bad]
-        return list(dict.fromkeys(said))
+        remedies = [_CONDITIONS.get(taint.key or "") or _remedy(taint, pod.tolerations) for taint in bad]
+        return list(dict.fromkeys(remedies))
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Count the untolerated PreferNoSchedule taints; the normaliser reverses the order."""
-        # A toleration made for another effect says nothing about a soft taint.
+        # A toleration for another effect does not apply to a soft taint.
         tolerations = [t for t in pod.tolerations if not t.effect or t.effect == SOFT_EFFECT]
 
         def intolerable(taints: tuple[Taint, ...]) -> int:

@@ -115,7 +115,7 @@ class _Waiting:
         chosen = {name: p.claim.metadata.annotations.get(SELECTED_NODE) for name, p in provisioning.items()}
         self._selected = [name for name, node in chosen.items() if node is not None]
         self.nodes = frozenset(node for node in chosen.values() if node is not None)
-        """Nodes for which volumes of this pod are being made already: no other will do."""
+        """The nodes for which the pod's volumes are already being provisioned; all others are rejected."""
 
     def __bool__(self) -> bool:
         return bool(self._provisioning)
@@ -247,7 +247,7 @@ class VolumeBinding:
         claims = []
         for name, ephemeral in pod_claims(pod):
             claim = get_claim(cycle.objects, pod, name)
-            wrong = _wrong(claim, name, ephemeral, pod)
+            wrong = _claim_problem(claim, name, ephemeral, pod)
             if wrong or claim is None:
                 return Status.unschedulable(wrong, resolvable=False)
             claims.append(self._claims.latest(claim))
@@ -298,15 +298,15 @@ class VolumeBinding:
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the volumes unreachable from the node and the claims without a volume there."""
         state: _State = cycle.state[_STATE]
-        said = [
+        remedies = [
             f"volume {volume.name} can be used only where {_place(volume)}"
             for volume in state.bound
             if volume is not None and not self._reachable(volume, cycle, node)[0]
         ]
         name, labels = str(node.names[0]), node.objects[0].metadata.labels
         if state.waiting.nodes - {name}:
-            return [*said, f"volumes for the pod are being made for {', '.join(sorted(state.waiting.nodes))}"]
-        return said + [
+            return [*remedies, f"volumes for the pod are being made for {', '.join(sorted(state.waiting.nodes))}"]
+        return remedies + [
             f"no PersistentVolume that the node can use fits claim {claim}, and none can be made there"
             for claim in state.waiting.without(labels)
         ]
@@ -408,7 +408,7 @@ def _place(volume: PersistentVolume) -> str:
     return " or ".join(wording(term) for term in terms) or "its node affinity admits"
 
 
-def _wrong(claim: PersistentVolumeClaim | None, name: str, ephemeral: bool, pod: PodView) -> str:
+def _claim_problem(claim: PersistentVolumeClaim | None, name: str, ephemeral: bool, pod: PodView) -> str:
     """Return why a claim is unusable; "" if it is usable."""
     if claim is None:
         if ephemeral:
@@ -429,7 +429,8 @@ def _waits_for_pod(claim: PersistentVolumeClaim, objects: Listers) -> bool:
 
 
 Provisions = Sequence[tuple[PersistentVolumeClaim, int | None]]
-"""Claims for which a volume would be made, each with the capacity of the pool, None where that is not tracked."""
+"""Claims for which a volume would be provisioned, each with the capacity of the pool, None where that is not tracked.
+"""
 
 
 def storage_score(
@@ -437,7 +438,7 @@ def storage_score(
 ) -> int:
     """Return the mean over storage classes of ``curve`` at the used percentage, 0..100.
 
-    If volumes that exist are to be bound, they alone count; otherwise the pools in which volumes would be made.
+    If volumes that exist are to be bound, they alone count; otherwise the pools in which volumes would be provisioned.
     """
     used: dict[str | None, list[int]] = {}
     for volume, claim in bindings:

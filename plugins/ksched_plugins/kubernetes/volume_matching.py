@@ -59,7 +59,7 @@ def label_keys(affinity: NodeSelector | None) -> Iterator[str]:
 
 
 Ranked = tuple[Quantity, int, str]
-"""A volume's size, when it came and its name: sorts as volumes are preferred."""
+"""A volume's size, arrival order and name, which sort by preference."""
 
 Shape = tuple[object, ...]
 
@@ -196,7 +196,7 @@ class Candidates:
             return admits(affinity_of(self._own), nodes)
         found = np.zeros(len(nodes), dtype=np.bool_)
         for key, by_value in self._pool.by_label.items():
-            # All but a few values have a volume that is not gone: look closer only where one is.
+            # Most values still have an available volume, so check only those that lost one.
             doubtful = self._values_of_gone(key)
             unserved = {v for v in doubtful if self._first(by_value.get(v, ()), frozenset()) is None}
             found |= nodes.per_label(key, (by_value.keys() - unserved).__contains__, np.bool_)

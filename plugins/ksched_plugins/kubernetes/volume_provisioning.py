@@ -41,7 +41,7 @@ class Provisioning:
         self._possible = found is not None and found.provisioner not in (None, "", NO_PROVISIONER)
         if found is not None and self._possible:
             self._terms = found.allowed_topologies
-            self._pools = _pools_with_room(claim, found, objects)
+            self._pools = _fitting_pools(claim, found, objects)
 
     def labels_read(self) -> Iterator[str]:
         """Return the node label keys that affect the result."""
@@ -83,7 +83,7 @@ class _Pool(NamedTuple):
     capacity: int
 
 
-def _pools_with_room(claim: PersistentVolumeClaim, found: StorageClass, objects: Listers) -> list[_Pool] | None:
+def _fitting_pools(claim: PersistentVolumeClaim, found: StorageClass, objects: Listers) -> list[_Pool] | None:
     """Return the pools that fit the claim; None if the driver does not track capacity."""
     driver = objects.get(CSIDriver, "", found.provisioner or "")
     resources = claim.spec.resources
@@ -93,11 +93,11 @@ def _pools_with_room(claim: PersistentVolumeClaim, found: StorageClass, objects:
     return [
         _Pool(LabelSelectorMatcher(capacity.node_topology), capacity.capacity.value() if capacity.capacity else 0)
         for capacity in objects.having(CSIStorageCapacity, capacity_class, found.name)
-        if capacity.node_topology is not None and _room(capacity) >= size
+        if capacity.node_topology is not None and _largest_volume(capacity) >= size
     ]
 
 
-def _room(capacity: CSIStorageCapacity) -> int:
+def _largest_volume(capacity: CSIStorageCapacity) -> int:
     """Return the largest volume a pool can hold, preferring maximumVolumeSize; -1 if unreported."""
     limit = capacity.maximum_volume_size if capacity.maximum_volume_size is not None else capacity.capacity
     return limit.value() if limit is not None else -1

@@ -99,13 +99,13 @@ class VolumeRestrictions:
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the disks and claims that another pod must release."""
-        said = [
+        remedies = [
             f"pods on the node must give up the {use.source} disk {use.identity}"
             for use in pod.volume_uses
             if _conflicts([use], node)[0]
         ]
         claims = sorted(cycle.state[_STATE].claims) if cycle.state[_STATE].conflicts > 0 else ()
-        return said + [f"the pod that uses the {ONCE_POD} claim {name} must end" for name in claims]
+        return remedies + [f"the pod that uses the {ONCE_POD} claim {name} must end" for name in claims]
 
 
 def _conflicts(uses: Sequence[VolumeUse], nodes: NodeView) -> BoolArray:
@@ -130,7 +130,7 @@ def _clashing(use: VolumeUse, users: Users) -> Iterator[Iterator[int]]:
 
 
 def _shareable(source: str, ours: Hashable, theirs: Hashable) -> bool:
-    """Return whether two pods may use one disk: only for reading, EBS not at all, RBD also if they use other monitors."""
+    """Return whether two pods may use one disk: only for reading, EBS not at all, RBD also with other monitors."""
     if source == EBS:
         return False
     if source == RBD:

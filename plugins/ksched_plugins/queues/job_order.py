@@ -1,7 +1,7 @@
 """The base of queue policies: job ordering, head-of-line blocking and preemption.
 
-A gang is ranked and preempted as a whole, the replicas of any other job one by one. A policy says in ``rank`` which
-is next; the rest is the same for all.
+A gang is ranked and preempted as a whole, the replicas of any other job one by one. A policy defines its order in
+``rank``.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ Place = tuple[Any, ...]
 """Smaller is earlier."""
 
 _PATIENCE = 60 * SECOND
-"""How long others are kept from the room that was made for a job."""
-_KEPT_BACK = "JobOrder: kept back"
+"""How long preempted capacity stays reserved for the preemptor."""
+_BLOCKED = "JobOrder: kept back"
 PREEMPT = "running jobs make room for a waiting one that comes before them"
 
 
@@ -72,14 +72,14 @@ class JobOrder:
     def __init__(self, args: OrderArgs) -> None:
         self._args = args
         self._ran: dict[Job, float] = {}
-        """For how many seconds evicted jobs have run."""
+        """The run time of evicted jobs so far, in seconds."""
         self._line = WaitingLine()
         """With ``headOfLine``: all pods that could not start."""
         self._claim: _Claim | None = None
-        self._kept_back: set[str] = set()
+        self._blocked: set[str] = set()
         """Pods that wait for the claim."""
         self._known: tuple[tuple[PodView, ...], int, list[_Placed]] | None = None
-        """What was found out about the running pods, and when."""
+        """The cached running jobs, and when they were computed."""
         self._gang_created: dict[Job, str] = {}
         """When the first pod of each waiting gang was created: no other job may come between its pods."""
         self._unblocked: set[str] = set()
@@ -140,19 +140,19 @@ class JobOrder:
         if claim is not None and cycle.now >= claim.until:
             self._give_up_claim(cycle)
         elif claim is not None and claim.job != job and claim.place < place:
-            self._kept_back.add(pod.uid)
+            self._blocked.add(pod.uid)
             cycle.retry_after((claim.until - cycle.now) / SECOND)
-            return self._keep_back(cycle, "room is being made for a job that comes first")
+            return self._block(cycle, "room is being made for a job that comes first")
         if self._args.head_of_line:
             if pod.uid in self._line:  # it was woken, maybe because those before it are gone
                 self._line.keep({other.uid for other in cycle.queue.pods} | {pod.uid})
             if self._line.has_before(place, job):
                 self._line.add(pod.uid, place, job)
-                return self._keep_back(cycle, "a job that comes first has not started")
+                return self._block(cycle, "a job that comes first has not started")
         return None
 
-    def _keep_back(self, cycle: Cycle, why: str) -> Status:
-        cycle.state[_KEPT_BACK] = True
+    def _block(self, cycle: Cycle, why: str) -> Status:
+        cycle.state[_BLOCKED] = True
         return Status.unschedulable(why, resolvable=False)
 
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
@@ -165,14 +165,14 @@ class JobOrder:
             cycle.activate(self._line.first())
 
     def _give_up_claim(self, cycle: Cycle) -> None:
-        kept_back, self._kept_back, self._claim = self._kept_back, set(), None
-        cycle.activate(sorted(kept_back))
+        blocked, self._blocked, self._claim = self._blocked, set(), None
+        cycle.activate(sorted(blocked))
 
-    # -- making room ----------------------------------------------------------------------------------------
+    # -- preemption -----------------------------------------------------------------------------------------
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
         """Preempt whole lower-ranked jobs, last first, if that makes this job fit."""
-        if _KEPT_BACK in cycle.state:
+        if _BLOCKED in cycle.state:
             return Status.unschedulable()
         if cycle.awaits_admission:  # the jobs behind it may hold the quota that it waits for
             if self._line.remove_job(job_of(pod)):

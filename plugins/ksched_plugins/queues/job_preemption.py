@@ -35,8 +35,8 @@ def select_victims(
 ) -> Eviction | None:
     """Select the shortest prefix of ``jobs`` whose eviction fits ``count`` such pods, and reprieve unneeded jobs.
 
-    None if it does not fit without any of them, or fits with all. What counts is free resources, on all ``nodes`` that
-    no filter rejects for good. A dry run of the filters confirms each node that is needed.
+    Returns None if no eviction helps or none is needed. Fit is by free resources on the ``nodes`` with resolvable
+    rejections; a dry run of the filters confirms each node that is needed.
     """
     requests = {name: amount for name, amount in pod.requests.items() if amount and name not in GPU_RESOURCES}
     names = list(requests)

@@ -33,7 +33,7 @@ class LeastAttainedServiceArgs(OrderArgs):
 class LeastAttainedService(JobOrder):
     """Jobs fall to lower queues as the GPU time they have had passes ``thresholds``; higher queues go first.
 
-    Within a queue the first submitted is next, and none is stopped for another.
+    Each queue is FIFO, without preemption inside it.
 
     Source: discretised 2D-LAS of Gu et al. (Tiresias), NSDI 2019
     Claimed: mean completion time close to that of policies that know how long jobs run

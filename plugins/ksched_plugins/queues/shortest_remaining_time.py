@@ -17,7 +17,7 @@ class ShortestRemainingTimeArgs(ShortestJobFirstArgs):
 class ShortestRemainingTime(ShortestJobFirst):
     """Runs the jobs with the least estimated remaining time; others are preempted and resume later.
 
-    With ``by: service`` what is left counts times the job's GPUs (SRSF).
+    With ``by: service`` the remaining time is multiplied by the job's GPUs (SRSF).
 
     Source: Schrage, Oper. Res. 16(3), 1968; the yardstick of Gu et al. (Tiresias), NSDI 2019
     Claimed: the least mean completion time there is on one server, if the estimates are right

@@ -124,7 +124,7 @@ class Admission:
     def run(self) -> tuple[list[Workload], dict[str, list[Target]]]:
         """Run cycles until nothing more can be admitted.
 
-        Returns the workloads that were, and by name those for which others are now to be evicted.
+        Returns the admitted workloads and, by name, those that must now preempt.
         """
         admitted: list[Workload] = []
         preempting: dict[str, list[Target]] = {}

@@ -47,7 +47,7 @@ class DominantResourceFairness:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        self._shares.pop(self._holdings.give_back(pod) or "", None)
+        self._shares.pop(self._holdings.release(pod) or "", None)
 
     def pod_gone(self, pod: PodView, now: int) -> None:
-        self._shares.pop(self._holdings.give_back(pod) or "", None)
+        self._shares.pop(self._holdings.release(pod) or "", None)

@@ -111,11 +111,11 @@ class FairShare:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        self._change(self._holdings.give_back(pod), pod, cycle.now, -1)
+        self._change(self._holdings.release(pod), pod, cycle.now, -1)
 
     def pod_gone(self, pod: PodView, now: int) -> None:
         self._first_seen.pop(pod.uid, None)
-        self._change(self._holdings.give_back(pod), pod, now, -1)
+        self._change(self._holdings.release(pod), pod, now, -1)
 
     def _change(self, owner: str | None, pod: PodView, now: int, sign: int) -> None:
         self._now = max(self._now, now)

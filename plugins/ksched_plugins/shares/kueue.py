@@ -39,7 +39,7 @@ class _Job:
     is_admitted: bool = False
     is_evicted: bool = False
     evicts: list[Target] = field(default_factory=list)
-    """What has to go for it, until PostFilter has said so."""
+    """Its preemption targets, until PostFilter has returned them."""
 
 
 class Kueue:
@@ -77,7 +77,7 @@ class Kueue:
         self._changed = False
         """Whether there may be something to admit."""
         self._released: dict[str, None] = {}
-        """Pods that may be tried since their workload was admitted, or is to say what has to go for it."""
+        """Pods to retry because their workload was admitted or must preempt."""
 
     # -- what is asked of it --------------------------------------------------------------------------------
 

@@ -56,7 +56,7 @@ class Holdings:
         self._add(owner, amounts, 1)
         return owner
 
-    def give_back(self, pod: PodView) -> str | None:
+    def release(self, pod: PodView) -> str | None:
         """Release a pod and return its owner; None if it was not charged."""
         owner, amounts = self._pods.pop(pod.uid, (None, {}))
         if owner is not None:

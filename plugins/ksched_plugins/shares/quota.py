@@ -141,8 +141,8 @@ class ClusterQueue:
     def share(self) -> tuple[bool, float]:
         """Return the share that orders a cohort's queues under fair sharing, lowest first.
 
-        What it borrows of what the cohort can lend, in thousandths, for the resource of which that is most, over its
-        weight. A queue of weight 0 that borrows is behind all others.
+        It is the largest borrowed fraction of any lendable resource, in thousandths, divided by the weight. A borrowing
+        queue of weight 0 ranks last.
         """
         cohort = self.cohort
         if cohort is None:

@@ -101,7 +101,7 @@ def _offered(
 def _take(offered: Iterable[Target], fits: Callable[[], bool]) -> list[Target]:
     """Take targets in order until the workload ``fits``, then drop unneeded ones; [] if it never fits.
 
-    The queues are as before afterwards.
+    The queues are left unchanged.
     """
     taken: list[Target] = []
     fitted = False

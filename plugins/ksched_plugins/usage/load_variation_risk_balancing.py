@@ -54,10 +54,10 @@ class LoadVariationRiskBalancing:
 
 
 def safety(
-    mean: FloatArray, deviation: FloatArray, request: float, room: Int64Array, margin: float, sensitivity: float
+    mean: FloatArray, deviation: FloatArray, request: float, allocatable: Int64Array, margin: float, sensitivity: float
 ) -> FloatArray:
     """Return each node's safety from 0 to 100, float64[n]; NaN without metrics."""
-    there = np.where(room > 0, room, np.nan)
+    there = np.where(allocatable > 0, allocatable, np.nan)
     mu = np.clip((np.clip(mean, 0, there) + request) / there, 0, 1)
     sigma = np.clip(deviation / there, 0, 1)
     if sensitivity > 0:
@@ -65,4 +65,4 @@ def safety(
     elif sensitivity == 0:
         sigma = np.where(sigma < 1, 0.0, 1.0)  # to the power of infinity
     found: FloatArray = (1 - (mu + np.clip(margin * sigma, 0, 1)) / 2) * 100
-    return np.where((room <= 0) & ~np.isnan(mean), 0.0, found)
+    return np.where((allocatable <= 0) & ~np.isnan(mean), 0.0, found)

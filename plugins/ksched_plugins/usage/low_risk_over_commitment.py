@@ -20,7 +20,7 @@ from ksched.tables.arrays import FloatArray
 from ksched_plugins.plugin_args import PluginArgs
 
 _LARGEST_VARIANCE = 0.99
-"""Of the largest that a share with this mean can have."""
+"""A fraction of the largest variance possible for a share with this mean."""
 _WEIGHTS = {CPU: 0.5, MEMORY: 0.5}
 
 
@@ -55,15 +55,15 @@ class LowRiskOverCommitment:
         return np.where(known, np.floor(100 * (1 - np.maximum(*risks)) + 0.5), 0).astype(np.int64)
 
     def _risk(self, cycle: Cycle, pod: PodView, nodes: NodeView, resource: str) -> FloatArray:
-        room, requested = nodes.allocatable(resource), nodes.requested(resource)
+        allocatable, requested = nodes.allocatable(resource), nodes.requested(resource)
         limits = requested + _beyond_requests(cycle, nodes, resource)
         request = pod.requests.get(resource, 0)
         return risk(
-            np.minimum(requested + request, room),
+            np.minimum(requested + request, allocatable),
             limits + limit_of(pod, resource),
-            np.minimum(requested, room),
+            np.minimum(requested, allocatable),
             limits,
-            room,
+            allocatable,
             nodes.usage_mean(resource),
             nodes.usage_deviation(resource) * np.sqrt(self._smoothing),
             self._weights[resource],
@@ -97,21 +97,21 @@ def risk(
     limit: Any,
     request_before: Any,
     limit_before: Any,
-    room: Any,
+    allocatable: Any,
     mean: Any,
     deviation: Any,
     weight: float,
 ) -> FloatArray:
     """Return each node's risk from 0 to 1, float64[n]; requests and limits are totals with the new pod and ``before``
     it."""
-    by_limits = np.where(limit > room, (limit - room) / np.maximum(limit - request, 1), 0)
-    there = np.maximum(room, 1)
+    by_limits = np.where(limit > allocatable, (limit - allocatable) / np.maximum(limit - request, 1), 0)
+    there = np.maximum(allocatable, 1)
     mu = np.clip(mean / there, 0, 1)
     sigma = np.minimum(np.clip(deviation / there, 0, None), np.sqrt(_LARGEST_VARIANCE * mu * (1 - mu)))
     within = _probability(mu, sigma, np.clip(request_before / there, 0, 1))
-    # Usage cannot pass the limits: where they leave room, what lies beyond them does not count.
+    # Usage cannot exceed the limits, so ignore the tail beyond them if they are below capacity.
     possible = np.where(sigma > 0, _probability(mu, sigma, np.clip(limit_before / there, 0, 1)), 1)
-    is_limited = (limit_before < room) & (request_before <= limit_before)
+    is_limited = (limit_before < allocatable) & (request_before <= limit_before)
     within = np.where(is_limited & (possible > 0), np.clip(within / np.where(possible > 0, possible, 1), 0, 1), within)
     within = np.where(is_limited & (limit_before == 0), 1, within)
     measured = np.where(np.isnan(mean), 0, 1 - within)

@@ -20,7 +20,7 @@ from ksched.units import SECOND
 from ksched_plugins.plugin_args import PluginArgs
 
 _REPORTED = 60 * SECOND
-"""A pod may be missing in what its node is said to use until so long after its binding."""
+"""How long after its binding a pod may be missing from its node's metrics."""
 
 
 class TargetLoadPackingArgs(PluginArgs):
@@ -51,9 +51,9 @@ class TargetLoadPacking:
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Score highest where the pod brings a node to the target, int64[n]; 0 without metrics."""
-        used, room = nodes.usage(CPU), nodes.allocatable(CPU)
+        used, allocatable = nodes.usage(CPU), nodes.allocatable(CPU)
         expected = used + self._expected(pod.spec) + self._unreported(cycle, nodes)
-        percent: FloatArray = np.where(room > 0, 100 * expected / np.maximum(room, 1), 0)
+        percent: FloatArray = np.where(allocatable > 0, 100 * expected / np.maximum(allocatable, 1), 0)
         target = self._target
         below = (100 - target) * percent / target + target
         beyond = np.where(percent > 100, 0, target * (100 - percent) / (100 - target))
