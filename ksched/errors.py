@@ -64,3 +64,7 @@ def nearest(name: str, candidates: Iterable[str]) -> str | None:
     known = {candidate.casefold(): candidate for candidate in sorted(candidates)}
     matches = difflib.get_close_matches(name.casefold(), known, n=1, cutoff=0.6)
     return known[matches[0]] if matches else None
+
+
+class PluginWarning(UserWarning):
+    """A likely mistake in a plugin that does not prevent it from running."""

@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.errors import InputError, PluginError, nearest
+from ksched.errors import InputError, PluginError, PluginWarning, nearest
 from ksched.framework import protocols
 from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeView, PodView
@@ -56,6 +56,7 @@ def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
                 warnings.warn(
                     f"plugin {name}: ksched never calls {method}{line_of(cls, method)}, because its parameter names "
                     f"differ from the hook's; write {definition(method)}, or rename it to _{method} if it is a helper",
+                    PluginWarning,
                     stacklevel=1,
                 )
             continue

@@ -192,8 +192,8 @@ class NodeResourcesFit:
         if self._is_ratio:
             # Rounds half up where the others truncate.
             total, weight = 2 * total + weight, 2 * weight
-        total //= weight
-        return total
+        scores: Int64Array = total // weight
+        return scores
 
     def _needs(self, pod: PodView) -> Needs:
         resources, amounts, reasons = zip((PODS, 1, "Too many pods"), *self._checked(pod), strict=True)
