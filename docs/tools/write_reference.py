@@ -98,7 +98,8 @@ def trace_edits() -> str:
 
 def cluster_options() -> str:
     said = (
-        "The keys of `cluster` in an [experiment file](experiment-file.md). A duration is a number with a unit, for "
+        "The keys of `cluster` in an [experiment file](experiment-file.md). A duration is a number with a unit "
+        "(`ns`, `us`, `ms`, `s`, `m` or `min`, `h`, `d`, `w`), for "
         "example `5ms`, `1.5s` or `1h30m`; a delay may also be [drawn](delays.md)."
     )
     return keys_page("Cluster options", said, ClusterOptions)

@@ -242,7 +242,7 @@ def _items(data: Any, document: Document, path: KeyPath) -> Iterator[tuple[Any, 
         if isinstance(item, Mapping) and kind != "List":  # the api-server leaves them out in typed lists
             item = {"apiVersion": data.get("apiVersion"), "kind": kind.removesuffix("List"), **item}
         yield from _items(item, document, (*path, "items", index))
-        items[index] = None  # a large list need not stand in memory twice
+        items[index] = None  # avoid holding a large list in memory twice
 
 
 def _parse(cls: type[KubeObject], data: Any, document: Document, path: KeyPath) -> KubeObject:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 import textwrap
 import time
+from pathlib import Path
 
 import pytest
 
@@ -186,3 +188,14 @@ def test_nobody_gets_in_without_the_token(server) -> None:
     done = subprocess.run(["kubectl", "get", "nodes"], env=stranger, capture_output=True, text=True, timeout=60)
     assert done.returncode != 0
     assert "Unauthorized" in done.stderr or "must be logged in" in done.stderr
+
+
+@pytest.mark.parametrize("output", ["plaintext", "plaintext-openapiv2"])
+def test_kubectl_reads_both_openapi_versions(server, output: str) -> None:
+    assert "nodeName\t<string>" in server.kubectl("explain", "pod.spec", "--output", output)
+
+
+def test_a_trace_is_served_from_a_relative_path(serve, tmp_path) -> None:
+    shutil.copytree(Path(__file__).parents[2] / "traces" / "quickstart", tmp_path / "trace")
+    served = serve("--trace", f"../{tmp_path.name}/trace")
+    assert served.kubectl("get", "nodes", "-o", "name").startswith("node/")

@@ -44,7 +44,7 @@ def fully_bound(claim: PersistentVolumeClaim) -> bool:
 
 
 def is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Return whether the volume is reserved for this claim: by name, and by uid if it gives one (IsVolumeBoundToClaim)."""
+    """Return whether the volume is reserved for the claim, by name and any UID (IsVolumeBoundToClaim)."""
     ref = volume.spec.claim_ref
     if ref is None or (ref.namespace, ref.name) != (claim.namespace, claim.name):
         return False

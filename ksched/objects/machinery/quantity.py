@@ -42,7 +42,7 @@ _EXPONENT: Final = re.compile(r"[eE]([+-]?)([0-9]+)", re.ASCII)
 class Quantity:
     """An exact number in units of nano, which remembers how the user wrote it.
 
-    ``source`` is what stood in the manifest (text, or a YAML/JSON number). Equality, ordering and hash go by value:
+    ``source`` is the value in the manifest (text, or a YAML/JSON number). Equality, ordering and hash go by value:
     ``Quantity.parse("1") == Quantity.parse("1000m")``. Immutable; may be shared freely.
     """
 
