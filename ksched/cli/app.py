@@ -27,6 +27,7 @@ from ksched.cli import (
     traces,
     tune,
 )
+from ksched.errors import PluginWarning
 
 app = typer.Typer(
     name="ksched",
@@ -64,7 +65,7 @@ def _one_line_warning(
     """Warnings about a user's file are for the user: no source line of ours with them."""
     from ksched.objects import ManifestWarning  # here, because it takes longer to import than --help should
 
-    if issubclass(category, ManifestWarning):
+    if issubclass(category, ManifestWarning | PluginWarning):
         typer.echo(f"warning: {message}", err=True)
     else:
         typer.echo(f"{filename}:{lineno}: {category.__name__}: {message}", err=True)
