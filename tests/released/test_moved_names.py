@@ -25,7 +25,9 @@ def test_moved_modules_give_the_objects_of_their_successors() -> None:
         assert not path.with_suffix(".py").exists() and not (path / "__init__.py").exists(), f"{old} is shadowed"
         proxy, successor = import_module(f"ksched.{old}"), import_module(f"ksched.{new}")
         names = [name for name in proxy.__all__ if hasattr(successor, name)]
-        assert names and all(getattr(proxy, name) is getattr(successor, name) for name in names), old
+        assert names or hasattr(successor, "__path__"), old
+        for name in names:  # the modules of a moved package are proxies themselves
+            assert f"{old}.{name}" in _compat.MOVED_MODULES or getattr(proxy, name) is getattr(successor, name), old
         assert not hasattr(proxy, "no_such_name")
 
 

@@ -64,7 +64,7 @@ def cluster(request: pytest.FixtureRequest) -> Cluster:
 
 
 def claims(cluster: Cluster) -> dict[str, ResourceClaim]:
-    return cluster._objects(ResourceClaim)
+    return cluster.objects(ResourceClaim)
 
 
 def test_a_claim_is_made_for_a_pod_and_goes_with_it(cluster: Cluster) -> None:
@@ -128,7 +128,7 @@ def test_a_selector_that_fails_ends_the_attempt_which_is_repeated(cluster: Clust
         'running "DynamicResources" filter plugin: claim default/broken: selector #0: '
         "CEL runtime error: no such key: model"
     }
-    condition = cluster._objects(Pod)["default/first"].status.conditions[0]
+    condition = cluster.objects(Pod)["default/first"].status.conditions[0]
     assert (condition.reason, condition.message) == ("SchedulerError", cluster.decisions[0].message())
 
 
