@@ -26,6 +26,7 @@ def covering_seeds(at_least=24):
 
 
 @pytest.mark.parametrize("seed", list(covering_seeds()))
+@pytest.mark.slow
 def test_a_combination_satisfies_every_invariant(seed):
     scenario = draw_scenario(seed)
     assert check(scenario).violations == {}, scenario.features
@@ -47,6 +48,7 @@ REGRESSIONS = {
 
 
 @pytest.mark.parametrize(("seed", "features"), REGRESSIONS.values(), ids=REGRESSIONS)
+@pytest.mark.slow
 def test_a_rare_combination_satisfies_every_invariant(seed, features):
     assert check(draw_scenario(seed, features.split())) == Outcome()
 

@@ -14,6 +14,8 @@ from .features import draw_scenario
 from .invariants import COMPARISON_INVARIANTS, RUN_INVARIANTS
 from .runner import check, shrink
 
+pytestmark = pytest.mark.slow
+
 
 class Bug(NamedTuple):
     """``replacement`` is called instead of ``target``, with the original as its first argument."""

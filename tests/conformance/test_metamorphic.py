@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
@@ -20,6 +21,8 @@ from ksched.contract.pod_rules import pod_affinity, spread_constraints
 from ksched.objects import Quantity
 from ksched.objects.gpu import GPU_MILLI
 from ksched.testing.strategies import Drawn
+
+pytestmark = pytest.mark.slow
 
 Case = dict[str, Any]
 Answer = dict[str, Any]

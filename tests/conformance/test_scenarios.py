@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from ksched.conformance.scenarios import judged, read_scenarios
 
 RECORDED = Path(__file__).parent / "data" / "controllers-1.36.jsonl.gz"
@@ -35,6 +37,7 @@ TIMED = frozenset(
 )
 
 
+@pytest.mark.slow
 def test_the_modelled_controllers_write_what_the_controller_manager_wrote() -> None:
     compared: Counter[str] = Counter()
     agreeing: Counter[str] = Counter()

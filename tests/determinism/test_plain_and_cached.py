@@ -46,6 +46,7 @@ def same(experiment: Path, folder: Path, *only: str) -> int:
     return len(cached)
 
 
+@pytest.mark.slow
 def test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables(half_an_hour: Path, tmp_path: Path) -> None:
     assert same(half_an_hour, tmp_path, "--only", "seed=1") == 3
 

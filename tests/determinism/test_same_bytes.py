@@ -14,6 +14,8 @@ from ksched.traces import write_trace
 from ksched.traces.generate import generate
 from ksched.traces.generator_config import GeneratorConfig
 
+pytestmark = pytest.mark.slow
+
 EXPERIMENT = """
 name: same-bytes
 axes:

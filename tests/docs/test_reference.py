@@ -69,6 +69,7 @@ def generated() -> dict[str, str]:
     return pages()
 
 
+@pytest.mark.slow
 def test_the_pages_are_up_to_date(generated: dict[str, str]) -> None:
     written = {path.name: path.read_text(encoding="utf-8") for path in FOLDER.glob("*.md")}
     changed = sorted(name for name in generated.keys() | written.keys() if generated.get(name) != written.get(name))
@@ -88,6 +89,7 @@ def nav_pages(entries: Any) -> list[str]:
 
 
 @pytest.mark.parametrize("name", RECORDED)
+@pytest.mark.slow
 def test_every_recorded_column_is_described_with_its_type(results: Path, name: str) -> None:
     for path in sorted(results.glob(f"runs/*/{name}.parquet")):
         written = pq.read_schema(path)
@@ -106,6 +108,7 @@ def test_every_column_of_the_lists_of_runs_is_described(results: Path) -> None:
     assert list(ksched.timing(results).columns) == expanded(TIMING)
 
 
+@pytest.mark.slow
 def test_every_column_of_a_report_is_described(results: Path) -> None:
     tables = {path.stem: pq.read_schema(path).names for path in (results / "report" / "tables").glob("*.parquet")}
     assert tables == {name: expanded(table) for name, table in REPORT.items()}

@@ -75,6 +75,7 @@ def test_runs_are_kept_and_listed(folder: Path, ksched: Ksched) -> None:
     assert (code, "2 done" in text, "random" in text, "default" in text) == (0, True, True, False), text
 
 
+@pytest.mark.slow
 def test_compare_ends_with_a_table_and_a_page(folder: Path, ksched: Ksched) -> None:
     code, text = ksched("compare", "experiment.yaml", "-j", "1")
     assert code == 0, text
@@ -115,6 +116,7 @@ BAD_PLUGINS = {
 
 
 @pytest.mark.parametrize("case", BAD_PLUGINS, ids=str)
+@pytest.mark.slow
 def test_a_bad_plugin_fails_its_runs_with_one_message(case: str, folder: Path, ksched: Ksched) -> None:
     method, body, message = BAD_PLUGINS[case]
     (folder / "bad.py").write_text(PLUGIN.format(method=method, body=body, local=True))
@@ -193,6 +195,7 @@ def test_results_of_something_else(folder: Path, ksched: Ksched) -> None:
     assert (code, "no result directory" in text) == (2, True), text
 
 
+@pytest.mark.slow
 def test_a_stranger_s_plugin_in_a_profile_is_compared_with_the_defaults(folder: Path) -> None:
     (folder / "mine").mkdir()
     (folder / "mine" / "policy.py").write_text(
@@ -231,6 +234,7 @@ def test_a_stranger_s_plugin_in_a_profile_is_compared_with_the_defaults(folder: 
 SEEDS = GOOD.replace("[1, 2]", "{range: [1, 12]}")
 
 
+@pytest.mark.slow
 def test_seeds_are_added_until_the_interval_is_narrow_enough(folder: Path, ksched: Ksched) -> None:
     (folder / "experiment.yaml").write_text(SEEDS)
     command = ("compare", "experiment.yaml", "-o", "out", "-j", "1", "--until", "scheduled pods=1000")
@@ -275,6 +279,7 @@ class MostMemory:
 """
 
 
+@pytest.mark.slow
 def test_a_resource_no_node_has_is_warned_of_once_and_in_the_report(folder: Path, ksched: Ksched) -> None:
     (folder / "typo.py").write_text(TYPO)
     written = GOOD.replace("random: {score: {Random: 1}", 'typo: {score: {"typo.py:MostMemory": 1}')

@@ -27,11 +27,13 @@ def plugin(file: Path) -> str:
 
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
+@pytest.mark.slow
 def test_an_idea_is_a_file_of_less_than_30_lines_that_keeps_the_contract(file: Path) -> None:
     assert len(file.read_text().splitlines()) < 30
     check_plugin(plugin(file))
 
 
+@pytest.mark.slow
 def test_the_experiment_compares_all_of_them(tmp_path: Path) -> None:
     shutil.copytree(FOLDER, tmp_path / "ideas")
     written = yaml.safe_load((FOLDER / "experiment.yaml").read_text())

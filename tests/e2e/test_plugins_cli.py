@@ -62,6 +62,7 @@ def test_a_strangers_file_is_checked(cli: Cli, tmp_path: Path) -> None:
         ("return np.arange(len(nodes))", "permutation", "when the nodes come in another order"),
     ],
 )
+@pytest.mark.slow
 def test_a_broken_plugin_is_told_which_clause_it_breaks(
     body: str, clause: str, complaint: str, cli: Cli, tmp_path: Path
 ) -> None:
@@ -126,6 +127,7 @@ def test_bad_arguments_are_one_message(plugin: str, args: str, complaint: tuple[
     assert cli("plugins", "check", plugin, "--args", args).complains("--args", *complaint)
 
 
+@pytest.mark.slow
 def test_a_package_registers_its_plugin_by_entry_point(tmp_path: Path) -> None:
     """What pip leaves behind when it installs a package, put there by hand; a process of its own, for it is cached."""
     (tmp_path / "my_package.py").write_text(STRANGERS_FILE)

@@ -112,6 +112,7 @@ def test_a_profile_that_cannot_be_read_is_one_message(cli: Cli, tmp_path: Path) 
     assert cli("profile", "show", "binary.yaml").complains("binary.yaml", "UTF-8")
 
 
+@pytest.mark.slow
 def test_init_writes_a_policy_that_keeps_the_contract_and_an_experiment_that_names_it(cli: Cli, tmp_path: Path) -> None:
     said = cli("init", "mine")
     assert said.code == 0

@@ -44,6 +44,7 @@ def rejected(recorded: Path) -> dict:
     return next(row for row in table.to_pylist() if row["node"] is None)
 
 
+@pytest.mark.slow
 def test_a_pod_of_a_recorded_run_is_explained(cli: Cli, recorded: Path, rejected: dict) -> None:
     done = cli("explain", str(recorded / "out"), "--only", "policy=default", "--pod", rejected["pod"])
     assert done.code == 0, done.err

@@ -50,6 +50,7 @@ def wide(cli: Cli, made: Path, monkeypatch: pytest.MonkeyPatch) -> Cli:
     return cli
 
 
+@pytest.mark.slow
 def test_runs_are_listed_with_status_axes_decisions_and_time(wide):
     listed = wide("results", "one")
     header, *rows, counts = listed.out.strip().splitlines()
@@ -179,6 +180,7 @@ def test_pruning_spares_a_run_somebody_is_working_on(made, tmp_path):
     assert len(prune(store, found)) == 1
 
 
+@pytest.mark.slow
 def test_a_plan_that_could_not_see_all_its_traces_does_not_prune_finished_runs(made, cli, tmp_path):
     text = GOOD.replace("trace: {path: trace, replay", "trace: {replay").replace(
         "  seed", "  where: {target: trace, values: {here: {path: trace}, away: {path: away}}}\n  seed"

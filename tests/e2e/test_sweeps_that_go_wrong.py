@@ -17,6 +17,8 @@ from ksched.traces.generator_config import GeneratorConfig
 
 from .conftest import Cli
 
+pytestmark = pytest.mark.slow
+
 POLICY = """
 class Mine:
     name = "Mine"
@@ -155,7 +157,6 @@ def test_an_unknown_executor_is_one_message_and_leaves_nothing(folder, cli):
 
 
 @pytest.mark.skipif(os.name != "posix" or os.geteuid() != 0, reason="only root can mount a small file system")
-@pytest.mark.slow
 def test_a_disk_that_really_is_full(folder, cli):
     script = (
         "mkdir disk && mount -t tmpfs -o size=200k,nr_inodes=400 none disk && "

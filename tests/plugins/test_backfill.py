@@ -105,11 +105,13 @@ def test_a_short_job_passes_one_that_waits_and_a_long_one_does_not(tmp_path):
 
 
 @pytest.mark.parametrize(("seed", "factor"), [(1, 1), (2, 3)])
+@pytest.mark.slow
 def test_easy_starts_jobs_when_the_published_algorithm_does(tmp_path, seed, factor):
     jobs = drawn(seed, factor=factor)
     assert simulated(tmp_path, jobs, 1, factor) == easy(jobs)
 
 
+@pytest.mark.slow
 def test_conservative_backfilling_starts_each_job_at_its_earliest_time(tmp_path):
     jobs = drawn(3)
     assert simulated(tmp_path, jobs, None, 1) == conservative(jobs)

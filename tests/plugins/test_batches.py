@@ -64,6 +64,7 @@ def fits_together(table, pods, rows):
 
 
 @pytest.mark.parametrize("gpus", [0, 1])
+@pytest.mark.slow
 def test_no_plan_places_more_pods_than_the_assignment(gpus):
     greedy_was_worse = 0
     for seed in range(40):
@@ -92,6 +93,7 @@ def test_pods_of_higher_priority_come_first(make):
 
 
 @pytest.mark.parametrize("plugin", [BatchAssignment, BestFitDecreasing])
+@pytest.mark.slow
 def test_they_keep_the_contract(plugin):
     check_plugin(plugin)
 

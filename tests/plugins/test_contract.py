@@ -58,6 +58,7 @@ CHECKS = [
 
 
 @pytest.mark.parametrize("check", CHECKS)
+@pytest.mark.slow
 def test_shipped_plugins_keep_the_contract(check: PluginCheck) -> None:
     check()
 

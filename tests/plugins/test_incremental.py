@@ -75,18 +75,21 @@ def check(profile: Profile, world: World, incoming: list[Pod], choose: Drawn) ->
 @pytest.mark.parametrize("plugin", JUDGING)
 @settings(max_examples=10, deadline=None)  # the contract's clause `cached` asks the same of each plugin
 @given(world=worlds(odd=False), incoming=st.lists(pods(), min_size=1, max_size=2), choose=choosers())
+@pytest.mark.slow
 def test_each_plugin_alone(plugin: str, world: World, incoming: list[Pod], choose: Drawn) -> None:
     check(alone(plugin), world.usable(), incoming, choose)
 
 
 @settings(max_examples=60, deadline=None)
 @given(world=worlds(), incoming=st.lists(pods(), min_size=1, max_size=3), choose=choosers())
+@pytest.mark.slow
 def test_all_of_the_default_profile(world: World, incoming: list[Pod], choose: Drawn) -> None:
     check(default_configuration().profiles[0], world, incoming, choose)
 
 
 @settings(max_examples=40, deadline=None)
 @given(world=worlds(), incoming=st.lists(pods(), min_size=1, max_size=3), choose=choosers())
+@pytest.mark.slow
 def test_cached_and_uncached_plugins_together(world: World, incoming: list[Pod], choose: Drawn) -> None:
     check(together(), world, incoming, choose)
 

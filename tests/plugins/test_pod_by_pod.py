@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+import pytest
 from hypothesis import HealthCheck, given, settings
 from pod_by_pod import affinity_scores, affinity_verdicts, spread_scores, spread_verdicts
 
@@ -60,6 +61,7 @@ def one(choose: Drawn, name: str, *, rare: bool = False) -> PodView:
 
 @given(choosers())
 @THOROUGH
+@pytest.mark.slow
 def test_inter_pod_affinity_agrees_with_looking_at_every_pod(choose: Drawn) -> None:
     table = crowded(choose)
     probe = Probe(InterPodAffinity(InterPodAffinityArgs()))
@@ -81,6 +83,7 @@ def test_inter_pod_affinity_agrees_with_looking_at_every_pod(choose: Drawn) -> N
 
 @given(choosers())
 @THOROUGH
+@pytest.mark.slow
 def test_pod_topology_spread_agrees_with_looking_at_every_pod(choose: Drawn) -> None:
     table = crowded(choose)
     probe = Probe(PodTopologySpread(PodTopologySpreadArgs()))

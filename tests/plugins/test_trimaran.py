@@ -145,5 +145,6 @@ def test_a_pod_counts_before_its_node_reports_it():
 
 
 @pytest.mark.parametrize("plugin", [TargetLoadPacking, LoadVariationRiskBalancing, LowRiskOverCommitment])
+@pytest.mark.slow
 def test_they_keep_the_contract(plugin):
     check_plugin(plugin)

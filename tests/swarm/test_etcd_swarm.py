@@ -16,6 +16,7 @@ SEEDS_PER_TEST = 25
 
 
 @pytest.mark.parametrize("first", range(0, 200, SEEDS_PER_TEST))
+@pytest.mark.slow
 def test_nothing_etcd_promises_is_broken(first: int) -> None:
     broken = {
         seed: str(outcome.violation)
@@ -52,6 +53,7 @@ NEED_A_SCENARIO = {
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.mistake)
+@pytest.mark.slow
 def test_a_mistake_is_noticed(mutation: Mutation) -> None:
     seeds = range(0 if mutation.mistake in NEED_A_SCENARIO else 240)
     caught = hunt(mutation, seeds)

@@ -78,6 +78,7 @@ def ties_settled(op: Any, response: Any) -> Any:
     return response._replace(kvs=by if response.more else (by, sorted(response.kvs)))
 
 
+@pytest.mark.slow
 def test_every_answer_is_equal(etcd: RealEtcd) -> None:
     store = Store()
     requests = Requests(SEED, store)
@@ -99,6 +100,7 @@ def test_every_answer_is_equal(etcd: RealEtcd) -> None:
     assert len(refused) >= 8, "too few kinds of refusals were met to say much about them"
 
 
+@pytest.mark.slow
 def test_watches_of_the_past_deliver_the_same(etcd: RealEtcd) -> None:
     store = Store()
     requests = Requests(SEED + 1, store)

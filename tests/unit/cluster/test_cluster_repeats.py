@@ -52,6 +52,7 @@ def busy_run(config: dict[str, Any] | None, seed: int) -> tuple[str, list[tuple[
 
 
 @pytest.mark.parametrize("config", [None, _SLOW], ids=["no latencies", "random latencies"])
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_history(config: dict[str, Any] | None) -> None:
     assert busy_run(config, 5) == busy_run(config, 5)
 
@@ -66,6 +67,7 @@ def test_latencies_change_when_things_happen_but_not_what_comes_of_it() -> None:
     assert sorted(map(repr, busy_run(None, 5)[1])) == sorted(map(repr, busy_run(_SLOW, 5)[1]))
 
 
+@pytest.mark.slow
 def test_the_hash_seed_of_the_process_does_not_matter() -> None:
     program = "from tests.unit.cluster.test_cluster_repeats import busy_run, _SLOW; print(busy_run(_SLOW, 5)[0])"
     root = Path(__file__).parents[3]

@@ -67,6 +67,7 @@ def claims(cluster: Cluster) -> dict[str, ResourceClaim]:
     return cluster.objects(ResourceClaim)
 
 
+@pytest.mark.slow
 def test_a_claim_is_made_for_a_pod_and_goes_with_it(cluster: Cluster) -> None:
     cluster.apply(pod("first", template="one-gpu"))
     cluster.apply(pod("second", template="one-gpu"))

@@ -405,6 +405,7 @@ def test_of_two_plugins_that_hold_a_pod_the_less_patient_rejects_it() -> None:
     assert world.attempts("held") == [0, 21]
 
 
+@pytest.mark.slow
 def test_a_pod_two_plugins_hold_is_bound_when_both_allow_it_and_whoever_did_cannot_time_out() -> None:
     world = World(HoldsLonger, Holds)
     world.pod("held")

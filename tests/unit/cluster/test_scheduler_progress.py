@@ -104,6 +104,7 @@ class EvictsAnyone:
         return PostFilterResult(nominated_node="n0", victims=victims)
 
 
+@pytest.mark.slow
 def test_endless_mutual_preemption_names_the_pod_and_plugin():
     cluster = Cluster(1, plugins=[EvictsAnyone])
     cluster.apply(make_pod("ping", cpu=4))
@@ -119,6 +120,7 @@ def test_endless_mutual_preemption_names_the_pod_and_plugin():
         cluster.run(2 * SECOND)
 
 
+@pytest.mark.slow
 def test_a_burst_of_replicas_is_no_stall():
     cluster = Cluster(12)
     cluster.apply([make_pod(f"p{i}", cpu="1m", annotations={"ksched.dev/job": "web"}) for i in range(1100)])

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from ksched.objects.apis.apps import Deployment
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.apis.policy import PodDisruptionBudget
@@ -129,6 +131,7 @@ def test_a_load_that_is_no_quantity_gives_an_autoscaler_no_metric() -> None:
     assert (active.status, active.reason) == ("False", "FailedGetResourceMetric")
 
 
+@pytest.mark.slow
 def test_an_autoscaler_follows_the_load_and_waits_before_it_takes_pods_away() -> None:
     cluster = whole_cluster(WEB, AUTOSCALER)
     pass_seconds(cluster, 120)

@@ -78,6 +78,7 @@ def differs(expected: dict[str, Any], got: dict[str, Any]) -> bool:
     return any(not part.agrees for part in compare(expected, got))
 
 
+@pytest.mark.slow
 def test_an_answer_agrees_with_itself(lines: list[dict[str, Any]], trajectory: dict[str, Any]) -> None:
     for line in [*lines, trajectory]:
         assert not differs(line["expect"], line["expect"])
@@ -181,6 +182,7 @@ def test_a_case_without_expectation_is_a_disagreement(lines: list[dict[str, Any]
     assert "error" not in json.loads(judged.line)
 
 
+@pytest.mark.slow
 def test_processes_change_nothing_and_keep_the_order(lines: list[dict[str, Any]]) -> None:
     many = [*lines, broken(lines[-1]), *lines]
     assert list(run(many, jobs=2)) == list(run(many, jobs=1))
@@ -192,6 +194,7 @@ def dies(line: Any, kubernetes: str | None = None) -> Any:
     os._exit(1)
 
 
+@pytest.mark.slow
 def test_cases_lost_with_their_process_are_disagreements(
     lines: list[dict[str, Any]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -225,6 +228,7 @@ def test_the_command_says_yes_with_0(lines: list[dict[str, Any]], tmp_path: Path
     assert [path.name for path in tmp_path.iterdir() if path.name.endswith(".part")] == []
 
 
+@pytest.mark.slow
 def test_the_command_says_no_with_1_and_shows_both_sides(lines: list[dict[str, Any]], tmp_path: Path) -> None:
     line = copy.deepcopy(lines[-1])
     line["expect"]["best"] = ["elsewhere"]
@@ -235,6 +239,7 @@ def test_the_command_says_no_with_1_and_shows_both_sides(lines: list[dict[str, A
 
 
 @pytest.mark.parametrize(("file", "version"), [("public", "1.30"), ("public-1.36", "1.36")])
+@pytest.mark.slow
 def test_a_recording_is_compared_with_the_version_that_it_is_of(file: str, version: str, tmp_path: Path) -> None:
     first = select(DATA / f"{file}.jsonl.gz")[:20]
     result = CliRunner().invoke(app, [str(write(tmp_path / "c.jsonl.gz", first)), "--jobs", "1"])

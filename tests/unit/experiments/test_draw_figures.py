@@ -62,6 +62,7 @@ def test_only_published_runs_that_are_in_the_results_are_drawn(script: SimpleNam
     assert theirs.loc[(theirs["file"] == script.FRAGMENTS) & (theirs["percent"] == 130), "value"].tolist() == [91.5]
 
 
+@pytest.mark.slow
 def test_figures_show_every_workload_and_then_all_of_them_at_full_demand(
     script: SimpleNamespace, tmp_path: Path
 ) -> None:

@@ -27,6 +27,7 @@ def planned(path: Path, output: Path):
     return plan, ResultStore.create(output, experiment=plan.experiment.name, plan=plan.to_json(), source="")
 
 
+@pytest.mark.slow
 def test_a_worker_imports_neither_charts_nor_statistics_nor_the_terminal(tmp_path):
     make_trace(tmp_path, [{}])
     plan, store = planned(experiment_file(tmp_path), tmp_path / "r")
@@ -70,6 +71,7 @@ class KillOnce(Silent):
             os.kill(process._process.pid, signal.SIGKILL)
 
 
+@pytest.mark.slow
 def test_a_killed_worker_costs_no_run_and_changes_no_byte(tmp_path):
     specs = [spec(n, "slow") for n in range(6)]
     sweep(specs, tmp_path / "calm")

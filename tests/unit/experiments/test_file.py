@@ -255,6 +255,7 @@ def test_bad_selections_are_explained(only, message, tmp_path):
         ("nowhere/experiment.yaml", "there is no such folder either"),
     ],
 )
+@pytest.mark.slow
 def test_for_a_missing_file_another_is_proposed(typed, hint, tmp_path):
     (tmp_path / "mine.yaml").write_text("name: mine\naxes: {seed: [1]}\n")
     (tmp_path / "values.yaml").write_text("image: x\n")

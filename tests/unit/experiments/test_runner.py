@@ -16,6 +16,7 @@ from ksched.experiments.runner import Interrupted
 from .fakes import contents, open_store, spec, sweep
 
 
+@pytest.mark.slow
 def test_bytes_do_not_depend_on_workers_or_order(tmp_path):
     specs = [spec(n) for n in range(6)]
     sweep(specs, tmp_path / "one", jobs=1)
@@ -36,6 +37,7 @@ def test_finished_runs_are_kept_untouched(tmp_path):
 @pytest.mark.parametrize(
     ("behaviour", "message"), [("raise", "ValueError: no such luck"), ("bad-plugin", "score: plugin P")]
 )
+@pytest.mark.slow
 def test_a_failing_run_is_recorded_and_the_others_go_on(jobs, behaviour, message, tmp_path):
     store = open_store(tmp_path / "r")
     result = sweep([spec(0), spec(1, behaviour), spec(2)], store.root, jobs=jobs)
@@ -54,6 +56,7 @@ def test_a_failed_run_is_tried_again(tmp_path):
     assert store.state(spec(1).run_id) == "done"
 
 
+@pytest.mark.slow
 def test_a_run_that_kills_its_worker_fails_and_the_others_go_on(tmp_path):
     store = open_store(tmp_path / "r")
     result = sweep([spec(0), spec(1, "crash"), spec(2)], store.root, jobs=2)
@@ -79,6 +82,7 @@ def finished(root: Path) -> int:
     return len(list(root.glob("runs/*/run.json")))
 
 
+@pytest.mark.slow
 def test_killed_at_any_moment_it_resumes_to_the_same_bytes(tmp_path):
     sweep([spec(n, "slow") for n in range(20)], tmp_path / "calm", jobs=2)
     stormy = tmp_path / "stormy"
@@ -94,6 +98,7 @@ def test_killed_at_any_moment_it_resumes_to_the_same_bytes(tmp_path):
     assert contents(stormy) == contents(tmp_path / "calm")
 
 
+@pytest.mark.slow
 def test_two_sweeps_on_one_directory_share_the_work(tmp_path):
     sweep([spec(n, "slow") for n in range(16)], tmp_path / "calm", jobs=1)
     both = [start(tmp_path / "shared", 1, 16) for _ in range(2)]

@@ -10,6 +10,8 @@ import pytest
 
 from .small import experiment_file, make_trace
 
+pytestmark = pytest.mark.slow
+
 RUN = """
 import ksched
 sweep = ksched.run_experiment("experiment.yaml", "out", jobs=2, progress=False)

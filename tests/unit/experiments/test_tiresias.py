@@ -26,6 +26,7 @@ may be off: for Tiresias it lets a job have GPUs on more nodes than it needs."""
 
 
 @pytest.mark.parametrize("policy", PRINTED)
+@pytest.mark.slow
 def test_completion_times_are_those_of_the_published_simulator(tmp_path: Path, policy: str) -> None:
     rows = [f"{i},{gpus},{i * 400_000},{run * 1000},1,0" for i, (gpus, run) in enumerate(JOBS)]
     (tmp_path / "muri").mkdir()

@@ -79,6 +79,7 @@ def test_this_process_does_the_policies_of_a_seed_one_after_another(tmp_path):
     assert ThisProcess().room() == [""]
 
 
+@pytest.mark.slow
 def test_a_process_that_did_one_of_the_group_gets_the_next(tmp_path):
     first, second = grid(seeds=2, policies=1)
     store = open_store(tmp_path)

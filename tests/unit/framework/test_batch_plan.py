@@ -180,6 +180,7 @@ class Other(Largest):
     name = "Other"
 
 
+@pytest.mark.slow
 def test_a_run_can_be_stepped_through_and_explained(tmp_path, capsys):
     make_trace(tmp_path, [{"workload_id": i, "run_us": 100 * S} for i in range(5)], [{"cpu_milli": 2e3}, {}])
     policy = {"place": f"{__name__}:Largest"}
@@ -199,6 +200,7 @@ def test_a_run_can_be_stepped_through_and_explained(tmp_path, capsys):
     assert chosen == [node if isinstance(node, str) else None for node in whole.node]
 
 
+@pytest.mark.slow
 def test_the_contract_can_be_checked():
     check_plugin(Other)
 

@@ -93,6 +93,7 @@ def test_a_cycle_draws_by_seed_plugin_workload_index_and_attempt() -> None:
     assert cycle().rng.random() == cycle().rng.random() != cycle(seed=2).rng.random()
 
 
+@pytest.mark.slow
 def test_draws_do_not_depend_on_the_hash_seed() -> None:
     code = "from ksched.common import randomness; print(randomness.draw(randomness.key(3, 'P', 'ns/w'), 5))"
     outputs = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -57,6 +58,7 @@ Step = tuple[bool, str, str]
 
 
 @given(st.lists(st.tuples(st.booleans(), st.sampled_from("abc"), st.sampled_from(["", "x", "y"])), max_size=30))
+@pytest.mark.slow
 def test_an_index_kept_current_finds_what_a_search_finds(steps: list[Step]) -> None:
     listers = Listers()
     list(listers.having(PersistentVolume, class_of, "x"))

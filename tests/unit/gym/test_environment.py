@@ -49,6 +49,7 @@ def last(info):
 
 @pytest.mark.parametrize("candidates", [None, 2])
 @pytest.mark.parametrize("policy", [{}, {"score": {"moody.py:Moody": 1}}], ids=["default", "with state"])
+@pytest.mark.slow
 def test_an_agent_that_takes_what_the_policy_prefers_makes_the_policys_own_run(
     trace: Path, monkeypatch: pytest.MonkeyPatch, candidates: int | None, policy: dict[str, object]
 ) -> None:
@@ -93,6 +94,7 @@ def test_the_same_seed_gives_the_same_states_and_rewards(trace: Path) -> None:
 
 
 @pytest.mark.parametrize("choose", [preferred, last])
+@pytest.mark.slow
 def test_the_reward_adds_up_to_the_mean_pending_time(trace: Path, choose) -> None:
     by_step, _ = episode(ksched.gym.make(trace), choose)
     at_end, _ = episode(ksched.gym.make(trace, reward="pending_mean"), choose)

@@ -26,6 +26,7 @@ def pods(results: Path, policy: str) -> dict[tuple, dict]:
     return {(r["workload"], r["index"], r["incarnation"]): r for r in rows}
 
 
+@pytest.mark.slow
 def test_pods_whose_outcome_changed_are_listed_and_counted(results: Path) -> None:
     found = diff({"policy": "default"}, {"policy": "free"}, results=results)
     a, b = pods(results, "default"), pods(results, "free")

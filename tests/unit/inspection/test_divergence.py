@@ -15,6 +15,8 @@ from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import find_run
 from tests.unit.experiments.recorded import POLICIES, record
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def results(tmp_path_factory: pytest.TempPathFactory) -> Path:

@@ -62,6 +62,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("case", CHANGES)
+@pytest.mark.slow
 def test_the_recorded_answer_survives_a_change(case: str, tmp_path: Path) -> None:
     results = record(tmp_path)
     change, from_tables = CHANGES[case]
@@ -105,6 +106,7 @@ def test_a_run_with_several_schedulers_is_explained(tmp_path: Path) -> None:
     assert ksched.explain_run(results, "b").ranking()["total"].tolist() == [100, 20]
 
 
+@pytest.mark.slow
 def test_members_of_a_restarted_gang(tmp_path: Path) -> None:
     jobs = [{"job": "g", "submit": 0, "pods": 2, "cpu": 3, "mem_gb": 1, "run": 1000}]
     nodes = [{"name": f"n{number}", "cpu": 4, "mem_gb": 8} for number in range(3)]

@@ -54,6 +54,7 @@ class Last:
 
 
 @pytest.mark.parametrize("policy", POLICIES)
+@pytest.mark.slow
 def test_a_run_that_is_stepped_and_asked_at_every_decision_ends_with_the_recorded_bytes(
     policy: str, results: Path, tmp_path: Path
 ) -> None:

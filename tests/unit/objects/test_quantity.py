@@ -247,6 +247,7 @@ def test_the_canonical_text_means_the_same_number(nano, format):
 
 
 @given(st.text(max_size=12))
+@pytest.mark.slow
 def test_any_text_is_a_quantity_or_a_value_error(text):
     try:
         quantity = Quantity.parse(text)

@@ -122,6 +122,7 @@ containers = st.lists(st.tuples(requests, st.booleans()), max_size=4)
 
 
 @given(st.lists(requests, min_size=1, max_size=3), containers)
+@pytest.mark.slow
 def test_the_effective_request_is_the_peak_over_the_life_of_the_pod(main, init):
     """Oracle: play the start of the pod step by step and take the maximum of what runs at once."""
     pod_spec = spec([box(**r) for r in main], [box(sidecar=sidecar, **r) for r, sidecar in init])

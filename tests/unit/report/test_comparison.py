@@ -31,6 +31,7 @@ def row(comparison: Comparison, policy: str, name: str, part: str = "", workload
     return chosen.iloc[0].to_dict()
 
 
+@pytest.mark.slow
 def test_the_first_policy_is_the_baseline_and_has_no_rows_of_its_own(found: Comparison) -> None:
     assert (found.baseline, found.workloads) == ("default", ("demo",))
     assert found.policies == ("default", "free-memory", "best-fit", "default-again")
@@ -90,6 +91,7 @@ def test_common_pods_are_found_when_the_runs_list_them_in_another_order() -> Non
     assert sorted(zip(mine.tolist(), theirs.tolist(), strict=True)) == [(0, 1), (2, 2)]
 
 
+@pytest.mark.slow
 def test_a_swap_of_policy_and_baseline_changes_the_sign_and_nothing_else(timed: Path, found: Comparison) -> None:
     swapped = compare(open_results(timed), baseline="free-memory")
     there, back = row(found, "free-memory", "scheduled_pods"), row(swapped, "default", "scheduled_pods")
@@ -121,12 +123,14 @@ def test_holm_runs_over_a_family_and_counts_restatements_once() -> None:
     assert [row["p_holm"] for row in rows] == pytest.approx([row[3] for row in FAMILY], nan_ok=True)
 
 
+@pytest.mark.slow
 def test_metrics_that_restate_each_other_share_their_p(timed: Path) -> None:
     twins = ["scheduled_pods", "unscheduled_pods", "pending_censored"]
     mine = compare(open_results(timed), primary=twins).frame.query("policy == 'free-memory' and metric in @twins")
     assert len(mine) == 3 and (mine["p_holm"] == mine["p"]).all()
 
 
+@pytest.mark.slow
 def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: Comparison) -> None:
     pods, times = [("scheduled_pods", "")], [("pending_p99", ""), ("pending_mean", "")]
     states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance", "allocation")]
@@ -136,6 +140,7 @@ def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: 
     assert not found.declared
 
 
+@pytest.mark.slow
 def test_only_the_family_the_file_declares_is_tested(timed: Path, tmp_path: Path) -> None:
     shutil.copytree(timed, tmp_path / "r")
     with (tmp_path / "r" / "experiment.yaml").open("a") as file:
@@ -156,6 +161,7 @@ UNKNOWN = [("pending_p98", "did you mean 'pending_p99'"), ("imbalance_mean.gpus"
 
 
 @pytest.mark.parametrize(("name", "message"), UNKNOWN)
+@pytest.mark.slow
 def test_an_unknown_primary_metric_is_one_message(timed: Path, name: str, message: str) -> None:
     with pytest.raises(InputError) as caught:
         compare(open_results(timed), primary=[name])
@@ -195,6 +201,7 @@ def test_one_seed_gives_differences_and_no_inference(tmp_path: Path) -> None:
     assert comparison.frame["note"].str.startswith(s.SINGLE).all()
 
 
+@pytest.mark.slow
 def test_seeds_that_change_nothing_are_no_replication(tmp_path: Path) -> None:
     policies = {"default": Effect(), "other": Effect(fail=0.1, placement=1)}
     plan = Plan(policies, seeds=(1, 2, 3), pods=100, seed_matters=False)
@@ -204,6 +211,7 @@ def test_seeds_that_change_nothing_are_no_replication(tmp_path: Path) -> None:
     assert row(comparison, "other", "scheduled_pods")["verdict"] == "untested"
 
 
+@pytest.mark.slow
 def test_the_baseline_may_name_any_axis(tmp_path: Path) -> None:
     """Weights are compared like policies when the baseline names their axis; the policy becomes the workload group."""
     fabricate(tmp_path, Plan({"5": Effect(), "25": Effect(fail=0.1)}, seeds=(1, 2, 3), pods=60))
@@ -245,6 +253,7 @@ def test_a_policy_without_a_finished_baseline_is_not_compared(tmp_path: Path) ->
     )
 
 
+@pytest.mark.slow
 def test_a_users_metric_is_compared_and_a_broken_one_names_the_run(timed: Path) -> None:
     @metric("late_pods", title="Pods that waited over 5 s", unit="pods", better="lower")
     def late_pods(run: RunTables) -> float:
@@ -265,6 +274,7 @@ def test_a_users_metric_is_compared_and_a_broken_one_names_the_run(timed: Path) 
     assert row(comparison, "free-memory", "late_pods")["verdict"] == "worse"
 
 
+@pytest.mark.slow
 def test_metrics_named_in_the_experiment_file_are_relative_to_it(timed: Path, tmp_path: Path) -> None:
     results, home = tmp_path / "results", tmp_path / "home"
     shutil.copytree(timed, results)
@@ -320,6 +330,7 @@ def test_overlap_counts_pods_on_other_nodes(found: Comparison) -> None:
     assert overlap.loc["free-memory", "moved"] > 0.8 * overlap.loc["free-memory", "common"]
 
 
+@pytest.mark.slow
 def test_an_experiment_with_energy_or_run_times_asks_for_these_first(timed: Path, tmp_path: Path) -> None:
     copied = shutil.copytree(timed, tmp_path / "results")
     with (copied / "experiment.yaml").open("a") as file:

@@ -91,6 +91,7 @@ def found(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
     return compare(open_results(directory))
 
 
+@pytest.mark.slow
 def test_start_up_time_is_the_sum_of_its_phases(found: Comparison) -> None:
     phases = found.summary().query("policy == 'default' and metric == 'startup_phase_mean'").set_index("part")["mean"]
     assert phases.sum() == pytest.approx(found.mean("default", "demo", "startup_mean"))
@@ -137,6 +138,7 @@ def test_faults_of_some_seeds_say_so(found: Comparison) -> None:
     assert marked["end_s"].tolist() == [200, np.inf]
 
 
+@pytest.mark.slow
 def test_every_chart_over_time_marks_the_faults(found: Comparison) -> None:
     over_time = {"allocated", "imbalance", "stranded", "nodes", "control-plane", "traffic"}
     figures = [*charts.workload_figures(found, "demo"), *costs.figures(found, "demo")]
@@ -145,6 +147,7 @@ def test_every_chart_over_time_marks_the_faults(found: Comparison) -> None:
     assert "zone_outage zone-b" in printed
 
 
+@pytest.mark.slow
 def test_the_page_has_a_section_only_where_there_is_something_to_tell(found: Comparison, timed: Path) -> None:
     page = html.render(found, charts.all_figures(found), sections=all_sections(found))
     assert "What placements cost" in page and '"figure-1-startup"' in page
@@ -153,6 +156,7 @@ def test_the_page_has_a_section_only_where_there_is_something_to_tell(found: Com
     assert "What placements cost" not in page and "Start-up" not in page
 
 
+@pytest.mark.slow
 def test_the_terminal_shows_costs_only_where_there_are_some(found: Comparison, timed: Path) -> None:
     console = Console(width=80)
     with console.capture() as capture:

@@ -14,6 +14,8 @@ from ksched.report import charts, compare, open_results
 from ksched.report.analysis.departures import departures, departures_table, scores_table
 from ksched.report.page import html
 
+pytestmark = pytest.mark.slow
+
 
 def judgement(total: int | None, **points: int) -> dict[str, Any]:
     scores = {name: {"raw": p / 2, "normalized": p, "weight": 1, "points": p} for name, p in points.items()}

@@ -26,6 +26,8 @@ from ksched.report.views import series
 
 from .fabricated import Effect, Plan, fabricate
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def written(timed: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
@@ -276,7 +278,6 @@ def test_the_advantage_by_load_is_the_difference_of_the_curves(grid: Comparison)
     assert (last["gain"], last["lo"], last["hi"]) == pytest.approx((np.mean(gains), min(gains), max(gains)), rel=1e-3)
 
 
-@pytest.mark.slow
 def test_a_large_grid_stays_small_and_folded(tmp_path: Path) -> None:
     effects = {f"p{i}": Effect(fail=0.01 * i, placement=i) for i in range(6)}
     plan = Plan(effects, traces=[f"workload-{i:02d}" for i in range(17)], seeds=(1,), pods=30, samples=30)
@@ -357,7 +358,6 @@ def test_the_command_prints_the_table_and_writes_the_page(
     assert str(directory / "report" / "index.html") in out.replace("\n", "")
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("chromium") is None, reason="needs chromium")
 def test_a_browser_without_network_draws_every_chart(written: Path, tmp_path: Path) -> None:
     options = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-sync"]

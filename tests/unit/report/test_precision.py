@@ -17,6 +17,8 @@ from ksched.report.page import cautions
 
 from .fabricated import Effect, Plan, fabricate
 
+pytestmark = pytest.mark.slow
+
 SEEDS = [str(seed) for seed in range(1, 21)]
 
 

@@ -69,6 +69,7 @@ def test_only_runs_that_both_have_are_compared(load_curves: Results, folder: Pat
     assert found.left_out() == "Not published: 1 of 02-B."
 
 
+@pytest.mark.slow
 def test_runs_of_one_side_only_are_told_by_policy(load_curves: Results, folder: Path) -> None:
     assert compared(load_curves, folder).left_out() == ""
     names = [path for file in FILES for path in folder.glob(f"{file}*")]
@@ -137,6 +138,7 @@ def test_a_cut_archive_a_missing_and_an_empty_file_are_told(folder: Path, tmp_pa
         read(folder, FILES[0])
 
 
+@pytest.mark.slow
 def test_the_report_has_the_curves_and_a_table_and_without_the_files_is_what_it_was(
     load_curves: Results, folder: Path
 ) -> None:
@@ -153,6 +155,7 @@ def test_the_report_has_the_curves_and_a_table_and_without_the_files_is_what_it_
     assert page.read_text() == plain
 
 
+@pytest.mark.slow
 def test_the_command_says_what_agrees_and_refuses_a_folder_without_files(
     load_curves: Results, folder: Path, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

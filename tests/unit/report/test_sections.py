@@ -29,6 +29,7 @@ def users(comparison: Comparison, workload: str) -> Section:
     )
 
 
+@pytest.mark.slow
 def test_a_module_named_in_the_list_is_a_section_of_the_page(
     timed: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -15,6 +15,8 @@ from ksched.report.views.sweeps import sweep, swept_axes
 
 from .fabricated import Effect, Plan, fabricate
 
+pytestmark = pytest.mark.slow
+
 WEIGHTS = {"0": Effect(fail=0.2), "1": Effect(fail=0.1, placement=1), "20": Effect(fail=0.02, placement=2)}
 SCHEDULED = Column("scheduled_pods", "", "Scheduled pods")
 

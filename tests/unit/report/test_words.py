@@ -145,6 +145,7 @@ EFFECTS = {"much better": -80.0, "slightly better": -1.0, "equal": 0.0, "slightl
 
 @pytest.mark.parametrize("seeds", [1, 2, 3, 12, 40])
 @pytest.mark.parametrize("spread", [0.0, 1.0, 40.0])
+@pytest.mark.slow
 def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: float) -> None:
     """Over the range of seeds, effects and spreads, with several metrics tested or only one."""
     for name, effect in EFFECTS.items():
@@ -202,6 +203,7 @@ def test_ranks_name_all_who_lead() -> None:
     assert ranks(few, separating_column(few)) is None
 
 
+@pytest.mark.slow
 def test_policies_that_serve_other_pods_are_compared_on_that_too(found: Comparison) -> None:
     told = {text.split(":")[0]: text for text in cautions.different_pods(found) if " placed " in text}
     mean = found.overlap.groupby("policy")["scheduled_there_only"].mean()
@@ -238,6 +240,7 @@ def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> No
     assert text.endswith("but that may well be chance.")
 
 
+@pytest.mark.slow
 def test_a_policy_that_placed_no_pod_is_named_first_with_the_reason_and_gets_no_marks(tmp_path: Path) -> None:
     policies = {"default": Effect(), "picky": Effect(fail=1.0, imbalance=0.0, stranded=0.0), "other": Effect(wait_s=1)}
     comparison = made(tmp_path, Plan(policies))
@@ -250,12 +253,14 @@ def test_a_policy_that_placed_no_pod_is_named_first_with_the_reason_and_gets_no_
     assert "waiting" in " ".join(s.text for s in words.statements(comparison, "other"))
 
 
+@pytest.mark.slow
 def test_nothing_is_judged_against_a_baseline_that_placed_no_pod(tmp_path: Path) -> None:
     comparison = made(tmp_path, Plan({"default": Effect(fail=1.0), "other": Effect()}))
     assert words.finding(comparison).startswith("default placed no pod: ")
     assert set(comparison.frame["metric"]) <= set(STILL_COMPARED)
 
 
+@pytest.mark.slow
 def test_ties_are_said_loudly(tmp_path: Path) -> None:
     comparison = made(tmp_path, Plan({"default": Effect(), "same": Effect()}, pods=80))
     assert cautions.cannot_separate(comparison)
@@ -263,6 +268,7 @@ def test_ties_are_said_loudly(tmp_path: Path) -> None:
     assert cautions.warnings(comparison)[0].startswith("This workload cannot tell the policies apart")
 
 
+@pytest.mark.slow
 def test_pods_that_never_ran_are_counted_with_the_reasons(found: Comparison, found_inflated: Comparison) -> None:
     told = [text for text in cautions.warnings(found) if "never ran" in text]
     pods = found.mean("default", "demo", "unscheduled_pods", "")
@@ -278,6 +284,7 @@ WARNINGS = [
 
 
 @pytest.mark.parametrize(("start", "options"), WARNINGS, ids=[w[0] for w in WARNINGS])
+@pytest.mark.slow
 def test_what_limits_the_result_is_said(tmp_path: Path, start: str, options: dict) -> None:
     effects = {"default": Effect(), "other": Effect(fail=0.1, placement=1)}
     comparison = made(tmp_path, Plan(effects, pods=100, **options))

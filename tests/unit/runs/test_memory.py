@@ -7,6 +7,7 @@ from collections import Counter
 from dataclasses import replace
 
 import pyarrow.parquet as pq
+import pytest
 
 from ksched.cluster.apiserver import compaction
 from ksched.experiments.file import load_experiment
@@ -38,6 +39,7 @@ def _spec(folder, pods):
     return make_plan(load_experiment(file)).selected[0]
 
 
+@pytest.mark.slow
 def test_twice_the_pods_leave_no_more_objects(tmp_path, monkeypatch):
     monkeypatch.setattr(compaction, "_REVISIONS", 100)
 

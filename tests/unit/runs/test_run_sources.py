@@ -33,6 +33,7 @@ json.dump([modules, sorted(opened)], sys.stdout)
 """
 
 
+@pytest.mark.slow
 def test_it_covers_all_modules_and_data_files_that_a_process_needs_to_simulate(tmp_path: Path) -> None:
     make_trace(tmp_path, [{}, {"cpu_milli": 2000.0}])
     modes = [{"mode": "timestamp"}, {"mode": "inflate", "resource": "cpu"}, {"mode": "snapshot"}]

@@ -230,6 +230,7 @@ def clusters() -> list[Cluster]:
     return [each for each in gc.get_objects() if isinstance(each, Cluster)]
 
 
+@pytest.mark.slow
 def test_a_run_leaves_nothing_behind_for_the_next(tmp_path):
     make_trace(tmp_path, [{}])
     thresholds = gc.get_threshold()

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+import pytest
+
 from ksched.objects.machinery.quantity import Quantity
 from ksched.serve.backend import Backend
 from ksched.serve.handlers.router import RequestHandler
@@ -23,6 +25,7 @@ def used(handler: RequestHandler, path: str) -> dict[str, tuple[int, int]]:
     }
 
 
+@pytest.mark.slow
 def test_pods_use_what_their_containers_do_or_what_they_request() -> None:
     cluster = Cluster(1)
     says = {"ksched.dev/containers": "{c0: {cpu: 300m, memory: 64Mi}}"}

@@ -82,6 +82,7 @@ class CallMe:
     def __call__(self) -> None: ...
 
 
+@pytest.mark.slow
 def test_a_run_logs_the_same_events_in_every_process_and_several_runs_log_to_a_folder(tmp_path: Path) -> None:
     make_trace(tmp_path, [{}, {"t_submit": 1_000_000}])
     path = experiment_file(tmp_path, axes={"seed": [1, 2]})

@@ -136,6 +136,7 @@ def meddle(choose: Drawn, table: NodeTable, nodes: list[str], depth: int = 0) ->
 
 @given(choosers())
 @QUICK
+@pytest.mark.slow
 def test_columns_equal_a_recount_after_any_events(choose: Drawn) -> None:
     world = clusters.world(choose, most_nodes=5, most_pods=6)
     table = world.table()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 
 from ksched.contract import clusters
@@ -25,6 +26,7 @@ def fresh(world: clusters.World, order: list[str]) -> NodeTable:
 
 @given(choosers())
 @QUICK
+@pytest.mark.slow
 def test_a_table_after_any_events_equals_one_built_from_the_final_state(choose: Drawn) -> None:
     world = clusters.world(choose, most_nodes=5, most_pods=5)
     table = world.table()

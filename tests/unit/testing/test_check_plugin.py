@@ -431,6 +431,7 @@ CHEATS: list[tuple[type, str, str]] = [
 
 
 @pytest.mark.parametrize(("plugin", "clause", "words"), CHEATS, ids=[f"{c[0].__name__}-{c[1]}" for c in CHEATS])
+@pytest.mark.slow
 def test_a_cheat_is_caught_by_the_clause_it_breaks(plugin: type, clause: str, words: str) -> None:
     check = next(check for check in plugin_checks(plugin) if check.name == clause)
     with pytest.raises(PluginContractError, match=words):
@@ -464,6 +465,7 @@ class Stateful:
 
 
 @pytest.mark.parametrize("plugin", [Scores, Honest, Stateful, CountsPods])
+@pytest.mark.slow
 def test_honest_plugins_pass(plugin: type) -> None:
     check_plugin(plugin)
 
@@ -520,6 +522,7 @@ def test_a_resource_kubernetes_does_not_know_breaks_the_contract():
         check_plugin(ReadsATypo)
 
 
+@pytest.mark.slow
 def test_a_name_that_other_clusters_may_have_is_only_warned_of():
     check_plugin(ReadsOtherNames)
     label, resource = plugin_warnings(plugin_checks(ReadsOtherNames))
@@ -582,6 +585,7 @@ class ZeroOrOne(Scores):
         return 1.0 * (nodes.free("cpu") > 0)
 
 
+@pytest.mark.slow
 def test_scores_from_0_to_1_are_told_apart_from_yes_and_no() -> None:
     with pytest.raises(PluginContractError, match=r"scores go from 0 to 1 .* multiply by 100"):
         check_plugin(Fractions)
@@ -667,6 +671,7 @@ class DividesByZero(Scores):
         (DividesByZero, "Divide by np.maximum(..., 1)"),
     ],
 )
+@pytest.mark.slow
 def test_the_mistakes_of_a_first_plugin_come_with_their_remedy(plugin, hint):
     with pytest.raises(InputError) as caught:
         check_plugin(plugin)

@@ -26,6 +26,7 @@ def test_usable_clusters_have_no_overcommitted_and_no_empty_node() -> None:
         assert (table.allocatable[table.resource_rows((PODS, CPU, MEMORY)), : table.n] > 0).all()
 
 
+@pytest.mark.slow
 def test_odd_clusters_have_both_somewhere() -> None:
     tables = [made(seed, odd=True).table() for seed in range(30)]
     assert any((t.requested[:, : t.n] > t.allocatable[:, : t.n]).any() for t in tables)

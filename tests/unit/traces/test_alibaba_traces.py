@@ -58,6 +58,7 @@ def test_batch_instances_of_some_hours_with_attempts_and_machines(tmp_path: Path
         read_format("alibaba-2018", "tasks@monday", tmp_path)
 
 
+@pytest.mark.slow
 def test_an_hour_of_2018_as_the_package_spar_has_it(tmp_path: Path) -> None:
     folder = data() / "traces/alibaba-v2018-sample"
     with gzip.open(folder / "sample_instances.csv.gz", "rt") as file:

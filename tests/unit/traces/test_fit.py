@@ -11,6 +11,7 @@ from ksched.traces.fit import fit
 from .factories import S, trace
 
 
+@pytest.mark.slow
 def test_settings_fitted_to_a_trace_make_one_like_it() -> None:
     found = fit(load_trace("quickstart"))
     generated = {one.measure: (one.generated, one.fitted) for one in found.differences}

@@ -103,6 +103,7 @@ def test_jobs_of_gavel_may_run_on_gpus_of_all_kinds(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_a_process_for_runs_reads_the_same_trace(tmp_path: Path) -> None:
     path = written(tmp_path, "gavel")
     # The last job has no throughput, so the rows that are left do not count from 0 to their number.

@@ -295,6 +295,7 @@ def test_every_column_is_documented() -> None:
             assert not column.name.endswith("_b") or column.unit == "bytes"
 
 
+@pytest.mark.slow
 def test_a_trace_of_many_rows_survives_row_groups_and_page_indexes(tmp_path: Path) -> None:
     n = 300_000
     ids = np.arange(n)

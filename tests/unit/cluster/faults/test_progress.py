@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ksched.cluster.kubelet.execution.progress import Checkpoints, Progress
 from ksched.sim.kernel import Kernel
 from ksched.testing import make_pod
@@ -57,6 +59,7 @@ def test_a_pod_out_of_reach_works_in_vain_from_when_another_takes_over():
     assert work.lose("b") == 5
 
 
+@pytest.mark.slow
 def test_a_share_is_drawn_by_workload():
     rule = Checkpoints(every=10, share=0.3)
     names = [f"w{i}" for i in range(1000)]

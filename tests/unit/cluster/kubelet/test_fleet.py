@@ -5,6 +5,8 @@ from __future__ import annotations
 import gc
 from typing import Any
 
+import pytest
+
 from ksched.cluster.kubelet import Kubelet
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
@@ -44,6 +46,7 @@ def test_a_hanging_kubelet_says_nothing_while_its_containers_run_on() -> None:
     assert made.kubelets["n0"].pods == []
 
 
+@pytest.mark.slow
 def test_nothing_is_kept_of_the_kubelet_of_a_machine_that_failed() -> None:
     made = cluster()
     made.run(SECOND)

@@ -93,6 +93,7 @@ def held(choose: clusters.Chooser, name: str) -> PodView:
     derandomize=True,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
 )
+@pytest.mark.slow
 def test_remembered_batched_and_node_by_node_agree(choose: Drawn) -> None:
     world = clusters.world(choose, most_nodes=3, most_pods=4, odd=False)
     for name in world.nodes:

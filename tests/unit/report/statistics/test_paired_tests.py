@@ -37,6 +37,7 @@ def test_the_exact_permutation_test_is_scipys(d: list[float]) -> None:
     assert s.permutation_p(d) == pytest.approx(min(1.0, expected.pvalue))
 
 
+@pytest.mark.slow
 def test_the_drawn_permutation_test_comes_close_to_the_exact_p() -> None:
     d = np.random.default_rng(3).normal(0.4, 1, 16)
     exact = stats.permutation_test((d,), np.mean, permutation_type="samples", n_resamples=np.inf).pvalue

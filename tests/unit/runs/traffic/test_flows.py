@@ -129,6 +129,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
+@pytest.mark.slow
 def test_single_connections_end_as_often_so_as_the_table_says(tmp_path, case):
     """While the machine of some called pods fails, which stay endpoints until the node controller has found out."""
     trace(tmp_path)
@@ -178,6 +179,7 @@ def test_calls_may_come_from_a_file_of_alibabas_traces(tmp_path):
     assert (call["caller"], call["called"], call["rate"], call["work"], call["answer"]) == ("w0", "w1", 4, 4e6, 1024)
 
 
+@pytest.mark.slow
 def test_a_request_is_tried_again_before_it_is_lost(tmp_path):
     trace(tmp_path)
     replayed = {"path": "trace", "replay": {"mode": "timestamp", "horizon": "70s"}}
