@@ -75,7 +75,6 @@ def test_runs_are_kept_and_listed(folder: Path, ksched: Ksched) -> None:
     assert (code, "2 done" in text, "random" in text, "default" in text) == (0, True, True, False), text
 
 
-@pytest.mark.slow
 def test_compare_ends_with_a_table_and_a_page(folder: Path, ksched: Ksched) -> None:
     code, text = ksched("compare", "experiment.yaml", "-j", "1")
     assert code == 0, text
