@@ -96,7 +96,12 @@ class Cluster:
             addresses=self.config.has_services,
         )
         self.controllers = ControllerManager(
-            self.kernel, self.clock, self.api, self.config.controllers, endpoints=self.config.has_services
+            self.kernel,
+            self.clock,
+            self.api,
+            self.config.controllers,
+            usage=self.kubelets.usage,
+            endpoints=self.config.has_services,
         )
         if self.config.has_services:
             client = self.api.client("system:kube-proxy")

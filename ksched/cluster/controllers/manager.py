@@ -10,6 +10,7 @@ from ksched.cluster.controllers.apps.daemonset import DaemonSetController
 from ksched.cluster.controllers.apps.deployment import DeploymentController
 from ksched.cluster.controllers.apps.horizontal import HorizontalPodAutoscalerController
 from ksched.cluster.controllers.apps.replicaset import ReplicaSetController, ReplicationManager
+from ksched.cluster.controllers.apps.scaling import UsageSource
 from ksched.cluster.controllers.apps.statefulset import StatefulSetController
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.config import ControllersConfig
@@ -80,9 +81,16 @@ class ControllerManager:
     """Starts every controller. They know each other only through the api-server."""
 
     def __init__(
-        self, kernel: Kernel, clock: Clock, api: ApiServer, config: ControllersConfig, *, endpoints: bool = False
+        self,
+        kernel: Kernel,
+        clock: Clock,
+        api: ApiServer,
+        config: ControllersConfig,
+        *,
+        usage: UsageSource = lambda pod: {},
+        endpoints: bool = False,
     ) -> None:
-        """``endpoints``: whether Services get theirs."""
+        """Start the controllers. ``usage`` feeds autoscalers; ``endpoints`` enables EndpointSlices."""
         if not config.enabled:
             return
         context = Context(kernel, clock, api.client("kube-controller-manager"), config)
@@ -106,9 +114,7 @@ class ControllerManager:
         self.node_lifecycle = NodeLifecycleController(context)
         self.taint_eviction = TaintEvictionController(context)
         if context.is_whole:
-            from ksched.cluster.controllers.manager import start_surroundings  # imports models runs do without
-
-            self.surroundings = start_surroundings(context)
+            self.surroundings = start_surroundings(context, usage)
         elif endpoints:
             self.endpoint_slice = OnDemand(context, Service, EndpointSliceController, Node, Pod)
 
@@ -116,13 +122,13 @@ class ControllerManager:
 # The controllers of what surrounds workloads in a whole cluster.
 #
 # Runs do without them, and without the models of their kinds (:mod:`ksched.objects.unsimulated`).
-def start_surroundings(context: Context) -> tuple[object, ...]:
+def start_surroundings(context: Context, usage: UsageSource) -> tuple[object, ...]:
     """Start them, and give them back."""
     return (
         EndpointsController(context),
         EndpointSliceController(context),
         EndpointSliceMirroringController(context),
-        HorizontalPodAutoscalerController(context),
+        HorizontalPodAutoscalerController(context, usage),
         NamespaceController(context),
         ResourceQuotaController(context),
         ServiceAccountController(context),

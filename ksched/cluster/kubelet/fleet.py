@@ -83,6 +83,12 @@ class Kubelets:
     def __getitem__(self, node_name: str) -> Kubelet:
         return self.by_node[node_name]
 
+    def usage(self, pod: Pod) -> dict[str, dict[str, int]]:
+        """Return a pod's measured usage in milli-units, by container and resource."""
+        kubelet = self.by_node.get(pod.spec.node_name or "")
+        measured = {} if kubelet is None else kubelet.used(pod)
+        return {name: {"cpu": used.cpu, "memory": 1000 * used.memory} for name, used in measured.items()}
+
     def fail(self, node_name: str) -> None:
         """The machine stops, and all that runs there. It does not say so: the node controller has to find out."""
         if node_name in self._failed:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from ksched.cluster.apiserver.errors import not_found
 from ksched.cluster.apiserver.selection import Selection
-from ksched.cluster.controllers.apps.scaling import LOAD, usage_of
+from ksched.cluster.controllers.apps.scaling import LOAD, UsageSource, usage_of
 from ksched.cluster.controllers.common.pods import is_active, ready_since
 from ksched.objects import Deployment, KubeObject, Node, Pod, ReplicaSet, StatefulSet
 from ksched.objects.machinery.quantity import Quantity
@@ -117,7 +117,8 @@ class Metrics:
     async def _usages(self, pods: Sequence[Pod]) -> Iterable[tuple[Pod, Usage]]:
         """Return the running pods with their usage."""
         running = [pod for pod in pods if is_active(pod) and ready_since(pod) is not None]
-        found = {pod.metadata.uid or "": (pod, self._used(pod)) for pod in running}
+        measure = self._backend.cluster.kubelets.usage
+        found = {pod.metadata.uid or "": (pod, _requested(pod) | measure(pod)) for pod in running}
         loaded = [
             workload
             for model in _LOADED
@@ -127,16 +128,8 @@ class Metrics:
         if found and loaded:
             everyone = await self._all(Selection(Pod), Pod)
             for workload in loaded:
-                _put_load(workload, everyone, found)
+                _put_load(workload, everyone, found, measure)
         return found.values()
-
-    def _used(self, pod: Pod) -> Usage:
-        """Return the usage measured by the kubelet, falling back to the requests."""
-        kubelet = self._backend.cluster.kubelets.by_node.get(pod.spec.node_name or "")
-        measured = {} if kubelet is None else kubelet.used(pod)
-        return _requested(pod) | {
-            name: {"cpu": used.cpu, "memory": 1000 * used.memory} for name, used in measured.items()
-        }
 
 
 def _requested(pod: Pod) -> Usage:
@@ -150,15 +143,15 @@ def _requested(pod: Pod) -> Usage:
     }
 
 
-def _put_load(workload: Any, pods: Sequence[Pod], found: Mapping[str, tuple[Pod, Usage]]) -> None:
+def _put_load(workload: Any, pods: Sequence[Pod], found: Mapping[str, tuple[Pod, Usage]], measure: UsageSource) -> None:
     """Spread a workload's load evenly over the containers of its pods in ``found``."""
     selects = LabelSelectorMatcher(workload.spec.selector).matches
     mine = [pod for pod in pods if pod.namespace == workload.namespace and selects(pod.metadata.labels)]
     for resource in _RESOURCES:
-        for uid, used in (usage_of(workload, mine, resource) or {}).items():
+        for uid, used in (usage_of(workload, mine, resource, measure) or {}).items():
             containers = found[uid][1] if uid in found else {}
-            for usage in containers.values():
-                usage[resource] = used // len(containers)
+            for name in containers.keys() & used.keys():
+                containers[name][resource] = used[name]
 
 
 def _quantities(usage: Mapping[str, int]) -> dict[str, str]:

@@ -34,8 +34,8 @@ spec:
 """
 
 
-def whole_cluster(*manifests: str) -> Cluster:
-    cluster = Cluster(nodes=3, options={"apiserver": {"admission": "strict"}})
+def whole_cluster(*manifests: str, **options: Any) -> Cluster:
+    cluster = Cluster(nodes=3, options={"apiserver": {"admission": "strict"}, **options})
     pass_seconds(cluster, 1)
     for manifest in (SHOP, *manifests):
         cluster.apply(read_manifests(manifest, also=(HorizontalPodAutoscaler, ResourceQuota)))
@@ -179,3 +179,17 @@ def test_a_claim_names_its_provisioner_and_says_every_15_s_why_it_waits() -> Non
     pass_seconds(cluster, 30)
     (event,) = [event for event in objects(cluster, Event) if event.involved_object.name == "b"]
     assert (event.reason, event.count) == ("ProvisioningFailed", 3)
+
+
+@pytest.mark.parametrize(
+    ("annotations", "options", "percent"),
+    [('ksched.dev/containers: "{main: {cpu: 1}}"', {}, 200), ("", {"usage": {}}, 100)],
+)
+def test_an_autoscaler_sees_the_usage_that_kubelets_measure(annotations: str, options: Any, percent: int) -> None:
+    web = WEB.replace('ksched.dev/load-cpu: "4"', "").replace('cpu: "1"', "cpu: 500m")
+    web = web.replace("{labels:", f"{{annotations: {{{annotations}}}, labels:")
+    cluster = whole_cluster(web, AUTOSCALER, **options)
+    pass_seconds(cluster, 200)
+    (found,) = objects(cluster, HorizontalPodAutoscaler)
+    assert found.status.current_metrics[0]["resource"]["current"]["averageUtilization"] == percent
+    assert len(cluster.pods()) == found.spec.max_replicas

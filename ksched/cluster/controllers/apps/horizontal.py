@@ -1,7 +1,6 @@
-"""Sets the number of pods of a workload by what they use (pkg/controller/podautoscaler).
+"""The HorizontalPodAutoscaler controller (pkg/controller/podautoscaler).
 
-Usage is that of :mod:`ksched.cluster.controllers.apps.scaling`, which knows resources alone: other metrics cannot be had, as
-in a cluster without an adapter for them.
+Only resource metrics are available, as in a cluster without a custom metrics adapter.
 """
 
 from __future__ import annotations
@@ -10,10 +9,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.registry import Resource
-from ksched.cluster.controllers.apps.scaling import History, Tolerance, replicas_for, usage_of
+from ksched.cluster.controllers.apps.scaling import History, Tolerance, UsageSource, replicas_for, usage_of
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
-from ksched.cluster.controllers.common.pods import is_active
+from ksched.cluster.controllers.common.pods import is_active, ready_since
 from ksched.cluster.controllers.common.status import set_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
 from ksched.cluster.priorities import PERIODIC
@@ -57,7 +56,8 @@ class NoMetricError(Exception):
 class HorizontalPodAutoscalerController:
     """Keys are (namespace, name) of autoscalers."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, usage: UsageSource) -> None:
+        self._usage = usage
         self._context = context
         self._kernel = context.kernel
         self._clock = context.clock
@@ -185,7 +185,7 @@ class HorizontalPodAutoscalerController:
         found, errors = [], []
         for metric in autoscaler.spec.metrics:
             try:
-                found.append(_proposal(autoscaler, metric, target, pods, current))
+                found.append(_proposal(autoscaler, metric, target, pods, current, self._usage))
             except NoMetricError as problem:
                 errors.append(problem)
         if not found:
@@ -212,40 +212,52 @@ class _Status:
 
 
 def _proposal(
-    autoscaler: HorizontalPodAutoscaler, metric: MetricSpec, target: Any, pods: Sequence[Pod], current: int
+    autoscaler: HorizontalPodAutoscaler,
+    metric: MetricSpec,
+    target: Any,
+    pods: Sequence[Pod],
+    current: int,
+    measure: UsageSource,
 ) -> Proposal:
     source = metric.resource
     if source is None:
         raise NoMetricError(*_unavailable(autoscaler, metric))
     name = source.name or ""
-    usage = usage_of(target, pods, name)
-    if usage is None:
+    by_container = usage_of(target, pods, name, measure)
+    if by_container is None:
         raise NoMetricError(
             "FailedGetResourceMetric",
             f"failed to get {name} utilization: unable to get metrics for resource {name}: unable to fetch metrics "
             "from resource metrics API: the server could not find the requested resource (get pods.metrics.k8s.io)",
         )
+    usage = {uid: sum(containers.values()) for uid, containers in by_container.items()}
     if not usage:
         message = f"failed to get {name} utilization: did not receive metrics for any ready pods"
         raise NoMetricError("FailedGetResourceMetric", message)
     unready = [pod.metadata.uid or "" for pod in pods if pod.metadata.uid not in usage]
+    unmeasured = {pod.metadata.uid or "" for pod in pods if ready_since(pod) is not None} - usage.keys()
     tolerance = Tolerance.of(autoscaler.spec.behavior)
     average = sum(usage.values()) // len(usage)
     seen: dict[str, Any] = {"averageValue": str(Quantity(average * _MILLI))}
     if source.target.average_value is not None:
         wanted = source.target.average_value.milli_value()
+        assumed = dict.fromkeys(unmeasured, wanted)
         replicas = replicas_for(
-            current, lambda used: sum(used.values()) // len(used) / wanted, usage, unready, tolerance
+            current, lambda used: sum(used.values()) // len(used) / wanted, usage, unready, tolerance, assumed
         )
         told = f"{name} resource"
     else:
         requests = {pod.metadata.uid or "": _request(pod, name) for pod in pods}
         percent = source.target.average_utilization or 0
+        if not any(requests[uid] for uid in usage):
+            message = f"failed to get {name} utilization: no metrics returned matched known pods"
+            raise NoMetricError("FailedGetResourceMetric", message)
+        assumed = {uid: requests[uid] * max(percent, 100) // 100 for uid in unmeasured}
 
         def utilization(used: Mapping[str, int]) -> int:
             return sum(used.values()) * 100 // sum(requests[uid] for uid in used)
 
-        replicas = replicas_for(current, lambda used: utilization(used) / percent, usage, unready, tolerance)
+        replicas = replicas_for(current, lambda used: utilization(used) / percent, usage, unready, tolerance, assumed)
         seen["averageUtilization"] = utilization(usage)
         told = f"{name} resource utilization (percentage of request)"
     return Proposal(replicas, told, {"type": "Resource", "resource": {"name": name, "current": seen}})

@@ -70,13 +70,16 @@ def replicas_for(
     usage: Mapping[str, int],
     unready: Sequence[str],
     tolerance: Tolerance,
+    unmeasured: Mapping[str, int] | None = None,
 ) -> int:
-    """The number of pods at which each would use what it should.
+    """Return the replica count that brings usage to its target; ``ratio_of`` divides usage by the target.
 
-    ``ratio_of``: what pods with this usage use, in relation to the target. ``unready`` pods count as idle when there
-    should be more pods, and not at all when there should be fewer.
+    ``unready`` pods count as idle when scaling up and are ignored when scaling down. ``unmeasured`` gives the usage
+    to assume, when scaling down, for ready pods without metrics.
     """
     ratio = ratio_of(usage)
+    if unmeasured and ratio < 1:
+        return min(replicas_for(current, ratio_of, {**usage, **unmeasured}, (), tolerance), current)
     if not (unready and ratio > 1):
         return current if tolerance.covers(ratio) else ceil(ratio * len(usage))
     with_unready = {**usage, **dict.fromkeys(unready, 0)}
@@ -176,21 +179,32 @@ def _with_defaults(rules: ScalingRules | None, defaults: ScalingRules) -> Scalin
     return defaults.replaced(**{name: value for name, value in given.items() if value not in (None, ())})
 
 
-# What pods use, which the simulated cluster has no other source for than its users.
-#
-# A workload with the annotation ``ksched.dev/load-cpu: "3"`` has work for three processors, and its ready pods share it
-# evenly. Changing the annotation is what a change of traffic is to a real cluster.
 LOAD = "ksched.dev/load-"
-"""Prefix of the annotation; the name of the resource follows."""
+"""Annotation prefix, followed by a resource name. The ready pods of a workload share its load evenly."""
+UsageSource = Callable[[Pod], Mapping[str, Mapping[str, int]]]
+"""Returns the kubelet's measurements for a pod in milli-units, by container and resource."""
 
 
-def usage_of(workload: KubeObject, pods: Iterable[Pod], resource: str) -> Mapping[str, int] | None:
-    """By uid, how much of a resource each ready pod uses (in thousandths); None where no valid annotation says."""
+def usage_of(
+    workload: KubeObject, pods: Iterable[Pod], resource: str, source: UsageSource
+) -> dict[str, dict[str, int]] | None:
+    """Return the usage of the ready pods in milli-units, by pod UID and container, or None if there is no source.
+
+    A valid load annotation on the workload overrides the kubelet's measurements.
+    """
+    ready = {pod.metadata.uid or "": pod for pod in pods if is_active(pod) and ready_since(pod) is not None}
     try:
         load = Quantity.parse(workload.metadata.annotations[LOAD + resource]).milli_value()
     except (KeyError, ValueError):
-        return None
-    ready = [pod.metadata.uid or "" for pod in pods if is_active(pod) and ready_since(pod) is not None]
-    if not ready:
-        return {}
-    return dict.fromkeys(ready, load // len(ready))
+        return {
+            uid: measured
+            for uid, pod in ready.items()
+            if (measured := {name: used[resource] for name, used in source(pod).items() if resource in used})
+        } or None
+    return {uid: _split(load // len(ready), pod) for uid, pod in ready.items()}
+
+
+def _split(total: int, pod: Pod) -> dict[str, int]:
+    """Divide ``total`` evenly among the pod's containers, preserving the sum."""
+    containers = pod.spec.containers
+    return {container.name or "": (total + index) // len(containers) for index, container in enumerate(containers)}
