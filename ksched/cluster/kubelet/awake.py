@@ -2,20 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
-if TYPE_CHECKING:
-    from ksched.cluster.kubelet.kubelet import Kubelet
+from ksched.cluster.clock import Clock
+from ksched.cluster.kubelet.config import KubeletConfig
+from ksched.cluster.kubelet.node.admission import Capacity
+from ksched.cluster.kubelet.runtime.cri import ContainerRuntime
+from ksched.objects.core.pod import Pod
+from ksched.sim.kernel import Kernel
+
+
+class KubeletContext(Protocol):
+    """The kubelet as its components see it. A component that needs others extends this protocol with them."""
+
+    node_name: str
+    kernel: Kernel
+    clock: Clock
+    config: KubeletConfig
+    runtime: ContainerRuntime
+    capacity: Capacity
+    is_stopped: bool
+    held: list[tuple[Callable[..., None], Sequence[Any]]] | None
+    on_event: list[Callable[[Pod, str, str, str], object]]
+
+    def record_event(self, pod: Pod, kind: str, reason: str, message: str) -> None: ...
 
 
 class _Part(Protocol):
     @property
-    def kubelet(self) -> Kubelet: ...
+    def kubelet(self) -> KubeletContext: ...
 
 
-def awake(method: Callable[..., None]) -> Callable[..., None]:
+def deferred_while_stalled(method: Callable[..., None]) -> Callable[..., None]:
     """For methods that are called from outside of the kubelet."""
 
     def call(self: _Part, *args: Any) -> None:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.clock import Clock
-from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.awake import deferred_while_stalled
 from ksched.cluster.kubelet.config import KubeletConfig
 from ksched.cluster.kubelet.execution.behavior import Used
 from ksched.cluster.kubelet.node.admission import Capacity, needs_of
@@ -66,9 +66,9 @@ class Kubelet:
         self.is_stopped = False
         self.capacity = Capacity(node)
         self._client = client
-        self.statuses = StatusManager(self, client, addresses)
-        self.node_status = NodeStatusManager(self, PersistentClient(client))
-        self.images = ImageManager(self, have_sizes=images_have_sizes)
+        self.statuses: StatusManager = StatusManager(self, client, addresses)
+        self.node_status: NodeStatusManager = NodeStatusManager(self, PersistentClient(client))
+        self.images: ImageManager = ImageManager(self, have_sizes=images_have_sizes)
         self.eviction = EvictionManager(self)
         self.static_pods = StaticPods(self, PersistentClient(client))
         runtime.on_exit = self._container_exited
@@ -103,7 +103,7 @@ class Kubelet:
             if now is not None and now.use is not None
         }
 
-    def tell(self, pod: Pod, kind: str, reason: str, message: str) -> None:
+    def record_event(self, pod: Pod, kind: str, reason: str, message: str) -> None:
         """Tell the listeners of an Event."""
         for heard in self.on_event:
             heard(pod, kind, reason, message)
@@ -133,7 +133,7 @@ class Kubelet:
 
     # -- events -----------------------------------------------------------------------------------------------
 
-    @awake
+    @deferred_while_stalled
     def _added(self, pod: Pod) -> None:
         if MIRROR_POD in pod.metadata.annotations:
             self.static_pods.mirror_changed(pod)
@@ -177,7 +177,7 @@ class Kubelet:
             self.statuses.report(worker)
         worker.sync()
 
-    @awake
+    @deferred_while_stalled
     def _updated(self, old: Pod, new: Pod) -> None:
         worker = self._workers.get(new.metadata.uid or "")
         if worker is None:
@@ -197,7 +197,7 @@ class Kubelet:
         else:
             self.statuses.contradict(worker)
 
-    @awake
+    @deferred_while_stalled
     def _deleted(self, pod: Pod) -> None:
         worker = self._workers.pop(pod.metadata.uid or "", None)
         if worker is None:
@@ -211,7 +211,7 @@ class Kubelet:
         self.give_back(worker)
         self.images.forget(pod)
 
-    @awake
+    @deferred_while_stalled
     def _container_exited(self, container: RuntimeContainer) -> None:
         worker = self._workers.get(container.sandbox.pod.metadata.uid or "")
         if worker is not None:
@@ -243,7 +243,7 @@ class Kubelet:
             max(due, self.kernel.now), self._deadline_passed, worker, priority=KUBELET
         )
 
-    @awake
+    @deferred_while_stalled
     def _deadline_passed(self, worker: PodWorker) -> None:
         message = "Pod was active on the node longer than the specified deadline"
         worker.end_for("DeadlineExceeded", message, worker.pod.spec.termination_grace_period_seconds or 0)

@@ -6,11 +6,12 @@ The kubelet looks every ten seconds, and does so here only while containers use 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
-from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.admission import needs_of
-from ksched.cluster.kubelet.node.status import DISK_PRESSURE, MEMORY_PRESSURE
+from ksched.cluster.kubelet.node.image_manager import ImageManager
+from ksched.cluster.kubelet.node.status import DISK_PRESSURE, MEMORY_PRESSURE, NodeStatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
 from ksched.cluster.kubelet.runtime.host import resource
@@ -21,9 +22,6 @@ from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.machinery.meta import Condition
 from ksched.objects.machinery.quantity import BINARY_SI, Quantity
 from ksched.sim.kernel import MINUTE, SECOND, Timer
-
-if TYPE_CHECKING:
-    from ksched.cluster.kubelet.kubelet import Kubelet
 
 _INTERVAL: Final = 10 * SECOND
 _CLEANUP: Final = SECOND
@@ -44,10 +42,18 @@ class Shortage(NamedTuple):
     available: int
 
 
+class _Kubelet(KubeletContext, Protocol):
+    images: ImageManager
+    node_status: NodeStatusManager
+
+    @property
+    def workers(self) -> list[PodWorker]: ...
+
+
 class EvictionManager:
     """Watches memory and disk of one node."""
 
-    def __init__(self, kubelet: Kubelet) -> None:
+    def __init__(self, kubelet: _Kubelet) -> None:
         self.kubelet = kubelet
         self._seen: dict[str, int] = {}
         """When each pressure that is reported was last there."""
@@ -78,7 +84,7 @@ class EvictionManager:
             self._next_look.cancel()
         self._next_look = self.kubelet.kernel.call_later(delay, self._look, priority=KUBELET)
 
-    @awake
+    @deferred_while_stalled
     def _look(self) -> None:
         """One round (synchronize): report pressures, and evict at most one pod."""
         self._next_look = None
@@ -148,7 +154,7 @@ class EvictionManager:
             last_transition_time=self.kubelet.clock.timestamp(),
         )
         if self.kubelet.on_event:
-            self.kubelet.tell(worker.pod, "Warning", "Evicted", message)
+            self.kubelet.record_event(worker.pod, "Warning", "Evicted", message)
         self._evicted = worker
         worker.end_for("Evicted", message, 1, condition)
 

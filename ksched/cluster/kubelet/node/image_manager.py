@@ -6,24 +6,20 @@ Upstream: pkg/kubelet/images (image_manager.go, puller.go, image_gc_manager.go).
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
-from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.node.status import NodeStatusManager
+from ksched.cluster.kubelet.pods.containers import ContainerRun
 from ksched.cluster.priorities import KUBELET
-from ksched.objects.core.node import ContainerImage
 from ksched.objects.core.pod import Container, Pod
 from ksched.sim.kernel import MINUTE, SECOND
-
-if TYPE_CHECKING:
-    from ksched.cluster.kubelet.kubelet import Kubelet
-    from ksched.cluster.kubelet.pods.worker import PodWorker
 
 _COLLECTION: Final = 5 * MINUTE
 _LEAST_AGE: Final = 2 * MINUTE
 """An image that has only just come is kept: a container may be about to use it."""
-_MOST_REPORTED: Final = 50
 
 
 class PullFailure(NamedTuple):
@@ -48,10 +44,25 @@ class _Wanted(NamedTuple):
     then: Then
 
 
+class _Worker(Protocol):
+    pod: Pod
+
+    @property
+    def runs(self) -> list[ContainerRun]: ...
+    def sync(self) -> None: ...
+
+
+class _Kubelet(KubeletContext, Protocol):
+    node_status: NodeStatusManager
+
+    @property
+    def workers(self) -> Sequence[_Worker]: ...
+
+
 class ImageManager:
     """The images of one node. Where images have no sizes each container pulls; how long that takes the runtime says."""
 
-    def __init__(self, kubelet: Kubelet, *, have_sizes: bool) -> None:
+    def __init__(self, kubelet: _Kubelet, *, have_sizes: bool) -> None:
         self.kubelet = kubelet
         self._have_sizes = have_sizes
         self._queue: deque[_Wanted] = deque()
@@ -109,12 +120,12 @@ class ImageManager:
             wanted = self._queue.popleft()
             self._is_pulling = True
             if self.kubelet.on_event:
-                self.kubelet.tell(wanted.pod, "Normal", "Pulling", f'Pulling image "{wanted.image}"')
+                self.kubelet.record_event(wanted.pod, "Normal", "Pulling", f'Pulling image "{wanted.image}"')
             begun = partial(self._pulled, wanted, self.kubelet.kernel.now)
             self.kubelet.runtime.pull_image(with_tag(wanted.image), begun)
         self._is_choosing = False
 
-    @awake
+    @deferred_while_stalled
     def _pulled(self, wanted: _Wanted, begun: int, error: str | None) -> None:
         self._is_pulling = False
         pod, image, then = wanted
@@ -127,7 +138,7 @@ class ImageManager:
                 self._wake_others(wanted)
             if self.kubelet.on_event:
                 took = (self.kubelet.kernel.now - begun) / SECOND
-                self.kubelet.tell(pod, "Normal", "Pulled", f'Successfully pulled image "{image}" in {took:g}s')
+                self.kubelet.record_event(pod, "Normal", "Pulled", f'Successfully pulled image "{image}" in {took:g}s')
             then(None)
         else:
             then(self._failed(pod, image, error))
@@ -148,13 +159,8 @@ class ImageManager:
         wait = min(max(2 * before, config.initial_backoff), config.max_backoff)
         self._backoffs[key] = (wait, self.kubelet.kernel.now)
         if self.kubelet.on_event:
-            self.kubelet.tell(pod, "Warning", "Failed", f'Failed to pull image "{image}": {error}')
+            self.kubelet.record_event(pod, "Warning", "Failed", f'Failed to pull image "{image}": {error}')
         return PullFailure("ErrImagePull", error, min(wait, SECOND))
-
-    def reported(self) -> tuple[ContainerImage, ...]:
-        """For the node's status: the largest images first, fifty at most."""
-        images = sorted(self.kubelet.runtime.list_images(), key=lambda image: -image.size)
-        return tuple(ContainerImage(names=(image.name,), size_bytes=image.size) for image in images[:_MOST_REPORTED])
 
     # -- collection -------------------------------------------------------------------------------------------
 
@@ -171,14 +177,14 @@ class ImageManager:
         disk = self.kubelet.runtime.image_fs_info()
         return disk.used - disk.capacity * percent // 100
 
-    @awake
+    @deferred_while_stalled
     def _collect(self) -> None:
         self._collecting = False
         if self._excess(self.kubelet.config.image_gc_high) > 0:
             self.free(self._excess(self.kubelet.config.image_gc_low), self.kubelet.workers)
             self._collect_later()
 
-    def free(self, wanted: int, workers: Iterable[PodWorker]) -> None:
+    def free(self, wanted: int, workers: Iterable[_Worker]) -> None:
         """Delete images that none of these pods use, the longest unused first, until so many bytes are free."""
         runtime, now = self.kubelet.runtime, self.kubelet.kernel.now
         in_use = {with_tag(run.spec.image or "") for worker in workers for run in worker.runs}

@@ -6,23 +6,20 @@ Heartbeats are not simulated: while a machine runs they would change nothing.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.clock import Clock
-from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.apis.scheduling import Lease, LeaseSpec
-from ksched.objects.core.node import Node
+from ksched.objects.core.node import ContainerImage, Node
 from ksched.objects.machinery.meta import Condition, ObjectMeta, condition_of
 from ksched.objects.wellknown import NODE_LEASES
 from ksched.sim.kernel import SECOND
 
-if TYPE_CHECKING:
-    from ksched.cluster.kubelet.kubelet import Kubelet
-
-
+_MAX_IMAGES = 50
 MEMORY_PRESSURE: Final = "MemoryPressure"
 DISK_PRESSURE: Final = "DiskPressure"
 _UPDATES: Final = 10 * SECOND
@@ -68,7 +65,7 @@ def _condition(kind: str, status: str, reason: str, message: str, now: str) -> C
 class NodeStatusManager:
     """Reports the images and pressures of one node: every ten seconds, if something has changed."""
 
-    def __init__(self, kubelet: Kubelet, client: PersistentClient) -> None:
+    def __init__(self, kubelet: KubeletContext, client: PersistentClient) -> None:
         self.kubelet = kubelet
         self._client = client
         self._pressures: frozenset[str] = frozenset()
@@ -87,11 +84,11 @@ class NodeStatusManager:
             kernel = self.kubelet.kernel
             kernel.call_later(_UPDATES - kernel.now % _UPDATES, self._write_images, priority=KUBELET)
 
-    @awake
+    @deferred_while_stalled
     def _write_images(self) -> None:
         self._is_waiting = False
         if not self.kubelet.is_stopped:
-            images = self.kubelet.images.reported()
+            images = _reported_images(self.kubelet)
             self._patch(lambda node: node.replaced(status=node.status.replaced(images=images)))
 
     def set_pressures(self, pressures: Collection[str]) -> None:
@@ -166,3 +163,9 @@ class Heartbeats:
         now = self._clock.micro_timestamp()
         spec = LeaseSpec(holder_identity=name, lease_duration_seconds=_LEASE_SECONDS, renew_time=now)
         self._client.create(Lease(metadata=ObjectMeta(name=name, namespace=NODE_LEASES), spec=spec), written)
+
+
+def _reported_images(kubelet: KubeletContext) -> tuple[ContainerImage, ...]:
+    """Return the node's largest images, in descending order of size."""
+    images = sorted(kubelet.runtime.list_images(), key=lambda image: -image.size)
+    return tuple(ContainerImage(names=(image.name,), size_bytes=image.size) for image in images[:_MAX_IMAGES])

@@ -9,10 +9,12 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
 
 from ksched.cluster.apiserver.client import PersistentClient
+from ksched.cluster.kubelet.awake import KubeletContext
 from ksched.cluster.kubelet.node.admission import selects
+from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import default
@@ -20,17 +22,20 @@ from ksched.objects.machinery.meta import OwnerReference
 from ksched.objects.manifests import parse
 from ksched.objects.wellknown import MIRROR_POD
 
-if TYPE_CHECKING:
-    from ksched.cluster.kubelet.kubelet import Kubelet
-
 HASH: Final = "kubernetes.io/config.hash"
 _SOURCE: Final = "kubernetes.io/config.source"
+
+
+class _Kubelet(KubeletContext, Protocol):
+    statuses: StatusManager
+
+    def run_static(self, pod: Pod) -> PodWorker: ...
 
 
 class StaticPods:
     """Those of one node."""
 
-    def __init__(self, kubelet: Kubelet, client: PersistentClient) -> None:
+    def __init__(self, kubelet: _Kubelet, client: PersistentClient) -> None:
         self._kubelet = kubelet
         self._client = client
         self._workers: dict[str, PodWorker] = {}

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.pods.status import READY, rejected, status_writer
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.cluster.priorities import KUBELET
@@ -16,10 +16,6 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.objects.wellknown import FINISHED, RUNNING
 from ksched.sim.kernel import SECOND
 
-if TYPE_CHECKING:
-    from ksched.cluster.kubelet.kubelet import Kubelet
-
-
 _SYNC_PERIOD: Final = 10 * SECOND
 """How long a status that could not be written waits."""
 
@@ -27,7 +23,7 @@ _SYNC_PERIOD: Final = 10 * SECOND
 class StatusManager:
     """One write at a time for each pod. ``addresses``: where those of new pods come from; None: they have none."""
 
-    def __init__(self, kubelet: Kubelet, client: Client, addresses: Iterator[str] | None) -> None:
+    def __init__(self, kubelet: KubeletContext, client: Client, addresses: Iterator[str] | None) -> None:
         self.kubelet = kubelet
         self._client = client
         self._addresses = addresses
@@ -40,7 +36,7 @@ class StatusManager:
         if not worker.in_flight:
             self.kubelet.kernel.call_later(0, self._send, worker, priority=KUBELET)
 
-    @awake
+    @deferred_while_stalled
     def _send(self, worker: PodWorker) -> None:
         if worker.is_gone:
             return
@@ -78,7 +74,7 @@ class StatusManager:
         address = sandbox.address
         return lambda current: write(current).replaced(pod_ip=address, pod_ips=[{"ip": address}])
 
-    @awake
+    @deferred_while_stalled
     def _sent(self, worker: PodWorker, pod: Pod | None, error: ApiError | None) -> None:
         worker.in_flight = False
         if error is not None:

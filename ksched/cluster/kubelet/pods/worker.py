@@ -6,22 +6,21 @@ it in order. What happens during a round leads to another one.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
 
-from ksched.cluster.kubelet.awake import awake
+from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.admission import Needs
-from ksched.cluster.kubelet.pods.containers import INIT, MAIN, SIDECAR, ContainerRun, next_actions
+from ksched.cluster.kubelet.node.image_manager import ImageManager, PullFailure
+from ksched.cluster.kubelet.pods.containers import INIT, MAIN, SIDECAR, ContainerRun, go_duration, next_actions
 from ksched.cluster.kubelet.pods.probes import Prober
-from ksched.cluster.kubelet.pods.transitions import StartRound, Stopping
-from ksched.cluster.kubelet.runtime.cri import CREATED, PodSandbox, RuntimeContainer
+from ksched.cluster.kubelet.pods.transitions import Stopping, hook_ns
+from ksched.cluster.kubelet.runtime.cri import CREATED, START_ERROR, PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import Condition
 from ksched.objects.wellknown import FAILED, PENDING, RUNNING, SUCCEEDED
 from ksched.sim.kernel import Timer
-
-if TYPE_CHECKING:
-    from ksched.cluster.kubelet.kubelet import Kubelet
 
 
 class StartUp(NamedTuple):
@@ -31,6 +30,19 @@ class StartUp(NamedTuple):
     sandbox_ns: int
     images_ns: int
     running_ns: int
+
+
+class _StatusManager(Protocol):
+    def report(self, worker: PodWorker) -> None: ...
+
+
+class _Kubelet(KubeletContext, Protocol):
+    images: ImageManager
+    on_start_up: list[Callable[[Pod, StartUp], object]]
+
+    @property
+    def statuses(self) -> _StatusManager: ...
+    def give_back(self, worker: PodWorker) -> None: ...
 
 
 class PodWorker:
@@ -70,7 +82,7 @@ class PodWorker:
         "written",
     )
 
-    def __init__(self, kubelet: Kubelet, pod: Pod, start_time: str) -> None:
+    def __init__(self, kubelet: _Kubelet, pod: Pod, start_time: str) -> None:
         spec = pod.spec
         self.kubelet = kubelet
         self.pod = pod
@@ -155,11 +167,11 @@ class PodWorker:
         if self.kubelet.on_event:
             following = "" if self.pod.spec.restart_policy == "Never" else ", will be restarted"
             message = f"Container {run.spec.name} failed {prober.failed} probe{following}"
-            self.kubelet.tell(self.pod, "Normal", "Killing", message)
+            self.kubelet.record_event(self.pod, "Normal", "Killing", message)
         own_grace = probe.termination_grace_period_seconds
         Stopping(self.kubelet, [run], own_grace if own_grace is not None else grace or 0, self.end_round).go_on()
 
-    @awake
+    @deferred_while_stalled
     def end_round(self) -> None:
         """Report what has come of it."""
         if self.is_terminating:
@@ -187,7 +199,7 @@ class PodWorker:
             self.wake.cancel()
         self.wake = self.kubelet.kernel.call_at(due, self._wake_up, priority=KUBELET)
 
-    @awake
+    @deferred_while_stalled
     def _wake_up(self) -> None:
         self.sync()
 
@@ -202,11 +214,11 @@ class PodWorker:
         else:
             self.sync_again = True
 
-    @awake
+    @deferred_while_stalled
     def probed(self, prober: Prober) -> None:
         """A probe has another result than before."""
         if prober.failed is not None and self.kubelet.on_event:
-            self.kubelet.tell(self.pod, "Warning", "Unhealthy", f"{prober.failed.capitalize()} probe failed")
+            self.kubelet.record_event(self.pod, "Warning", "Unhealthy", f"{prober.failed.capitalize()} probe failed")
         if not self.busy:
             self.kubelet.statuses.report(self)
         if prober.failed is not None or self.init:
@@ -266,8 +278,125 @@ class PodWorker:
         else:
             self.kubelet.runtime.stop_pod_sandbox(self.sandbox, self._end)
 
-    @awake
+    @deferred_while_stalled
     def _end(self) -> None:
         self.is_over = True
         self.kubelet.give_back(self)
         self.kubelet.statuses.report(self)
+
+
+# Starts the containers of a pod that a round of its worker is about, one after the other.
+#
+# Each gets its image, is created and started, and has its postStart hook run before the next one has its turn. What has
+# to wait, for its back-off or its image, is left to a later round.
+class StartRound:
+    """``to_start``: the containers, in order. ``is_cancelled``: the pod ends, and nothing more is to start."""
+
+    __slots__ = ("_run", "_to_start", "is_cancelled", "kubelet", "worker")
+
+    _run: ContainerRun
+
+    def __init__(self, worker: PodWorker, to_start: list[ContainerRun]) -> None:
+        self.worker = worker
+        self.kubelet = worker.kubelet
+        self.is_cancelled = False
+        self._to_start = to_start
+
+    def begin(self) -> None:
+        """Start them, in a new sandbox if the pod has none."""
+        if self.worker.sandbox is None:
+            self.kubelet.runtime.run_pod_sandbox(self.worker.pod, self._has_sandbox)
+        else:
+            self._next()
+
+    @deferred_while_stalled
+    def _has_sandbox(self, sandbox: PodSandbox) -> None:
+        if self.is_cancelled:
+            return
+        worker = self.worker
+        worker.sandbox = sandbox
+        worker.sandbox_ns = worker.images_ns = self.kubelet.kernel.now
+        self._next()
+
+    def _next(self) -> None:
+        kubelet = self.kubelet
+        while self._to_start:
+            run = self._to_start.pop(0)
+            if run.now is not None:
+                wait = run.wait_ns(kubelet.config, kubelet.kernel.now)
+                if wait:
+                    self._back_off(run, wait)
+                    continue
+                run.restarted(kubelet.config, kubelet.kernel.now)
+            self._run = run
+            kubelet.images.ensure(self.worker.pod, run.spec, self._has_image)
+            return
+        self.worker.end_round()
+
+    def _back_off(self, run: ContainerRun, wait: int) -> None:
+        meta = self.worker.pod.metadata
+        pod = f"{meta.name}_{meta.namespace}({meta.uid})"
+        why = f"back-off {go_duration(run.backoff)} restarting failed container={run.spec.name} pod={pod}"
+        run.waiting = ("CrashLoopBackOff", why)
+        if self.kubelet.on_event:
+            text = f"Back-off restarting failed container {run.spec.name} in pod {pod}"
+            self.kubelet.record_event(self.worker.pod, "Warning", "BackOff", text)
+        self.worker.sync_in(wait)
+
+    @deferred_while_stalled
+    def _has_image(self, failure: PullFailure | None) -> None:
+        if self.is_cancelled:
+            return
+        run, worker = self._run, self.worker
+        if failure is not None:
+            run.waiting = (failure.reason, failure.message)
+            if failure.retry_ns is not None:
+                worker.sync_in(failure.retry_ns)
+            self._next()
+            return
+        if not worker.started_up:
+            worker.images_ns = self.kubelet.kernel.now
+        assert worker.sandbox is not None
+        attempt = run.restarts + (run.now is not None)
+        self.kubelet.runtime.create_container(worker.sandbox, run.spec, attempt, self._is_created)
+
+    @deferred_while_stalled
+    def _is_created(self, container: RuntimeContainer) -> None:
+        if self.is_cancelled:
+            self.kubelet.runtime.remove_container(container)
+            return
+        run = self._run
+        if run.last is not None:
+            self.kubelet.runtime.remove_container(run.last)
+        run.last, run.now, run.restarts = run.now, container, container.attempt
+        self.kubelet.runtime.start_container(container, self._is_started)
+
+    @deferred_while_stalled
+    def _is_started(self) -> None:
+        if self.is_cancelled:
+            return
+        run, kubelet = self._run, self.kubelet
+        run.waiting = None
+        spec = run.spec
+        assert run.now is not None
+        if kubelet.on_event:
+            if run.now.reason == START_ERROR:
+                kubelet.record_event(self.worker.pod, "Warning", "Failed", f"Error: {run.now.message}")
+            else:
+                kubelet.record_event(self.worker.pod, "Normal", "Started", f"Container started: {spec.name}")
+        behavior = run.now.behavior
+        if run.is_running and (spec.readiness_probe or spec.liveness_probe or spec.startup_probe):
+            run.prober = Prober(kubelet.kernel, spec, behavior, self.worker.bound_ns, self.worker.probed)
+            run.prober.begin()
+        if run.role != MAIN:
+            self.worker.sync_again = True  # the next one may have its turn
+        hook = hook_ns(spec, "postStart", behavior) if spec.lifecycle else 0
+        if hook:
+            kubelet.kernel.call_later(hook, self._hook_done, priority=KUBELET)
+        else:
+            self._next()
+
+    @deferred_while_stalled
+    def _hook_done(self) -> None:
+        if not self.is_cancelled:
+            self._next()
