@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from ksched.framework import Framework as Framework
     from ksched.framework import Status as Status
     from ksched.framework import load_configuration as load_configuration
-    from ksched.framework.explain.manifests import explain_objects as explain  # noqa: F401
     from ksched.inspection.diff import diff as diff
     from ksched.inspection.divergence import divergences as divergences
     from ksched.inspection.explain import explain_run as explain_run
     from ksched.inspection.life import life as life
+    from ksched.inspection.manifests.explain import explain_objects as explain  # noqa: F401
     from ksched.inspection.session import RunSession as RunSession
     from ksched.inspection.session import open_run as open_run
     from ksched.inspection.session import start_run as start_run
@@ -52,7 +52,7 @@ _PUBLIC = {
     "compare": "ksched.report:compare",
     "diff": "ksched.inspection.diff:diff",
     "divergences": "ksched.inspection.divergence:divergences",
-    "explain": "ksched.framework.explain.manifests:explain_objects",
+    "explain": "ksched.inspection.manifests.explain:explain_objects",
     "explain_run": "ksched.inspection.explain:explain_run",
     "life": "ksched.inspection.life:life",
     "load_configuration": "ksched.framework:load_configuration",

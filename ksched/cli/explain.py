@@ -106,8 +106,8 @@ def _of_manifests(
     manifests: list[Path], pod: str, profile: Path | None, kubernetes: str | None, seed: int, nodes: list[str]
 ) -> Explanation:
     from ksched.framework import load_configuration
-    from ksched.framework.explain.given import kubernetes_of
-    from ksched.framework.explain.manifests import explain_objects
+    from ksched.inspection.manifests.explain import explain_objects
+    from ksched.inspection.manifests.objects import kubernetes_of
 
     gc.disable()
     objects: list[KubeObject] = [obj for path in manifests for obj in _read(path)]

@@ -15,8 +15,8 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from ksched.framework.explain.missing import command
 from ksched.framework.status import Code
+from ksched.inspection.manifests.missing import command
 from ksched.inspection.stored_explanation import StoredExplanation
 
 if TYPE_CHECKING:

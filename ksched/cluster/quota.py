@@ -5,10 +5,10 @@ The api-server counts an object in when it is created, and the quota controller 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from ksched.cluster.apiserver.admission.pod_resources import Amounts, pod_limits, pod_requests
+from ksched.cluster.apiserver.admission.pod_resources import Amounts, add, pod_limits, pod_requests
 from ksched.cluster.apiserver.pod_status import qos_class
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.objects.core.limits import ResourceQuota, ScopeRequirement
@@ -51,6 +51,15 @@ def usage(obj: KubeObject) -> Amounts:
             of_class = f"{storage_class}.storageclass.storage.k8s.io"
             taken |= {f"{of_class}/persistentvolumeclaims": _ONE, f"{of_class}/requests.storage": requested(obj)}
     return taken
+
+
+def total_usage(quota: ResourceQuota, objects: Iterable[KubeObject]) -> Amounts:
+    """Sum the usage of the objects that a quota covers, for each of its limits."""
+    used: Amounts = {}
+    for obj in objects:
+        if obj.namespace == quota.namespace and covers(quota, obj):
+            add(used, usage(obj))
+    return {name: used.get(name, _NONE) for name in quota.spec.hard}
 
 
 def _of_pod(pod: Pod) -> Amounts:

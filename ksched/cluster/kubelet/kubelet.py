@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.clock import Clock
-from ksched.cluster.kubelet.awake import deferred_while_stalled
 from ksched.cluster.kubelet.config import KubeletConfig
+from ksched.cluster.kubelet.context import deferred_while_stalled
 from ksched.cluster.kubelet.execution.behavior import Used
 from ksched.cluster.kubelet.node.admission import Capacity, needs_of
 from ksched.cluster.kubelet.node.eviction import EvictionManager

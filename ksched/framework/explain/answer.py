@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ksched.framework.explain.given import count, first
-from ksched.framework.explain.obstacles import distinct
+from ksched.framework.explain.obstacles import count, distinct, first
 from ksched.objects import CPU, PODS, shown
 from ksched.objects.wellknown import FINISHED
 

@@ -10,7 +10,6 @@ import numpy as np
 
 from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decisions import Decision
-from ksched.framework.explain.missing import Missing
 from ksched.framework.explain.obstacles import Obstacle, Shortage, only_on
 from ksched.framework.status import Code, Status
 from ksched.objects.wellknown import FINISHED
@@ -19,6 +18,20 @@ from ksched.tables.arrays import AnyArray, BoolArray, Int64Array
 
 if TYPE_CHECKING:
     import pandas as pd
+
+
+@dataclass(frozen=True, slots=True)
+class Missing:
+    """Objects that are not there although ``why``; ``resources`` as kubectl names them."""
+
+    what: str
+    why: str
+    resources: str
+    decisive: bool = False
+    """Nothing can be said without."""
+
+    def __str__(self) -> str:
+        return f"no {self.what} in the manifests: {self.why}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,6 @@ import numpy as np
 
 from ksched.errors import InputError, PluginError, nearest
 from ksched.framework.decide.invoke import call_plugin
-from ksched.framework.explain.given import first
 from ksched.framework.status import Code, Status
 from ksched.objects import PODS
 from ksched.tables import NodeView
@@ -207,3 +206,13 @@ def _nominated(explainer: Explainer, status: Status, row: int) -> Obstacle:
     rivals = ", ".join(pod.key for pod in what_if.rivals(row))
     remedy = f"room on the node is kept for {rivals}: it would have to go elsewhere, or the pod have a higher priority"
     return Obstacle(status.plugin, tuple(f"{NOMINATED}: {reason}" for reason in status.reasons), True, (remedy,))
+
+
+def count(number: int, noun: str) -> str:
+    """``1 pod``, ``2 pods``."""
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def first(names: list[str], most: int = 3) -> str:
+    """The first names, and whether there are more."""
+    return ", ".join(names[:most]) + (", ..." if len(names) > most else "")

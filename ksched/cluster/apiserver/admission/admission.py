@@ -20,12 +20,12 @@ from ksched.cluster.apiserver.admission.defaults import (
 from ksched.cluster.apiserver.admission.limit_ranger import LimitRanger
 from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLifecycle
 from ksched.cluster.apiserver.admission.persistent_volume_claim_resize import PersistentVolumeClaimResize
-from ksched.cluster.apiserver.admission.plugin import Plugin, Surroundings
+from ksched.cluster.apiserver.admission.plugin import ObjectSource, Plugin, Surroundings
 from ksched.cluster.apiserver.admission.priority import Priority
 from ksched.cluster.apiserver.admission.runtime_class import RuntimeClasses
 from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
 from ksched.cluster.apiserver.pod_status import gated_since, initial_status
-from ksched.cluster.apiserver.registry import Lookup, resource_name
+from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.apiserver.subresources import Assignment
 from ksched.cluster.apiserver.updates import check
 from ksched.framework.kubernetes.version import Features
@@ -55,7 +55,7 @@ PLUGINS: Final[tuple[type[Plugin], ...]] = (
 
 
 # PodTopologyLabels: a pod carries the region and the zone of its node, for its containers to read.
-def topology_labels(objects: Lookup, node_name: str) -> dict[str, str]:
+def topology_labels(objects: ObjectSource, node_name: str) -> dict[str, str]:
     """The labels that a pod takes from its node. A node that does not exist has none."""
     node = objects.find("nodes", None, node_name)
     labels = node.metadata.labels if node is not None else {}

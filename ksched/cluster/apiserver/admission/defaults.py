@@ -9,7 +9,7 @@ from typing import Any, Final
 from ksched.cluster.apiserver.admission.plugin import Plugin
 from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import Pod, Toleration
-from ksched.objects.core.storage import PersistentVolumeClaim
+from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import BETA_CLASS
 
 # DefaultStorageClass: a claim that names no class gets the one marked as default.
@@ -22,10 +22,20 @@ class DefaultStorageClass(Plugin):
     resources = ("persistentvolumeclaims",)
 
     def create(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        if claim.spec.storage_class_name is not None or BETA_CLASS in claim.metadata.annotations:
-            return claim
-        chosen = default_of(self.around.objects.every("storageclasses.storage.k8s.io"), *_MARKS)
-        return claim if chosen is None else claim.replaced(spec=claim.spec.replaced(storage_class_name=chosen.name))
+        return with_default_class(claim, self.around.objects.every("storageclasses.storage.k8s.io"))
+
+
+def with_default_class(claim: PersistentVolumeClaim, classes: Iterable[StorageClass]) -> PersistentVolumeClaim:
+    """Assign the default StorageClass to a claim that names none."""
+    if claim.spec.storage_class_name is not None or BETA_CLASS in claim.metadata.annotations:
+        return claim
+    chosen = default_storage_class(classes)
+    return claim if chosen is None else claim.replaced(spec=claim.spec.replaced(storage_class_name=chosen.name))
+
+
+def default_storage_class(classes: Iterable[StorageClass]) -> StorageClass | None:
+    """Return the class of claims that name none."""
+    return default_of(classes, *_MARKS)
 
 
 def default_of(classes: Iterable[Any], *marks: str) -> Any | None:

@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar, NamedTuple, Protocol
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.names import Names
-from ksched.cluster.apiserver.registry import Lookup, resource_name
+from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.clock import Clock
 from ksched.objects.machinery.meta import KubeObject
+
+
+class ObjectSource(Protocol):
+    """The objects that plugins read: those of an API server, or of a set of manifests."""
+
+    def find(self, resource_name: str, namespace: str | None, name: str) -> Any | None: ...
+    def every(self, resource_name: str, namespace: str | None = None) -> list[Any]: ...
 
 
 class Surroundings(NamedTuple):
     """What plugins know beside the object. ``is_strict``: see ``ApiServerConfig.admission``."""
 
-    objects: Lookup
+    objects: ObjectSource
     clock: Clock
     names: Names
     toleration_seconds: int | None

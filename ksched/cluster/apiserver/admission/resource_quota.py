@@ -36,17 +36,22 @@ def can_grow(resource_name: str, subresource: str | None) -> bool:
     return resource_name in _CHANGING if subresource is None else (resource_name, subresource) == ("pods", "resize")
 
 
-def charge(api: ApiServer, quotas: list[ResourceQuota], obj: Any, old: Any | None, then: Then) -> None:
-    """Add the object, or what it takes more than ``old``, to the quotas' status; 403 if one refuses."""
+def check_quotas(quotas: list[ResourceQuota], obj: Any, old: Any | None) -> tuple[list[ResourceQuota], Amounts]:
+    """Return the quotas to charge and the additional usage. Raise ApiError 403 if a quota rejects the object."""
     from ksched.cluster.quota import covers, usage  # few namespaces have quotas
 
+    concerned = [quota for quota in quotas if _limits(quota, obj) and covers(quota, obj)]
+    for quota in concerned:
+        _check(quota, obj)
+    before = usage(old) if old is not None else {}
+    taken = {name: more for name, amount in usage(obj).items() if (more := _more(amount, before.get(name)))}
+    return [quota for quota in concerned if _charged(obj, taken, quota) is not quota], taken
+
+
+def charge(api: ApiServer, quotas: list[ResourceQuota], obj: Any, old: Any | None, then: Then) -> None:
+    """Add the object, or what it takes more than ``old``, to the quotas' status; 403 if one refuses."""
     try:
-        concerned = [quota for quota in quotas if _limits(quota, obj) and covers(quota, obj)]
-        for quota in concerned:
-            _check(quota, obj)
-        before = usage(old) if old is not None else {}
-        taken = {name: more for name, amount in usage(obj).items() if (more := _more(amount, before.get(name)))}
-        changed = [quota for quota in concerned if _charged(obj, taken, quota) is not quota]
+        changed, taken = check_quotas(quotas, obj, old)
     except ApiError as error:
         then(error)
         return

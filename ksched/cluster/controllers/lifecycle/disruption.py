@@ -145,13 +145,11 @@ class DisruptionController:
     def _expected(self, budget: PodDisruptionBudget, pods: list[Pod]) -> tuple[int, int]:
         """(how many pods there should be, how many of them healthy)."""
         spec = budget.spec
-        if spec.max_unavailable is not None:
+        if spec.max_unavailable is not None or isinstance(spec.min_available, str):
             expected = self._scale_of_owners(budget, pods)
-            return expected, max(expected - resolve(spec.max_unavailable, expected, up=True, default=0), 0)
-        if isinstance(spec.min_available, str):
-            expected = self._scale_of_owners(budget, pods)
-            return expected, resolve(spec.min_available, expected, up=True, default=0)
-        return (len(pods), spec.min_available) if spec.min_available is not None else (0, 0)
+        else:
+            expected = 0 if spec.min_available is None else len(pods)
+        return expected, desired_healthy(budget, expected)
 
     def _scale_of_owners(self, budget: PodDisruptionBudget, pods: list[Pod]) -> int:
         """How many pods their controllers want together; pods without one do not count."""
@@ -219,6 +217,14 @@ class DisruptionController:
 
     def _record(self, budget: PodDisruptionBudget, reason: str, message: str, kind: str = "Normal") -> None:
         self._context.events.record(COMPONENT, budget, reason, message, kind)
+
+
+def desired_healthy(budget: PodDisruptionBudget, expected: int) -> int:
+    """Return how many of the ``expected`` pods must stay healthy; all of them if the budget sets no bound."""
+    spec = budget.spec
+    if spec.min_available is not None:
+        return resolve(spec.min_available, expected, up=True, default=0)
+    return max(expected - resolve(spec.max_unavailable, expected, up=True, default=0), 0)
 
 
 def _concluded(status: PodDisruptionBudgetStatus, reason: str, message: str, now: str) -> PodDisruptionBudgetStatus:

@@ -7,18 +7,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from ksched.cluster.apiserver.admission.pod_resources import Amounts, add
+from ksched.cluster.apiserver.admission.pod_resources import Amounts
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.pods import is_finished
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
-from ksched.cluster.quota import covers, usage
+from ksched.cluster.quota import total_usage, usage
 from ksched.objects.core.limits import ResourceQuota
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.machinery.kind import Kind
 from ksched.objects.machinery.meta import KubeObject
-from ksched.objects.machinery.quantity import Quantity
 
 Key = tuple[str, str]
 
@@ -65,13 +64,9 @@ class ResourceQuotaController:
         if quota is None:
             return
         hard = quota.spec.hard
-        used: Amounts = {}
-        for kind in self._kinds():
-            if _concerns(kind, hard):
-                for obj in self._context.informer(kind.model).store.values():
-                    if obj.namespace == quota.namespace and covers(quota, obj):
-                        add(used, usage(obj))
-        status = quota.status.replaced(hard=hard, used={name: used.get(name, Quantity.of(0)) for name in hard})
+        stores = [self._context.informer(kind.model).store for kind in self._kinds() if _concerns(kind, hard)]
+        used = total_usage(quota, (obj for store in stores for obj in store.values()))
+        status = quota.status.replaced(hard=hard, used=used)
         if (status.hard, status.used) != (quota.status.hard, quota.status.used):
             _, error = yield call(self._client.update_status, quota.replaced(status=status))
             if error is not None and not error.is_not_found:

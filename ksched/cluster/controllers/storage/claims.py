@@ -110,7 +110,7 @@ class EphemeralVolumeController:
         if pod is None or pod.metadata.deletion_timestamp is not None:
             return
         for volume in pod.spec.volumes:
-            claim = _claim_for(pod, volume)
+            claim = ephemeral_claim(pod, volume)
             if claim is None or self._claims.get(pod.namespace, claim.name) is not None:
                 continue
             _, error = yield call(self._client.create, claim)
@@ -118,7 +118,7 @@ class EphemeralVolumeController:
                 raise error
 
 
-def _claim_for(pod: Pod, volume: Volume) -> Any:
+def ephemeral_claim(pod: Pod, volume: Volume) -> Any:
     """The claim of one volume, None if it is not ephemeral."""
     template = volume.ephemeral.volume_claim_template if volume.ephemeral is not None else None
     if template is None or template.spec is None:

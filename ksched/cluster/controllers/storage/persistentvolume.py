@@ -7,6 +7,7 @@ makes sense. What a provisioner makes does not lessen any CSIStorageCapacity.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from ksched.cluster.controllers.common.context import Context
@@ -187,7 +188,7 @@ class PersistentVolumeController:
                 yield from self._bind(volume, claim)
                 return
         else:
-            found = self._best_volume(claim)
+            found = best_volume(claim, self._volumes.store.values(), delayed=self._class_waits(claim))
             if found is not None:
                 yield from self._bind(found, claim)
                 return
@@ -223,14 +224,6 @@ class PersistentVolumeController:
             yield from self._set_volume_phase(volume, BOUND)
 
     # -- matching and making ----------------------------------------------------------------------------------
-
-    def _best_volume(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
-        """A volume reserved for the claim; else the smallest that will do, unless that is the scheduler's business."""
-        fitting = [volume for volume in self._volumes.store.values() if suits(volume, claim)]
-        reserved = next((v for v in fitting if is_bound_to(v, claim) and class_of(v) == class_of(claim)), None)
-        if reserved is not None or self._class_waits(claim):
-            return reserved
-        return min((v for v in fitting if may_be_taken(v, claim)), key=capacity, default=None)
 
     def _class_of(self, claim: PersistentVolumeClaim) -> StorageClass | None:
         name = class_of(claim)
@@ -375,3 +368,14 @@ def _why_not_deleted(volume: PersistentVolume) -> str | None:
     if path.startswith("/tmp/") and path != "/tmp/":
         return None
     return f"host_path deleter only supports /tmp/.+ but received provided {path}"
+
+
+def best_volume(
+    claim: PersistentVolumeClaim, volumes: Iterable[PersistentVolume], *, delayed: bool
+) -> PersistentVolume | None:
+    """Return the volume reserved for a claim, or else the smallest match unless binding is ``delayed``."""
+    fitting = [volume for volume in volumes if suits(volume, claim)]
+    reserved = next((v for v in fitting if is_bound_to(v, claim) and class_of(v) == class_of(claim)), None)
+    if reserved is not None or delayed:
+        return reserved
+    return min((v for v in fitting if may_be_taken(v, claim)), key=capacity, default=None)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple, Protocol
 
-from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.admission import needs_of
 from ksched.cluster.kubelet.node.image_manager import ImageManager
 from ksched.cluster.kubelet.node.status import DISK_PRESSURE, MEMORY_PRESSURE, NodeStatusManager

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
-from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.status import NodeStatusManager
 from ksched.cluster.kubelet.pods.containers import ContainerRun
 from ksched.cluster.priorities import KUBELET

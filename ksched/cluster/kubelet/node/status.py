@@ -11,7 +11,7 @@ from typing import Final
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.clock import Clock
-from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.apis.scheduling import Lease, LeaseSpec
 from ksched.objects.core.node import ContainerImage, Node

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol
 
 from ksched.cluster.apiserver.client import PersistentClient
-from ksched.cluster.kubelet.awake import KubeletContext
+from ksched.cluster.kubelet.context import KubeletContext
 from ksched.cluster.kubelet.node.admission import selects
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker

@@ -7,7 +7,7 @@ from typing import Final
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.pods.status import READY, rejected, status_writer
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.cluster.priorities import KUBELET

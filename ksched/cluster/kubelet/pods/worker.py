@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.admission import Needs
 from ksched.cluster.kubelet.node.image_manager import ImageManager, PullFailure
 from ksched.cluster.kubelet.pods.containers import INIT, MAIN, SIDECAR, ContainerRun, go_duration, next_actions
 from ksched.cluster.kubelet.pods.probes import Prober
-from ksched.cluster.kubelet.pods.transitions import Stopping, hook_ns
+from ksched.cluster.kubelet.pods.termination import Stopping, hook_ns
 from ksched.cluster.kubelet.runtime.cri import CREATED, START_ERROR, PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.pod import Pod

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ksched.framework.explain.explanation import Explanation
-from ksched.framework.explain.manifests import explain_objects
+from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import read_manifests
 from ksched.objects.core.limits import OF_ADMISSION
 from tests.unit.framework.explain.test_questions import node, pod, template
@@ -56,7 +56,7 @@ def test_a_runtime_class_adds_its_overhead_and_chooses_nodes() -> None:
 REFUSALS = {
     "a quota that is used up": (
         quota("requests.cpu: 2", "requests.cpu: 1500m"),
-        "exceeded quota: q, requested: requests.cpu=1000m, used: requests.cpu=1500m, limited: requests.cpu=2000m",
+        "exceeded quota: q, requested: requests.cpu=1, used: requests.cpu=1500m, limited: requests.cpu=2",
     ),
     "a quota without a status": (
         quota("pods: 1") + pod("q", "n1"),
@@ -69,15 +69,27 @@ REFUSALS = {
     "a quota for other pods": (quota("pods: 0", more="scopes: [BestEffort]"), None),
     "a limit above the range": (
         limit_range("max: {cpu: 500m}"),
-        "main requests 1 cpu, which must be less than or equal to its limit of 500m (LimitRange)",
+        'spec.containers[0].resources.requests: Invalid value: "1": must be less than or equal to cpu limit of 500m',
     ),
     "a request below the range": (
         limit_range("min: {cpu: 2}"),
-        "minimum cpu usage per Container is 2, but request of main is 1 (LimitRange)",
+        "minimum cpu usage per Container is 2, but request is 1",
+    ),
+    "a range for whole pods": (
+        limit_range("max: {cpu: 500m}").replace("Container", "Pod"),
+        "maximum cpu usage per Pod is 500m.  No limit is specified",
+    ),
+    "a ratio of limit to request": (
+        limit_range("default: {cpu: 3}, maxLimitRequestRatio: {cpu: 2}"),
+        "cpu max limit to request ratio per Container is 2, but provided ratio is 3.000000",
+    ),
+    "a scoped quota": (
+        quota("pods: 0", more="scopes: [NotBestEffort]"),
+        "exceeded quota: q, requested: pods=1, used: pods=0, limited: pods=0",
     ),
     "a class that does not exist": (
         "---\napiVersion: scheduling.k8s.io/v1\nkind: PriorityClass\nmetadata: {name: golden}\nvalue: 1\n",
-        "there is no PriorityClass gold; did you mean golden?",
+        "no PriorityClass with name gold was found; did you mean golden?",
     ),
 }
 

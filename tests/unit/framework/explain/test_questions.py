@@ -6,7 +6,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.framework.explain.explanation import Explanation
-from ksched.framework.explain.manifests import explain_objects
+from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import read_manifests
 
 PORT = "ports: [{containerPort: 9000, hostPort: 9000}]"

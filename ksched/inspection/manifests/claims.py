@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ksched.errors import nearest
-from ksched.framework.explain.given import Given
+from ksched.inspection.manifests.objects import Given
 from ksched.objects import Pod
 from ksched.objects.core.storage import CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import (

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from ksched.cluster.apiserver.admission.defaults import default_storage_class
 from ksched.errors import InputError, nearest
-from ksched.framework.explain.given import Given
-from ksched.framework.explain.settled import default_class
+from ksched.inspection.manifests.objects import Given
 from ksched.objects import KubeObject, ObjectMeta, OwnerReference, Pod, PodTemplateSpec, Toleration, default
 from ksched.objects.apis.apps import (
     DaemonSet,
@@ -224,7 +224,7 @@ def _class(given: Given, claim: PersistentVolumeClaim) -> StorageClass | None:
     """The class of a claim, or the default one where it names none (admission plugin DefaultStorageClass)."""
     if claim.spec.storage_class_name is not None:
         return given.get(StorageClass, claim.spec.storage_class_name)
-    return default_class(given)
+    return default_storage_class(given.every(StorageClass))
 
 
 def _daemon_tolerations(pod: Pod) -> Iterator[Toleration]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 
 from ksched.framework.decisions import Decision
-from ksched.framework.explain.given import Given
+from ksched.framework.explain.explanation import Missing
+from ksched.inspection.manifests.objects import Given
 from ksched.objects import KubeObject, Namespace, Pod, PodAffinityTerm
 from ksched.objects.apis.apps import ReplicaSet, ReplicationController, StatefulSet
 from ksched.objects.apis.devices import ResourceClaim
@@ -19,20 +19,6 @@ from ksched.tables import PodView
 from ksched.tables.volumes import claim_name
 
 _SPREADING = {"ReplicaSet": ReplicaSet, "StatefulSet": StatefulSet, "ReplicationController": ReplicationController}
-
-
-@dataclass(frozen=True, slots=True)
-class Missing:
-    """Objects that are not there although ``why``; ``resources`` as kubectl names them."""
-
-    what: str
-    why: str
-    resources: str
-    decisive: bool = False
-    """Nothing can be said without."""
-
-    def __str__(self) -> str:
-        return f"no {self.what} in the manifests: {self.why}"
 
 
 def command(missing: Iterable[Missing]) -> str:

@@ -9,9 +9,11 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import TypeVar
 
+from ksched.cluster.apiserver.registry import resource_name
 from ksched.errors import InputError
 from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
+from ksched.framework.explain.obstacles import count, first
 from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import Features, known_versions
 from ksched.framework.listers import Listers
@@ -22,7 +24,7 @@ from ksched.objects.core.limits import OF_ADMISSION
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.kinds import violations
 from ksched.objects.validation.quantities import LIMIT_WANTED, MAX_AMOUNT
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED
+from ksched.objects.wellknown import FINISHED
 from ksched.tables import NodeTable, PodView
 
 K = TypeVar("K", bound=KubeObject)
@@ -43,7 +45,7 @@ class Given:
 
     def _add(self, obj: KubeObject) -> None:
         if isinstance(obj, OF_ADMISSION):
-            obj = obj.replaced(metadata=obj.metadata.replaced(namespace=obj.namespace or DEFAULT_NAMESPACE))
+            obj = default(obj)
         elif not obj.metadata.uid:
             phase = obj.status.phase if isinstance(obj, PersistentVolumeClaim) else ""
             obj = default(obj)
@@ -69,6 +71,10 @@ class Given:
         """The object of this kind and key ("namespace/name", or the name of a cluster-scoped one)."""
         found = self._objects.get(kind, {}).get(key)
         return found if isinstance(found, kind) else None
+
+    def of_resource(self, resource: str) -> list[KubeObject]:
+        """Return the objects of an API resource, such as ``pods``."""
+        return [obj for kind in self._objects if resource_name(kind) == resource for obj in self.every(kind)]
 
     def also(self, made: Iterable[KubeObject]) -> None:
         """Objects that controllers would make."""
@@ -172,13 +178,3 @@ def _minors(objects: Iterable[KubeObject]) -> Iterator[int]:
         found = _MINOR.match(info.kubelet_version or "") if info else None
         if found:
             yield int(found[1])
-
-
-def count(number: int, noun: str) -> str:
-    """``1 pod``, ``2 pods``."""
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
-
-
-def first(names: list[str], most: int = 3) -> str:
-    """The first names, and whether there are more."""
-    return ", ".join(names[:most]) + (", ..." if len(names) > most else "")

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
-from ksched.cluster.kubelet.awake import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.execution.behavior import Behavior
 from ksched.cluster.kubelet.pods.containers import INIT, SIDECAR, ContainerRun
 from ksched.cluster.priorities import KUBELET

@@ -7,8 +7,9 @@ from typing import Any
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decisions import Decision
-from ksched.framework.explain.given import Given, first
+from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
+from ksched.inspection.manifests.objects import Given
 from ksched.objects import LabelSelectorMatcher, Pod
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.tables import PodView

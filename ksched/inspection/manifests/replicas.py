@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from ksched.framework.explain.given import Given, count, first
+from ksched.framework.explain.obstacles import count, first
 from ksched.framework.framework import Framework
+from ksched.inspection.manifests.objects import Given
 from ksched.objects import KubeObject, LabelSelectorMatcher, Pod
 from ksched.objects.apis.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from ksched.objects.apis.batch import JOB_NAME_LABEL, CronJob, Job

@@ -1,0 +1,1 @@
+"""Explain a pod's scheduling from manifests alone."""
