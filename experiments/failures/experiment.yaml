@@ -8,6 +8,7 @@ question: >
   What do a lost zone, a dead member of etcd and a slow registry cost in waiting and in lost work, and does it matter
   how pods are placed?
 baseline: {policy: default, faults: none}
+primary: [job_completion_mean, job_wait_mean]
 
 axes:
   policy:

@@ -33,6 +33,7 @@ class Work(NamedTuple):
         lost: Jobs that were lost.
         cut_off: Whether the run ended while a job with a known run time was running.
         resource: The scarce resource of a replay without times; otherwise empty.
+        unstarted: Jobs of which a replica never started.
     """
 
     jobs: float
@@ -40,13 +41,14 @@ class Work(NamedTuple):
     lost: float = 0.0
     cut_off: bool = False
     resource: str = ""
+    unstarted: float = 0.0
 
 
 WorkBySeed = Mapping[str, Work]
 
 
 class Shortfall(NamedTuple):
-    """The measure (``jobs``, ``work`` or a resource) in which a policy is behind another, and the share of each."""
+    """The measure (``jobs``, ``survivors``, ``work`` or a resource) in which a policy is behind, and both shares."""
 
     measure: str
     share: float
@@ -63,14 +65,19 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
         return Shortfall(a.resource or "work", a.volume, b.volume)
     if a.resource and a.volume > b.volume + _EPSILON:
         return None  # fewer but larger pods fill the cluster better
-    # Which jobs end just before a horizon is chance; losing a job is not.
-    slack = TOLERANCE if a.cut_off and a.lost <= b.lost + _EPSILON else _EPSILON
-    return Shortfall("jobs", a.jobs, b.jobs) if a.jobs < b.jobs * (1 - slack) else None
+    # Which running jobs end just before a horizon is random; losing or refusing a job is not.
+    slack = TOLERANCE if a.cut_off and a.unstarted <= b.unstarted + _EPSILON else _EPSILON
+    if a.jobs < b.jobs * (1 - slack):
+        return Shortfall("jobs", a.jobs, b.jobs)
+    if not a.resource and a.lost > b.lost + _EPSILON:
+        return Shortfall("survivors", 1 - a.lost, 1 - b.lost)
+    return None
 
 
 def _mean(runs: list[Work]) -> Work:
     jobs, volume, lost = (sum(values) / len(runs) for values in zip(*(run[:3] for run in runs), strict=True))
-    return Work(jobs, volume, lost, any(run.cut_off for run in runs), runs[0].resource)
+    unstarted = sum(run.unstarted for run in runs) / len(runs)
+    return Work(jobs, volume, lost, any(run.cut_off for run in runs), runs[0].resource, unstarted)
 
 
 class WorkMeter:
@@ -95,6 +102,7 @@ class WorkMeter:
                 completed=replicas["state"] == states.COMPLETED,
                 lost=replicas["state"].isin(states.LOST),
                 running=running,
+                unstarted=replicas["state"] == states.NEVER_STARTED,
                 served=(running | deleted_in_service) & last_attempts(run, run.held_node, False),
             )
             .set_index(pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False).to_numpy())
@@ -120,11 +128,12 @@ class WorkMeter:
         shares = [replicas[REQUEST[resource]] / amount for resource, amount in self._capacity.items()]
         size = nominal.fillna(durations["lifetime"]) * np.max(shares, axis=0, initial=0.0)
         flags = pd.DataFrame({"done": done, "unfinished": is_batch & ~done, "lost": replicas["lost"]})
-        jobs = flags.groupby(replicas["job"]).any()
+        jobs = flags.assign(unstarted=replicas["unstarted"]).groupby(replicas["job"]).any()
         return Work(
             jobs=_share((jobs["done"] & ~jobs["unfinished"] & ~jobs["lost"]).sum(), len(jobs)),
             volume=_share((size * progress.mask(done, 1.0)).sum(), size.sum()),
             lost=_share(jobs["lost"].sum(), len(jobs)),
+            unstarted=_share(jobs["unstarted"].sum(), len(jobs)),
             cut_off=bool((is_batch & replicas["running"]).any()),
         )
 

@@ -15,6 +15,7 @@ _UNLESS_ZERO = ("still_running", "deleted")
 _MOST_EXPLAINED = 3
 _MOST_LISTED = 6
 _MEASURES = {
+    "survivors": "jobs not lost",
     "jobs": "jobs",
     "work": "requested resource-seconds",
     **{resource: f"requested {name}" for resource, name in RESOURCE_NAMES.items()},

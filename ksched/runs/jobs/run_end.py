@@ -124,7 +124,7 @@ class RunEnd:
     def _reason_to_give_up(self) -> str | None:
         restarts = self._ledger.futile_restarts.most_common(1)
         if restarts and restarts[0][1] >= MAX_FUTILE_RESTARTS and self._idle_checks >= _MAX_CHECKS_WHILE_RESTARTING:
-            problem = f"{restarts[0][0].arrival.workload} was restarted {restarts[0][1]:,} times without progress"
+            problem = f"{restarts[0][0].arrival.workload} was interrupted {restarts[0][1]:,} times without progress"
         elif self._idle_checks >= MAX_IDLE_CHECKS:
             first = min(self._ledger.unsettled, key=lambda replica: replica.row)
             problem = f"{first.arrival.workload} was unfinished and no job had made progress for more than a day"

@@ -20,7 +20,7 @@ from ksched.experiments.runner import Silent, run_all
 from .fakes import contents, open_store, simulate, spec, sweep
 
 distributed = pytest.importorskip("distributed", reason="needs the extra ksched[dask]")
-pytestmark = pytest.mark.filterwarnings("default")  # Dask's own warnings are not ours to fix
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("default")]  # Dask's own warnings are not ours to fix
 
 
 @pytest.fixture(scope="module")

@@ -84,3 +84,13 @@ def test_less_work_ranks_last():
     found = invented({name: waits(base=100, lazy=1, good=50) for name in "abcde"}, work={"lazy": Work(0.5, 0.5)})
     assert list(ranks(found, WAIT).policies) == ["good", "base", "lazy"]
     assert words.finding(found).count("lazy") == 1
+
+
+def test_a_horizon_excuses_neither_lost_nor_refused_jobs():
+    def behind(**work):
+        gap = shortfall({"0": Work(volume=0.5, cut_off=True, **work)}, {"0": Work(0.5, 0.5, cut_off=True)})
+        return gap and gap.measure
+
+    assert behind(jobs=0.499) is None
+    assert behind(jobs=0.499, unstarted=0.001) == "jobs"
+    assert behind(jobs=0.5, lost=0.4) == "survivors"
