@@ -285,7 +285,7 @@ MOVED_MODULES = {
     "report.collection": "report.analysis.collection",
     "report.columns": "report.data.columns",
     "report.comparison": "report.analysis.comparison",
-    "report.control_plane_series": "report.views.control_plane_series",
+    "report.control_plane_series": "features.control_plane.report",
     "report.control_plane_tables": "features.control_plane.report",
     "report.cost_tables": "features.autoscaling.report",
     "report.csv_cells": "report.export.load_curves",

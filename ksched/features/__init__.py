@@ -4,7 +4,9 @@ A feature's package has:
 
 - ``__init__.py`` with ``TABLES``, the names of the result tables it records;
 - ``feature.py`` with ``FEATURE``, a subclass of :class:`ksched.runs.feature.Feature`;
-- ``report.py``, which describes those tables and adds metrics and a report section. Runs never import it.
+- ``report.py``, which runs never import, with ``TABLES`` (descriptions of those tables), ``METRICS`` and
+  ``section(comparison, workload)`` (see :mod:`ksched.report.page.sections`). It may also have ``REPORT_TABLES``
+  (descriptions of the section's data) and ``time_marks(comparison, workload)`` (intervals to mark on time axes).
 """
 
 from __future__ import annotations

@@ -44,19 +44,19 @@ __all__ = [
 
 # Where each public name lives.
 _HOME = {
-    "Comparison": "comparison",
+    "Comparison": "analysis.comparison",
     "Metric": "metrics.registry",
     "PairedDifference": "statistics",
-    "Results": "results",
-    "Run": "results",
-    "RunTables": "results",
+    "Results": "data.results",
+    "Run": "data.results",
+    "RunTables": "data.results",
     "all_metrics": "metrics.registry",
-    "compare": "comparison",
+    "compare": "analysis.comparison",
     "comparison_table": "page.terminal",
     "find_metric": "metrics.registry",
     "holm": "statistics",
     "metric": "metrics.registry",
-    "open_results": "opening",
+    "open_results": "data.opening",
     "paired_difference": "statistics",
     "write_report": "write",
 }

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched import accounting
+from ksched import accounting, features
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
 from ksched.result_directory.layout import POLICIES_FILE, read_json
 
@@ -55,6 +55,7 @@ def _digest(directory: Path) -> str:
     runs = sorted((directory / "runs").glob("*/run.json"))
     code = sorted(path for path in Path(__file__).parent.rglob("*") if path.suffix in (".py", ".j2", ".css", ".js"))
     code += sorted(Path(accounting.__file__).parent.glob("*.py"))
+    code += [Path(module.__path__[0], "report.py") for module in features.modules()]
     for path in (*(directory / name for name in _OF_RESULTS), *runs, *code):
         content = path.read_bytes() if path.is_file() else b""
         found.update(f"{path.parent.name}/{path.name} {len(content)}\n".encode() + content)

@@ -18,7 +18,7 @@ import numpy as np
 import typer
 
 from ksched.features.faults.feature import FaultsFeature
-from ksched.features.faults.options import FaultsOptions, What
+from ksched.features.faults.options import FaultsOptions, FaultSpec
 from ksched.framework import load_configuration
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
@@ -57,7 +57,7 @@ def draw_faults(chance: np.random.Generator, members: int, end: int) -> FaultsOp
     schedule: list[dict[str, Any]] = []
     time = int(chance.exponential(_MEAN_PAUSE))
     while time < end - SECOND:
-        kind = _any_of(*What.model_fields)(chance)
+        kind = _any_of(*FaultSpec.model_fields)(chance)
         keys = _draw_keys(kind, chance)
         if keys.get("member", 0) <= members:
             length = min(SECOND // 10 + int(chance.exponential(_MEAN_LENGTH)), end - time)
@@ -67,7 +67,7 @@ def draw_faults(chance: np.random.Generator, members: int, end: int) -> FaultsOp
 
 
 def _draw_keys(kind: str, chance: np.random.Generator) -> dict[str, Any]:
-    model = get_args(What.model_fields[kind].annotation)[0]
+    model = get_args(FaultSpec.model_fields[kind].annotation)[0]
     wanted = [key for key, field in model.model_fields.items() if field.is_required()]
     others = [key for key in model.model_fields if key not in wanted and key in _VALUES]
     if others:

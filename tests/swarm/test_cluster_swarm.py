@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.features.faults.options import What
+from ksched.features.faults.options import FaultSpec
 from ksched.sim.kernel import MINUTE
 from ksched.sim.streams import Streams
 from ksched.verify.cluster_invariants import INVARIANTS
@@ -34,7 +34,7 @@ def test_a_seed_gives_the_same_history_every_time() -> None:
 
 def test_every_kind_of_fault_is_drawn() -> None:
     drawn = draw_faults(Streams(0).generator("faults"), members=3, end=10 * MINUTE)
-    assert {fault.kind for fault in drawn.schedule} == set(What.model_fields)
+    assert {fault.kind for fault in drawn.schedule} == set(FaultSpec.model_fields)
 
 
 def test_there_is_a_mistake_for_every_invariant() -> None:

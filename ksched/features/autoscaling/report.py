@@ -1,13 +1,16 @@
-"""What the nodes of a run cost, where it has node groups."""
+"""Report the cost of node groups."""
 
 from __future__ import annotations
 
 import math
 
 from ksched.accounting import states
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
+from ksched.report.page.section import Section
+from ksched.report.page.tables import metric_table
 
 _HOUR_US = 3_600_000_000
 
@@ -47,10 +50,9 @@ def nodes_mean(run: RunTables) -> float:
     return _total(run, priced=False) / (run.run.t_end_us / _HOUR_US) if run.run.t_end_us else math.nan
 
 
-COSTS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
+METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
 
 
-# The columns of the tables that runs with node groups have.
 NODE_COSTS = Table(
     "node_costs",
     "One row per node that was paid for, in order of its order, where the experiment has `autoscaling` with groups.",
@@ -62,3 +64,10 @@ NODE_COSTS = Table(
         time_column("t_to_us", "When it was given back, or the run ended."),
     ),
 )
+
+TABLES = (NODE_COSTS,)
+
+
+def section(comparison: Comparison, workload: str) -> Section:
+    """Compare the cost of nodes."""
+    return Section("Node cost", tables=metric_table(comparison, workload, ("cost", "cost_per_finished_pod")))

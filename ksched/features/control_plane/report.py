@@ -1,4 +1,4 @@
-"""Metrics over the table ``startup``, which runs with latencies have: how long pods take to start, and with what."""
+"""Report pod start-up time by phase and the load of the control plane."""
 
 from __future__ import annotations
 
@@ -8,12 +8,19 @@ from collections.abc import Mapping
 import numpy as np
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.charts.curves import time_figures, time_unit
+from ksched.report.charts.figure import NEUTRAL, Figure, csv_data
 from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import REDUCED, Metric, metric
+from ksched.report.page.headlines import ordered
+from ksched.report.page.numbers import listed, scale
+from ksched.report.page.section import Section
+from ksched.report.page.tables import metric_table
+from ksched.report.views.series import Floats, bin_means, over_time, ratio, runs_of
 
 
-# The columns of ``startup`` and ``control_plane``, which runs with latencies have.
 def _phase(name: str, meaning: str) -> Column:
     return Column(name, "integer", meaning, "us")
 
@@ -118,10 +125,6 @@ def _of_phases(statistic: str) -> Metric:
     )  # fmt: skip
 
 
-STARTUP_METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS))
-
-
-# Metrics over the table ``control_plane``, which runs with latencies or faults have.
 REQUESTS = tuple(name for name in CONTROL_PLANE.names if name.endswith("_requests"))
 """Columns of ``control_plane``: requests by who made them."""
 QUEUES = tuple(name for name in CONTROL_PLANE.names if name.endswith("_pods"))
@@ -143,3 +146,141 @@ def etcd_write_mean(run: RunTables) -> float:
         return math.nan
     written = load[load["etcd_writes"] > 0]
     return float(np.average(written["etcd_write_mean_us"], weights=written["etcd_writes"])) / 1e6
+
+
+TABLES = (STARTUP, CONTROL_PLANE)
+METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS), api_requests, etcd_write_mean)
+
+SLOWEST = 0.01
+"""The share of pods whose start is shown beside that of all."""
+STARTS = ("in the queue", "then, until it runs", "the same, slowest 1 % of pods")
+"""Panels of the chart of start-up times: a long queue would hide all else on one axis."""
+LOADS = ("requests to the api-server, per s", "write to etcd, ms", "pods in the scheduler's queue")
+"""Panels of the chart of load."""
+
+
+_COLOURS = dict(zip(PHASE_NAMES, (NEUTRAL, "#8a63d2", "#2aa5b8", "#e07b1a", "#2f6fde"), strict=True))
+
+
+_NOTABLE = 0.1
+"""A phase is named if it is at least this part of the time that is spoken of."""
+
+
+def section(comparison: Comparison, workload: str) -> Section:
+    """Compare start-up times and draw the load of the control plane."""
+    starts, load = start_up(comparison, workload), time_series(comparison, workload)
+    figures = [_start_up_figure(comparison, starts)] if len(starts) and starts["seconds"].any() else []
+    note = "Renewals of leases are not among the requests."
+    figures += time_figures(comparison, workload, load, "control-plane", "Load of the control plane", note)
+    tables = metric_table(comparison, workload, ("startup_mean", "startup_p99"))
+    return Section("Start-up and control plane", _sentences(comparison, workload), tables, figures)
+
+
+def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Bin the load over time."""
+    return over_time(comparison, workload, CONTROL_PLANE.name, LOADS, _load)
+
+
+def _load(load: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
+    times = load["t_us"].to_numpy(dtype="float64") / 1e6
+    writes = load["etcd_writes"].to_numpy(dtype="float64")
+    waited = load["etcd_write_mean_us"].to_numpy(dtype="float64", na_value=0) * writes
+
+    def within(counts: Floats) -> Floats:
+        """What of the counts, each over the time since the row before, falls into each bin."""
+        total: Floats = np.diff(np.interp(edges, times, np.cumsum(counts)))
+        return total
+
+    requests = load[list(REQUESTS)].sum(axis=1).to_numpy(dtype="float64")
+    waiting = bin_means(times, load[list(QUEUES)].sum(axis=1).to_numpy(dtype="float64"), edges)
+    return within(requests) / np.diff(edges), ratio(within(waited), within(writes)) / 1e3, waiting
+
+
+def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Columns policy, panel (of STARTS), phase, seconds: mean over pods, then over seeds."""
+    rows = []
+    for policy, runs in runs_of(comparison, workload).items():
+        for run in runs:
+            found = phases(RunTables(run))
+            if found is None:
+                continue
+            then = found.drop(columns="queue")
+            slowest = then.loc[then.sum(axis=1).nlargest(max(1, round(SLOWEST * len(then)))).index]
+            for panel, some in zip(STARTS, (found[["queue"]], then, slowest), strict=True):
+                rows += [(policy, panel, str(phase), seconds) for phase, seconds in some.mean().items()]
+    frame = pd.DataFrame(rows, columns=["policy", "panel", "phase", "seconds"])
+    return frame.groupby(["policy", "panel", "phase"], sort=False)["seconds"].mean().reset_index()
+
+
+def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
+    """Stacked bars by phase, a bar a policy; ``frame`` is that of control_plane_series.start_up."""
+    import altair as alt
+
+    drawn, panels = [], []
+    for panel, part in frame.groupby("panel", sort=False):
+        longest = float(part.groupby("policy")["seconds"].sum().max())
+        factor, unit = time_unit(longest) if longest >= 1 else (0.001, "ms")
+        panels.append(f"{panel}, {unit}")
+        drawn.append(part.assign(time=part["seconds"] / factor, panel=panels[-1]))
+    bars = pd.concat(drawn)
+    shown = [phase for phase in PHASE_NAMES if bars.loc[bars["phase"] == phase, "time"].any()]
+    bars["order"] = [list(PHASE_NAMES).index(phase) for phase in bars["phase"]]
+    bars["phase"] = [PHASE_NAMES[phase] for phase in bars["phase"]]
+    shades = alt.Scale(domain=[PHASE_NAMES[phase] for phase in shown], range=[_COLOURS[phase] for phase in shown])
+    present = ordered(list(frame["policy"]), comparison.policies)
+    legend = alt.Legend(orient="top", title=None, columns=5, symbolType="square")
+    spec = (
+        alt.Chart(csv_data(bars.drop(columns="seconds")))
+        .mark_bar()
+        .encode(
+            x=alt.X("time:Q", title=None, axis=alt.Axis(tickCount=5)),
+            y=alt.Y("policy:N", title=None, sort=present),
+            color=alt.Color("phase:N", scale=shades, legend=legend),
+            order="order:Q",
+            tooltip=[alt.Tooltip("policy:N"), alt.Tooltip("phase:N"), alt.Tooltip("time:Q", format=".3~g")],
+        )
+        .properties(width=270, height=max(40, 24 * len(present)))
+        .facet(column=alt.Column("panel:N", title=None, sort=panels))
+        .resolve_scale(x="independent")
+    )
+    caption = "Mean time from a pod's creation until it runs, by what it waits for."
+    return Figure("startup", "What pods wait for until they run", caption, spec.to_dict())
+
+
+def _sentences(comparison: Comparison, workload: str) -> list[str]:
+    """How long pods take to start and with what, a sentence a policy; none where starting takes no time."""
+    baseline = comparison.baseline
+    whole = comparison.mean(baseline, workload, "startup_mean")
+    if math.isnan(whole):
+        return []
+    by_phase = {phase: comparison.mean(baseline, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
+    if whole:
+        after = f"{scale('s', whole).value(whole)} after its creation: {_main_phases(by_phase, whole)}"
+    else:
+        after = "as soon as it is created"
+    told = [f"Under {baseline} a pod runs {after}."]
+    for policy in comparison.policies[1:]:
+        row = comparison.row(policy, workload, "startup_mean")
+        if row is None:
+            continue
+        diff, shown = float(row["diff"]), scale("s", row["diff"], row["lo"], row["hi"])
+        seeds = f"{row['n']} seed{'s' if row['n'] > 1 else ''}"
+        interval = shown.interval(row["lo"], row["hi"]) or "(one seed, so perhaps by chance)"
+        if diff == 0 or row["lo"] * row["hi"] <= 0:
+            seen = f"{shown.difference(diff)} {interval}, {seeds}" if diff else "no difference"
+            told.append(f"Pods of {policy} start neither clearly earlier nor later than those of {baseline} ({seen}).")
+            continue
+        rows = {phase: comparison.row(policy, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
+        parts = {phase: float(one["diff"]) for phase, one in rows.items() if one is not None}
+        word = "later" if diff > 0 else "earlier"
+        size = f"{shown.value(abs(diff))} {word} {interval}"
+        told.append(f"Pods of {policy} start {size}: {_main_phases(parts, diff)}.")
+    return told
+
+
+def _main_phases(seconds: dict[str, float], whole: float) -> str:
+    """The phases that make up most of a time, or of a difference: "9 s of it is pulling images"."""
+    shares = {phase: value / whole for phase, value in seconds.items() if value / whole >= _NOTABLE}
+    most = sorted(shares, key=lambda phase: -shares[phase])
+    named = [f"{scale('s', seconds[phase]).value(abs(seconds[phase]))} of it is {PHASE_NAMES[phase]}" for phase in most]
+    return listed([named[0], *(text.replace(" of it is", "") for text in named[1:])]) if named else "a little of each"

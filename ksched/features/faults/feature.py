@@ -13,7 +13,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.documents import KeyPath
 from ksched.errors import InputError, nearest
 from ksched.features.faults.injector import FaultRecord, Faults
-from ksched.features.faults.options import FaultsOptions, Rate, What
+from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate
 from ksched.features.faults.targets import OfMember, OfNodes
 from ksched.objects import Node, allocatable_amounts
 from ksched.objects.wellknown import ZONE_LABEL
@@ -132,7 +132,7 @@ def _check_targets(setup: Setup, nodes: Sequence[Node]) -> None:
                 raise InputError(f"no node has the label {label}", where=setup.where((*path[:-1], "together")))
 
 
-def _entries(faults: FaultsOptions) -> Iterator[tuple[KeyPath, What]]:
+def _entries(faults: FaultsOptions) -> Iterator[tuple[KeyPath, FaultSpec]]:
     for key, entries in (("schedule", faults.schedule), ("rates", faults.rates)):
         for number, entry in enumerate(entries):
             yield ("faults", key, number, entry.kind), entry

@@ -12,7 +12,7 @@ from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.priorities import FAIL
 from ksched.common.randomness import keyed_generator
-from ksched.features.faults.options import FaultsOptions, Rate, Scheduled, What
+from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate, Scheduled
 from ksched.features.faults.targets import OfNodes, all_nodes
 from ksched.objects import Node
 
@@ -129,7 +129,7 @@ class Faults:
             del self.missed[number]
             self._begin(entry, parts, entry.lasts, entry.fault.target)
 
-    def _begin(self, what: What, parts: list[str], lasts: int | None, target: str) -> None:
+    def _begin(self, what: FaultSpec, parts: list[str], lasts: int | None, target: str) -> None:
         kernel, fault = self._cluster.kernel, what.fault
         record = FaultRecord(kernel.now, None, what.kind, target)
         self.records.append(record)
@@ -143,7 +143,7 @@ class Faults:
             self.over_at = max(self.over_at, kernel.now + lasts)
             kernel.call_later(lasts, self._end, what, parts, record, priority=FAIL)
 
-    def _end(self, what: What, parts: list[str], record: FaultRecord) -> None:
+    def _end(self, what: FaultSpec, parts: list[str], record: FaultRecord) -> None:
         record.end_ns = self._cluster.kernel.now
         for part in parts:
             self._failed[what.kind, part] -= 1

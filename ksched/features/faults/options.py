@@ -25,7 +25,7 @@ from ksched.features.faults.targets import Fault, OfNodes
 from ksched.sim.delays import Delay, Duration
 
 
-class What(Options):
+class FaultSpec(Options):
     """What fails: exactly one of the kinds."""
 
     model_config = ConfigDict(populate_by_name=True)
@@ -42,10 +42,10 @@ class What(Options):
     slow_registry: SlowRegistry | None = None
 
     @model_validator(mode="after")
-    def _is_one(self) -> What:
-        given = [name for name in What.model_fields if getattr(self, name) is not None]
+    def _is_one(self) -> FaultSpec:
+        given = [name for name in FaultSpec.model_fields if getattr(self, name) is not None]
         if len(given) != 1:
-            kinds = ", ".join(What.model_fields)
+            kinds = ", ".join(FaultSpec.model_fields)
             said = f"both {given[0]} and {given[1]}" if given else "nothing"
             raise ValueError(f"a fault is one of {kinds}; this says {said}")
         return self
@@ -53,7 +53,7 @@ class What(Options):
     @property
     def kind(self) -> str:
         """The key of the kind."""
-        return next(name for name in What.model_fields if getattr(self, name) is not None)
+        return next(name for name in FaultSpec.model_fields if getattr(self, name) is not None)
 
     @property
     def fault(self) -> Fault:
@@ -62,7 +62,7 @@ class What(Options):
         return fault
 
 
-class Scheduled(What):
+class Scheduled(FaultSpec):
     """A fault at a given time."""
 
     at: Duration = Field(description="when it begins, from the start of the run")
@@ -83,7 +83,7 @@ def _with_days(value: object) -> object:
     return value if days is None else f"{float(days[1]) * 24}h{days[2]}"
 
 
-class Rate(What):
+class Rate(FaultSpec):
     """Faults that come by chance: the times between them are exponential, and each part fails by itself."""
 
     mtbf: Annotated[Duration, BeforeValidator(_with_days)] = Field(

@@ -1,13 +1,19 @@
-"""Metrics over the table ``faults``, which runs with faults have."""
+"""Report injected faults and control-plane downtime."""
 
 from __future__ import annotations
 
 import math
 from collections import Counter
 
+import pandas as pd
+
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
+from ksched.report.page.section import Section
+from ksched.report.page.tables import metric_table
+from ksched.report.views.series import runs_of
 
 _API_SERVER = "apiserver_restart"
 _ETCD = ("etcd_crash", "etcd_pause", "etcd_partition")
@@ -39,7 +45,6 @@ def control_plane_down(run: RunTables) -> float:
     return seconds
 
 
-# The columns of the tables that runs with faults have.
 FAULTS = Table(
     "faults",
     "One row per fault that came about, in order of time, where the experiment has `faults`.",
@@ -71,3 +76,32 @@ LOSSES = Table(
         Column("gpu_s", "number", "The same times its GPU request.", "GPU-seconds"),
     ),
 )
+
+TABLES = (FAULTS, LOSSES)
+METRICS = (control_plane_down,)
+
+MOST_FAULTS = 100
+"""Faults marked in a chart; of more those that last longest."""
+
+
+def time_marks(comparison: Comparison, workload: str) -> list[tuple[float, float, str]]:
+    """Columns begin_s, end_s, fault: what failed in the runs of a workload, in order. An end may be infinite.
+    Policies meet the same faults; where seeds do not, each fault says in how many of them it occurs."""
+    runs = next(iter(runs_of(comparison, workload).values()), [])
+    tables = [table for run in runs if (table := RunTables(run).optional("faults")) is not None]
+    seeds = Counter(
+        (begin / 1e6, math.inf if pd.isna(end) else end / 1e6, f"{kind} {target}")
+        for table in tables
+        for begin, end, kind, target in table[["t_begin_us", "t_end_us", "kind", "target"]].itertuples(index=False)
+    )
+    longest = sorted(seeds, key=lambda fault: (fault[0] - fault[1], fault))[:MOST_FAULTS]
+    rows = []
+    for begin, end, text in sorted(longest):
+        count = seeds[begin, end, text]
+        rows.append((begin, end, text if count == len(runs) else f"{text} ({count} of {len(runs)} seeds)"))
+    return rows
+
+
+def section(comparison: Comparison, workload: str) -> Section:
+    """Compare the downtime of the control plane."""
+    return Section("Downtime", tables=metric_table(comparison, workload, ("control_plane_down",)))

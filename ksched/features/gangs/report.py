@@ -1,12 +1,22 @@
-"""Metrics over workloads whose pods start together: the table ``groups``."""
+"""Report how long gangs wait and which nodes they hold meanwhile."""
 
 from __future__ import annotations
 
 import math
 
-from ksched.report.data.columns import TIME, Column, Table, time_column
+import pandas as pd
+
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.charts.curves import time_unit
+from ksched.report.charts.figure import NEUTRAL, Figure, csv_data
+from ksched.report.data.columns import POLICY, TIME, WORKLOAD, Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
+from ksched.report.page.headlines import ordered
+from ksched.report.page.numbers import listed, scale
+from ksched.report.page.section import Section
+from ksched.report.page.tables import metric_table
+from ksched.report.views.series import runs_of
 
 
 @metric("group_wait_mean", title="Waiting of groups, mean", unit="s", better="lower")
@@ -63,7 +73,7 @@ def _per_pod(run: RunTables, column: str) -> float:
     return math.nan if groups is None or not len(groups) else float(groups[column].sum() / groups["pods"].sum())
 
 
-OF_GROUPS = (
+METRICS = (
     group_wait_mean,
     group_start_spread,
     group_idle,
@@ -73,7 +83,6 @@ OF_GROUPS = (
 )
 
 
-# The columns of ``groups``, which runs by the trace's times have where workloads are gangs.
 GROUPS = Table(
     "groups",
     "One row for each workload whose pods start together (`gang_min`), in runs by the trace's own times. Pods that "
@@ -98,3 +107,105 @@ GROUPS = Table(
         ),
     ),
 )
+
+TABLES = (GROUPS,)
+REPORT_TABLES = (
+    Table(
+        "group_timelines",
+        "One row per phase of a group, for the groups that wait longest, in the first seed; in reports on "
+        "workloads whose pods start together.",
+        (
+            WORKLOAD,
+            POLICY,
+            Column("group", "text", "Its `workload` in `groups`."),
+            Column("phase", "text", "What happens meanwhile."),
+            Column("begin_s", "number", "When it begins.", "s of virtual time"),
+            Column("end_s", "number", "When it ends.", "s of virtual time"),
+        ),
+    ),
+)
+
+PHASES = ("no pod has a node", "some have, and wait for the others", "enough have, and start")
+_COLOURS = (NEUTRAL, "#d9480f", "#2aa5b8")
+
+
+MOST_GROUPS = 15
+"""Groups in the timeline: those that wait longest under some policy."""
+
+
+def section(comparison: Comparison, workload: str) -> Section | None:
+    """None where no workload is a gang."""
+    phases = timelines(comparison, workload)
+    if not len(phases):
+        return None
+    return Section(
+        "Groups that start together",
+        sentences=_sentences(comparison, workload),
+        tables=metric_table(comparison, workload, [one.name for one in METRICS]),
+        figures=[_timeline_figure(comparison, phases)],
+        data={"group_timelines": phases},
+    )
+
+
+def timelines(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Columns policy, group, phase (of PHASES), begin_s, end_s: the groups that wait longest, in one seed's runs."""
+    tables = {}
+    for policy, runs in runs_of(comparison, workload).items():
+        groups = RunTables(runs[0]).optional("groups")
+        if groups is not None and len(groups):
+            times = groups.set_index("workload").filter(regex="^t_").astype(float) / 1e6
+            tables[policy] = times.assign(end=runs[0].t_end_us / 1e6)
+    if not tables:
+        return pd.DataFrame()
+    waits = pd.concat([(t["t_complete_us"].fillna(t["end"]) - t["t_create_us"]) for t in tables.values()])
+    longest = waits.groupby(level=0).max().sort_index().nlargest(MOST_GROUPS).index
+    rows = []
+    for policy, times in tables.items():
+        for group, row in times.loc[times.index.intersection(longest)].sort_values("t_create_us").iterrows():
+            ends = [row[name] for name in ("t_first_node_us", "t_complete_us", "t_start_us")]
+            begin = row["t_create_us"]
+            for phase, found in zip(PHASES, ends, strict=True):
+                end = row["end"] if math.isnan(found) else found
+                if end > begin:
+                    rows.append((policy, str(group), phase, begin, end))
+                begin = max(begin, end)
+    return pd.DataFrame(rows, columns=["policy", "group", "phase", "begin_s", "end_s"])
+
+
+def _sentences(comparison: Comparison, workload: str) -> list[str]:
+    """How long pods hold nodes for nothing, where they do."""
+    idle = {policy: comparison.mean(policy, workload, "group_idle") for policy in comparison.policies}
+    told = [f"{scale('s', value).value(value)} under {policy}" for policy, value in idle.items() if value > 0]
+    if not told:
+        return ["No pod holds a node while its group waits for others."]
+    return [f"A pod of a group holds a node without work for {listed(told)}, on average."]
+
+
+def _timeline_figure(comparison: Comparison, phases: pd.DataFrame) -> Figure:
+    """A bar a group, a panel a policy; ``phases`` is that of page.sections.groups.timelines."""
+    import altair as alt
+
+    factor, unit = time_unit(float(phases["end_s"].max()))
+    frame = phases.assign(begin=phases["begin_s"] / factor, end=phases["end_s"] / factor)
+    frame = frame.drop(columns=["begin_s", "end_s"])
+    shown = list(dict.fromkeys(frame["phase"]))
+    names = list(dict.fromkeys(phases.sort_values("begin_s", kind="stable")["group"]))
+    shades = alt.Scale(domain=list(PHASES), range=list(_COLOURS))
+    legend = alt.Legend(orient="top", title=None, columns=3, symbolType="square", values=shown)
+    spec = (
+        alt.Chart(csv_data(frame))
+        .mark_bar(height=7)
+        .encode(
+            x=alt.X("begin:Q", title=f"time, {unit}", axis=alt.Axis(tickCount=5)),
+            x2="end:Q",
+            y=alt.Y("group:N", title=None, sort=names),
+            color=alt.Color("phase:N", scale=shades, legend=legend),
+            tooltip=[alt.Tooltip("group:N"), alt.Tooltip("phase:N"), alt.Tooltip("begin:Q", format=".4~g"),
+                     alt.Tooltip("end:Q", format=".4~g")],
+        )
+        .properties(width=270, height=max(40, 13 * len(names)))
+        .facet(facet=alt.Facet("policy:N", title=None, sort=ordered(list(phases["policy"]), comparison.policies)),
+               columns=2)
+    )  # fmt: skip
+    caption = "The groups that wait longest, in the first seed, from creation until enough of their pods run."
+    return Figure("groups", "Timeline of groups", caption, spec.to_dict())

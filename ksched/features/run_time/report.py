@@ -1,15 +1,16 @@
-"""Metrics over what nodes do to pods and pods to nodes: the tables ``run_times`` and ``usage``."""
+"""Report the slowdown of pods by interference and slower nodes."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
 
-import numpy as np
-
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import REDUCED, metric
+from ksched.report.page.numbers import listed
+from ksched.report.page.section import Section
+from ksched.report.page.tables import metric_table
 
 
 @metric("interference_mean", title="Slowdown by neighbours, mean", unit="times", better="lower")
@@ -32,27 +33,6 @@ def run_time_factor(run: RunTables) -> float:
     return math.nan if rows is None or not rows["work_s"].sum() else float(rows["run_s"].sum() / rows["work_s"].sum())
 
 
-@metric("used", title="Really used", unit="%", better="none")
-def used(run: RunTables) -> Mapping[str, float]:
-    """CPU and memory that pods used, mean over time, of the cluster's capacity. Defined for runs with `usage`."""
-    found = {part: _over_time(run, f"used_{part}") for part in ("cpu", "memory")}
-    return {part: value for part, value in found.items() if not math.isnan(value)}
-
-
-@metric("overloaded_time", title="Time that nodes are overloaded", unit="%", better="lower")
-def overloaded_time(run: RunTables) -> float:
-    """Share of the nodes' time in which their pods wanted more CPU than they have. Defined for runs with `usage`."""
-    return _over_time(run, "overloaded")
-
-
-def _over_time(run: RunTables, column: str) -> float:
-    """The mean of a column whose rows are about the time since the row before, in percent."""
-    rows = run.optional("usage")
-    if rows is None or len(rows) < 2 or rows["t_us"].iloc[-1] == rows["t_us"].iloc[0]:
-        return math.nan
-    return 100 * float(np.average(rows[column].iloc[1:], weights=np.diff(rows["t_us"])))
-
-
 def _slowdown(run: RunTables, statistic: str) -> float:
     rows = run.optional("run_times")
     if rows is None:
@@ -61,10 +41,9 @@ def _slowdown(run: RunTables, statistic: str) -> float:
     return REDUCED[statistic][1]((ran["run_s"] / ran["alone_s"]).to_numpy()) if len(ran) else math.nan
 
 
-OF_EFFECTS = (interference_mean, interference_p99, run_time_factor, used, overloaded_time)
+METRICS = (interference_mean, interference_p99, run_time_factor)
 
 
-# The columns of ``run_times`` and ``usage``, which runs with the keys ``run_time`` and ``usage`` have.
 RUN_TIMES = Table(
     "run_times",
     "One row for each time that a pod ran on a node until it stopped, where the experiment has `run_time`.",
@@ -85,20 +64,16 @@ RUN_TIMES = Table(
     ),
 )
 
-USAGE = Table(
-    "usage",
-    "What pods really used, one row a sample, where the experiment has `usage`; beside it `samples` says what they "
-    "requested.",
-    (
-        time_column("t_us", "When the sample was taken."),
-        Column("used_cpu", "number", "CPU used since the sample before.", "share of the cluster's capacity"),
-        Column("used_memory", "number", "Memory used now.", "share of the cluster's capacity"),
-        Column(
-            "overloaded",
-            "number",
-            "Time since the sample before in which pods wanted more CPU than their node has.",
-            "share of the nodes' time",
-        ),
-        Column("overloaded_nodes", "integer", "Nodes on which pods now want more CPU than there is.", "nodes"),
-    ),
-)
+
+TABLES = (RUN_TIMES,)
+
+
+def section(comparison: Comparison, workload: str) -> Section:
+    """Compare the slowdown of pods."""
+    means = {policy: comparison.mean(policy, workload, "interference_mean") for policy in comparison.policies}
+    clauses = [f"{mean:.2f} times as long under {policy}" for policy, mean in means.items() if not math.isnan(mean)]
+    return Section(
+        "Slowdown",
+        sentences=[f"Neighbours make pods take {listed(clauses)}."] if clauses else [],
+        tables=metric_table(comparison, workload, [one.name for one in METRICS]),
+    )

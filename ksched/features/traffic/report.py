@@ -1,4 +1,4 @@
-"""Metrics over the table ``traffic``: what a placement costs those who call each other."""
+"""Report the loss, latency and volume of requests between workloads."""
 
 from __future__ import annotations
 
@@ -7,9 +7,14 @@ import math
 import numpy as np
 import pandas as pd
 
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.charts.curves import time_figures
 from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
+from ksched.report.page.section import Section
+from ksched.report.page.tables import metric_table
+from ksched.report.views.series import Floats, over_time, ratio
 
 GIB = 1 << 30
 
@@ -63,16 +68,9 @@ def _answered(run: RunTables) -> pd.DataFrame | None:
     return answered if len(answered) else None
 
 
-OF_TRAFFIC = (
-    lost_requests,
-    request_latency_mean,
-    request_latency_p99,
-    traffic_between_nodes,
-    traffic_between_zones,
-)
+METRICS = (lost_requests, request_latency_mean, request_latency_p99, traffic_between_nodes, traffic_between_zones)
 
 
-# The columns of ``traffic``, which runs with calls between workloads have.
 TRAFFIC = Table(
     "traffic",
     "One row per interval, caller, called workload and way in which requests ended, where the experiment has "
@@ -93,3 +91,41 @@ TRAFFIC = Table(
         Column("bytes", "number", "Sent and received by them.", "bytes"),
     ),
 )
+
+TABLES = (TRAFFIC,)
+
+CALLS = ("lost requests, %", "latency of the others, ms", "traffic between zones, MiB/s")
+"""Panels of the chart of traffic."""
+
+
+def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Bin the requests over time."""
+    return over_time(comparison, workload, TRAFFIC.name, CALLS, _calls)
+
+
+def _calls(calls: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
+    times = calls["t_us"].to_numpy(dtype="float64") / 1e6
+    requests = calls["requests"].to_numpy(dtype="float64")
+    lost = calls["reached"].isna().to_numpy()
+
+    def within(amounts: Floats) -> Floats:
+        total: Floats = np.histogram(times, edges, weights=amounts)[0]
+        return total
+
+    latency = within(requests * ~lost * calls["latency_us"].to_numpy(dtype="float64"))
+    far = within(calls["bytes"].to_numpy(dtype="float64") * (calls["reached"] == "far").to_numpy(dtype=bool))
+    return (
+        100 * ratio(within(requests * lost), within(requests)),
+        ratio(latency, within(requests * ~lost)) / 1e3,
+        far / np.diff(edges) / 2**20,
+    )
+
+
+def section(comparison: Comparison, workload: str) -> Section:
+    """Compare lost requests, latency and cross-zone traffic."""
+    frame = time_series(comparison, workload)
+    return Section(
+        "Traffic",
+        tables=metric_table(comparison, workload, ("lost_requests", "request_latency_p99", "traffic_between_zones")),
+        figures=time_figures(comparison, workload, frame, "traffic", "Requests between workloads"),
+    )

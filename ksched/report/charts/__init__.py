@@ -8,12 +8,13 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import bars, curves, forest, heat_maps
+from ksched.report.charts.fault_marks import collect_marks
 from ksched.report.charts.figure import Figure, pdf, theme
 from ksched.report.charts.published import published_curves
 from ksched.report.charts.rank_plot import rank_plot
 from ksched.report.charts.seeds import by_seed
 from ksched.report.charts.sweep import sweeps
-from ksched.report.views import control_plane_series, series
+from ksched.report.views import series
 
 __all__ = ["Figure", "all_figures", "overview_figures", "pdf", "published_curves", "theme", "workload_figures"]
 
@@ -45,7 +46,7 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
         figures += forest.over_metrics(comparison, workload)
     timed = any(r.pending_time_meaningful for runs in series.runs_of(comparison, workload).values() for r in runs)
     lines = series.progress(comparison, workload) if progress is None else progress
-    faults = control_plane_series.faults(comparison, workload)
+    faults = collect_marks(comparison, workload)
     for measure in series.MEASURES:
         if len(lines) and lines[measure].max() > 0:
             figures.append(curves.progress(comparison, lines, measure, timed, faults))

@@ -8,7 +8,7 @@ from typing import Any
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.fault_marks import with_faults
+from ksched.report.charts.fault_marks import collect_marks, with_faults
 from ksched.report.charts.figure import Figure, colour, csv_data
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import capitalised
@@ -136,3 +136,36 @@ def load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> list[Fig
         "over workloads (each a mean over seeds), band: lowest to highest workload."
     )
     return [Figure("load", "Advantage by load", caption, spec.to_dict())]
+
+
+def time_figures(
+    comparison: Comparison, workload: str, frame: pd.DataFrame, name: str, title: str, note: str = ""
+) -> list[Figure]:
+    """Draw a frame from ``series.over_time`` as one figure, or as none if it is empty."""
+    if not len(frame):
+        return []
+    import altair as alt
+
+    factor, unit = time_unit(float(frame["x"].max()))
+    frame = frame.assign(x=frame["x"] / factor)
+    shade = colour(comparison, list(dict.fromkeys(frame["policy"])))
+    x = alt.X("x:Q", title=f"time, {unit}", axis=alt.Axis(grid=False, tickCount=6, labelFlush=False))
+    base = alt.Chart()
+    tooltip = [
+        alt.Tooltip("policy:N"),
+        alt.Tooltip("x:Q", title=f"time, {unit}", format=".4~g"),
+        alt.Tooltip("value:Q", title="mean", format=".3~g"),
+    ]
+    layers: list[Any] = [
+        base.mark_area(opacity=0.16).encode(x=x, y=alt.Y("lo:Q", title=None), y2="hi:Q", color=shade),
+        base.mark_line(strokeWidth=1.8).encode(x=x, y=alt.Y("value:Q", title=None), color=shade),
+        base.mark_circle(opacity=0, size=90).encode(x=x, y=alt.Y("value:Q"), color=shade, tooltip=tooltip),
+    ]
+    spec = (
+        alt.layer(*layers, data=csv_data(frame))
+        .properties(width=290, height=170)
+        .facet(column=alt.Column("panel:N", title=None, sort=list(dict.fromkeys(frame["panel"]))))
+        .resolve_scale(y="independent")
+    )
+    marked = with_faults(spec.to_dict(), collect_marks(comparison, workload), float(frame["x"].max()), factor)
+    return [Figure(name, title, f"Line: mean over seeds, band: lowest to highest seed. {note}".strip(), marked)]

@@ -6,6 +6,9 @@ from typing import Any
 
 import pandas as pd
 
+from ksched import features
+from ksched.report.analysis.comparison import Comparison
+
 _COLOUR = "#d64545"
 """Readable on a light page and a dark one."""
 MOST_LABELS = 6
@@ -14,8 +17,15 @@ _APART = 0.045
 """Of the width of the axis: how far labels, which stand upright, have to be from each other."""
 
 
+def collect_marks(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Collect the intervals that features mark on time axes, in order: columns begin_s, end_s, fault."""
+    modules = [module for module in features.modules("report") if hasattr(module, "time_marks")]
+    rows = sorted(row for module in modules for row in module.time_marks(comparison, workload))
+    return pd.DataFrame(rows, columns=["begin_s", "end_s", "fault"])
+
+
 def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor: float) -> dict[str, Any]:
-    """The spec of a chart over time with the faults (of control_plane_series.faults) above its marks.
+    """The spec of a chart over time with the faults (of collect_marks) above its marks.
 
     Its x axis ends at ``last``, in a unit of ``factor`` seconds. A heat map keeps its colours: there a fault is an
     outline.

@@ -33,3 +33,7 @@ class Table(NamedTuple):
 def time_column(name: str, meaning: str) -> Column:
     """A column of times."""
     return Column(name, "integer", meaning, TIME)
+
+
+WORKLOAD = Column("workload", "text", "All other axes but the seed, joined.")
+POLICY = Column("policy", "text", "The compared values of the run, joined.")

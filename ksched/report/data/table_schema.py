@@ -6,14 +6,10 @@ runs and reports write. It is here because nothing in this package is part of a 
 
 from __future__ import annotations
 
-from ksched.features.autoscaling.report import NODE_COSTS
-from ksched.features.control_plane.report import CONTROL_PLANE, STARTUP
-from ksched.features.faults.report import FAULTS, LOSSES
-from ksched.features.gangs.report import GROUPS
-from ksched.features.run_time.report import RUN_TIMES, USAGE
-from ksched.features.traffic.report import TRAFFIC
-from ksched.report.data.columns import Column, Table, time_column
+from ksched import features
+from ksched.report.data.columns import POLICY, WORKLOAD, Column, Table, time_column
 from ksched.report.data.job_tables import ATTEMPT_COLUMNS, JOBS, REPLICAS, SUBMITTERS
+from ksched.report.metrics.fragmentation import FRAGMENTATION
 from ksched.result_directory.layout import RUN_COLUMNS
 
 PODS = Table(
@@ -137,29 +133,6 @@ EVENTS = Table(
 )
 
 
-def _idle(bucket: str, meaning: str) -> Column:
-    return Column(bucket, "number", meaning, "idle thousandths of a device")
-
-
-FRAGMENTATION = Table(
-    "fragmentation",
-    "One row an arrival (in other modes: a sample), where the experiment asks for `probes: [fragmentation]`. The idle "
-    "GPU of the cluster by what the workload's usual pods find it to be, weighted by how usual they are.",
-    (
-        Column("seq", "integer", "Number of the row, from 0."),
-        Column("arrived_pods", "integer", _ARRIVED, "pods"),
-        Column("arrived_gpu_milli", "integer", "Their GPU requests, failed ones included.", "thousandths of a device"),
-        Column("used", "number", "GPU allocated.", "thousandths of a device"),
-        _idle("q1_lack_both", "Neither enough GPU nor enough cpu for the usual pod."),
-        _idle("q2_lack_gpu", "Enough cpu, but devices too full for it."),
-        _idle("q4_lack_cpu", "Enough GPU, but not enough cpu."),
-        _idle("xl_satisfied", "Beside a pod without GPUs that fits."),
-        _idle("xr_lack_cpu", "Beside a pod without GPUs that does not fit."),
-        _idle("no_access", "Of a model the usual pod may not use."),
-        _idle("q3_satisfied", "Usable: no fragment."),
-    ),
-)
-
 RECORDED: dict[str, Table] = {
     table.name: table
     for table in (
@@ -171,16 +144,8 @@ RECORDED: dict[str, Table] = {
         JOBS,
         REPLICAS,
         FRAGMENTATION,
-        STARTUP,
-        CONTROL_PLANE,
-        FAULTS,
-        LOSSES,
-        NODE_COSTS,
-        TRAFFIC,
         SUBMITTERS,
-        RUN_TIMES,
-        USAGE,
-        GROUPS,
+        *(table for module in features.modules("report") for table in module.TABLES),
     )
 }
 """The tables of one run. From ``fragmentation`` on a run has them only if it uses what they tell of."""
@@ -233,8 +198,6 @@ TIMING = Table(
     ),
 )
 
-_POLICY = Column("policy", "text", "The compared values of the run, joined.")
-_WORKLOAD = Column("workload", "text", "All other axes but the seed, joined.")
 _SEED = Column("seed", "text", "The seed of the pair.")
 _METRIC = Column("metric", "text", "The metric's name.")
 _PART = Column("part", "text", "Resource or reason; empty for a metric without parts.")
@@ -246,8 +209,8 @@ REPORT: dict[str, Table] = {
             "comparison",
             "One row per policy, workload, metric and part: the policy against the baseline.",
             (
-                _POLICY,
-                _WORKLOAD,
+                POLICY,
+                WORKLOAD,
                 _METRIC,
                 _PART,
                 Column("title", "text", "The metric's title."),
@@ -283,8 +246,8 @@ REPORT: dict[str, Table] = {
             "summary",
             "One row per policy, workload, metric and part: each policy by itself, the baseline too.",
             (
-                _POLICY,
-                _WORKLOAD,
+                POLICY,
+                WORKLOAD,
                 _METRIC,
                 _PART,
                 Column("n", "integer", "Runs in which the metric is defined.", "runs"),
@@ -298,8 +261,8 @@ REPORT: dict[str, Table] = {
             "pairs",
             "One row per pair of runs, metric and part.",
             (
-                _POLICY,
-                _WORKLOAD,
+                POLICY,
+                WORKLOAD,
                 _SEED,
                 _METRIC,
                 _PART,
@@ -312,8 +275,8 @@ REPORT: dict[str, Table] = {
             "per_run",
             "One row per run, metric and part.",
             (
-                _POLICY,
-                _WORKLOAD,
+                POLICY,
+                WORKLOAD,
                 _SEED,
                 Column("run_id", "text", "The run's id."),
                 _METRIC,
@@ -325,8 +288,8 @@ REPORT: dict[str, Table] = {
             "overlap",
             "One row per pair of runs: how differently they placed the replicas they share, by last attempt.",
             (
-                _POLICY,
-                _WORKLOAD,
+                POLICY,
+                WORKLOAD,
                 _SEED,
                 Column("common", "integer", "Pods scheduled in both runs.", "pods"),
                 Column("moved", "integer", "Those that are on another node than under the baseline.", "pods"),
@@ -339,25 +302,13 @@ REPORT: dict[str, Table] = {
                 ),
             ),
         ),
-        Table(
-            "group_timelines",
-            "One row per phase of a group, for the groups that wait longest, in the first seed; in reports on "
-            "workloads whose pods start together.",
-            (
-                _WORKLOAD,
-                _POLICY,
-                Column("group", "text", "Its `workload` in `groups`."),
-                Column("phase", "text", "What happens meanwhile."),
-                Column("begin_s", "number", "When it begins.", "s of virtual time"),
-                Column("end_s", "number", "When it ends.", "s of virtual time"),
-            ),
-        ),
+        *(table for module in features.modules("report") for table in getattr(module, "REPORT_TABLES", ())),
         Table(
             "censoring",
             "One row a run: what it did not get to see.",
             (
-                _POLICY,
-                _WORKLOAD,
+                POLICY,
+                WORKLOAD,
                 _SEED,
                 Column("created", "integer", "Replicas: a pod and its replacements count once.", "pods"),
                 Column("never_scheduled", "integer", "Pods that never got a node.", "pods"),
@@ -384,8 +335,8 @@ REPORT: dict[str, Table] = {
             "shares",
             "One row per policy, span of time and owner (tenant, queue or user), of the first seed.",
             (
-                _WORKLOAD,
-                _POLICY,
+                WORKLOAD,
+                POLICY,
                 _SEED,
                 Column("time_s", "number", "Middle of the span.", "s of virtual time"),
                 Column("owner", "text", "Whose pods; `all others` where there are many owners."),
@@ -396,9 +347,9 @@ REPORT: dict[str, Table] = {
             "divergence",
             "One row per policy and workload: its first decision that differs from the baseline's.",
             (
-                _POLICY,
+                POLICY,
                 Column("baseline", "text", "The baseline."),
-                _WORKLOAD,
+                WORKLOAD,
                 _SEED,
                 Column("decision", "integer", "Its `seq`; null: they never part."),
                 Column("time_s", "number", "When.", "s of virtual time"),
@@ -412,8 +363,8 @@ REPORT: dict[str, Table] = {
             "divergence_scores",
             "At that decision, one row per node, judge and plugin.",
             (
-                _POLICY,
-                _WORKLOAD,
+                POLICY,
+                WORKLOAD,
                 Column("node", "text", "The node judged."),
                 Column("judge", "text", "Who says so: the policy or the baseline."),
                 Column("plugin", "text", "The plugin; null where the node was rejected."),

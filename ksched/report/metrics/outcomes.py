@@ -11,12 +11,6 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.features.autoscaling.report import COSTS
-from ksched.features.control_plane.report import STARTUP_METRICS, api_requests, etcd_write_mean
-from ksched.features.faults.report import control_plane_down
-from ksched.features.gangs.report import OF_GROUPS
-from ksched.features.run_time.report import OF_EFFECTS
-from ksched.features.traffic.report import OF_TRAFFIC
 from ksched.report.data.occupancy import state_series
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
 from ksched.report.metrics.energy import ENERGY
@@ -263,14 +257,6 @@ BUILT_IN: tuple[Metric, ...] = (
     *FAIRNESS,
     lost_pods,
     wasted_work,
-    control_plane_down,
-    *COSTS,
     *ENERGY,
-    *OF_TRAFFIC,
-    *OF_EFFECTS,
-    *OF_GROUPS,
-    *STARTUP_METRICS,
-    api_requests,
-    etcd_write_mean,
 )
 """In the order of tables."""

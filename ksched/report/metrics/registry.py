@@ -1,6 +1,6 @@
 """What a metric is, and which there are.
 
-A metric is a function of the tables of one run (:class:`~ksched.report.data.results.RunTables`). It returns one number, or
+A metric is a function of the tables of one run (:class:`~ksched.report.RunTables`). It returns one number, or
 a mapping from a part (a resource, a reason) to a number. NaN means "not defined for this run" and is never compared::
 
     @metric("gpu_waste", title="GPU waste", unit="%", better="lower")
@@ -31,6 +31,7 @@ from typing import Any, Literal, TypeVar
 
 import numpy as np
 
+from ksched import features
 from ksched.errors import InputError, PluginError, nearest
 from ksched.report.data.results import RunTables
 
@@ -122,6 +123,9 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     from ksched.report.metrics.outcomes import BUILT_IN
 
     found = {built_in.name: built_in for built_in in BUILT_IN}
+    for module in features.modules("report"):
+        for one in module.METRICS:
+            _add(found, one, module.__name__)
     installed = sorted(importlib.metadata.entry_points(group=ENTRY_POINT_GROUP), key=lambda e: (e.name, e.value))
     for entry in installed:
         where = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"

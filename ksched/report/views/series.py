@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import numpy as np
 import numpy.typing as npt
@@ -169,3 +169,38 @@ def unscheduled_table(comparison: Comparison, workload: str) -> pd.DataFrame:
     means = totals.reindex(columns=policies, fill_value=0.0).div(runs[policies], axis=1)
     means = means[means.sum(axis=1) > 0].sort_index()
     return means.loc[means.sum(axis=1).sort_values(ascending=False, kind="stable").index]
+
+
+def over_time(
+    comparison: Comparison,
+    workload: str,
+    table: str,
+    panels: Sequence[str],
+    curves: Callable[[pd.DataFrame, Floats], tuple[Floats, ...]],
+) -> pd.DataFrame:
+    """Columns policy, panel, x (seconds), value, lo, hi: mean, lowest and highest over seeds; empty without the table.
+
+    ``curves`` makes of a run's table and the edges of bins of time the values of each panel, NaN where there are none.
+    """
+    runs = {
+        policy: [run for run in some if run.pending_time_meaningful and run.counts.get(table)]
+        for policy, some in runs_of(comparison, workload).items()
+    }
+    end_us = min((run.t_end_us for some in runs.values() for run in some), default=0)
+    if not end_us:
+        return pd.DataFrame(columns=["policy", "panel", "x", "value", "lo", "hi"])
+    edges = np.linspace(0, end_us / 1e6, points(comparison, len(panels)) + 1)
+    rows = []
+    for policy, some in runs.items():
+        found = [curves(run.table(table), edges) for run in some]
+        for number, panel in enumerate(panels if found else ()):
+            seeds = pd.DataFrame([values[number] for values in found])
+            summary = {"value": seeds.mean(), "lo": seeds.min(), "hi": seeds.max()}
+            rows.append(pd.DataFrame({"policy": policy, "panel": panel, "x": (edges[1:] + edges[:-1]) / 2, **summary}))
+    return pd.concat(rows, ignore_index=True)
+
+
+def ratio(amounts: Floats, counts: Floats) -> Floats:
+    """Amounts over counts; NaN where nothing was counted."""
+    quotient: Floats = np.divide(amounts, counts, out=np.full(len(counts), np.nan), where=counts > 0)
+    return quotient

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pandas as pd
 
-from ksched.features.autoscaling.report import COSTS
+from ksched.features.autoscaling.report import METRICS
 from ksched.report import Run, RunTables, all_metrics
 
 from .fabricated import small_run
@@ -20,7 +20,7 @@ def values(costs, finished):
     columns = ["node", "group", "price_per_hour", "t_from_us", "t_to_us"]
     tables._optional = {"node_costs": None if costs is None else pd.DataFrame(costs, columns=columns)}
     tables.__dict__["replicas"] = small_run([{"t_finished_us": t} for t in finished], end_us=10).replicas
-    return {metric.name: all_metrics()[metric.name](tables).get("") for metric in COSTS}
+    return {metric.name: all_metrics()[metric.name](tables).get("") for metric in METRICS}
 
 
 def test_nodes_cost_their_price_for_as_long_as_they_are_there():

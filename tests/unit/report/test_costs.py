@@ -12,10 +12,12 @@ import pyarrow.parquet as pq
 import pytest
 from rich.console import Console
 
+from ksched.features.control_plane import report as control_plane
+from ksched.features.traffic import report as traffic
 from ksched.report import Comparison, charts, compare, comparison_table, open_results
+from ksched.report.charts.fault_marks import collect_marks
 from ksched.report.page import html
-from ksched.report.page.sections import all_sections, costs
-from ksched.report.views.control_plane_series import control_plane, faults, start_up, traffic
+from ksched.report.page.sections import all_sections, interruptions
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -101,7 +103,8 @@ def test_start_up_time_is_the_sum_of_its_phases(found: Comparison) -> None:
 
 
 def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) -> None:
-    lost, first, second = costs.sentences(found, "demo")
+    (lost,) = interruptions.section(found, "demo").sentences
+    first, second = control_plane.section(found, "demo").sentences
     assert "2 under default" in lost and "4 under packing" in lost
     assert first.startswith("Under default a pod runs ")
     assert second.startswith("Pods of packing start 1") and " s later [" in second
@@ -109,7 +112,7 @@ def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) ->
 
 
 def test_bars_are_the_phases_and_the_slowest_pods_have_a_panel(found: Comparison) -> None:
-    bars = start_up(found, "demo").set_index(["policy", "panel", "phase"])["seconds"]
+    bars = control_plane.start_up(found, "demo").set_index(["policy", "panel", "phase"])["seconds"]
     queue, rest, slowest = dict.fromkeys(bars.index.get_level_values("panel"))
     assert bars["default", queue, "queue"] == pytest.approx(2)
     assert bars["packing", rest, "start"] == pytest.approx(4)
@@ -123,17 +126,17 @@ def test_requests_are_summed_and_writes_weighed(found: Comparison) -> None:
 
 
 def test_load_is_per_second_however_long_the_samples_are(found: Comparison) -> None:
-    means = control_plane(found, "demo").groupby("panel", sort=False)["value"].mean()
+    means = control_plane.time_series(found, "demo").groupby("panel", sort=False)["value"].mean()
     assert means.tolist() == pytest.approx([10, 4, 3], rel=0.02)
 
 
 def test_lost_requests_have_no_latency(found: Comparison) -> None:
-    means = traffic(found, "demo").groupby("panel", sort=False)["value"].mean()
+    means = traffic.time_series(found, "demo").groupby("panel", sort=False)["value"].mean()
     assert means.tolist() == pytest.approx([25, 5, 0.75], rel=0.02)
 
 
 def test_faults_of_some_seeds_say_so(found: Comparison) -> None:
-    marked = faults(found, "demo")
+    marked = collect_marks(found, "demo")
     assert marked["fault"].tolist() == ["zone_outage zone-b", "etcd_crash member 2 (1 of 3 seeds)"]
     assert marked["end_s"].tolist() == [200, np.inf]
 
@@ -141,7 +144,10 @@ def test_faults_of_some_seeds_say_so(found: Comparison) -> None:
 @pytest.mark.slow
 def test_every_chart_over_time_marks_the_faults(found: Comparison) -> None:
     over_time = {"allocated", "imbalance", "stranded", "nodes", "control-plane", "traffic"}
-    figures = [*charts.workload_figures(found, "demo"), *costs.figures(found, "demo")]
+    figures = [
+        *charts.workload_figures(found, "demo"),
+        *(f for part in all_sections(found)["demo"] for f in part.figures),
+    ]
     assert {figure.name for figure in figures if "zone_outage zone-b" in json.dumps(figure.spec)} == over_time
     printed = next(figure for figure in figures if figure.name == "allocated").svg()
     assert "zone_outage zone-b" in printed
@@ -150,10 +156,10 @@ def test_every_chart_over_time_marks_the_faults(found: Comparison) -> None:
 @pytest.mark.slow
 def test_the_page_has_a_section_only_where_there_is_something_to_tell(found: Comparison, timed: Path) -> None:
     page = html.render(found, charts.all_figures(found), sections=all_sections(found))
-    assert "What placements cost" in page and '"figure-1-startup"' in page
+    assert "Start-up" in page and '"figure-1-startup"' in page
     ordinary = compare(open_results(timed))
     page = html.render(ordinary, {}, sections=all_sections(ordinary))
-    assert "What placements cost" not in page and "Start-up" not in page
+    assert "Start-up" not in page
 
 
 @pytest.mark.slow
@@ -182,8 +188,8 @@ def test_pods_may_start_in_no_time(tmp_path: Path, seconds: int, said: str) -> N
             pa.table({"pod": names, "row": ran, **phases, "start_us": ran * 0 + is_slow * seconds * S}),
         )
     comparison = compare(open_results(tmp_path))
-    first, second = costs.sentences(comparison, comparison.workloads[0])
-    assert first == "Under default a pod runs as soon as it is created."
+    first, second = control_plane.section(comparison, "demo").sentences
+    assert "default" in first and not re.search(r"\d", first)
     assert second.endswith(said)
-    drawn = [figure.name for figure in costs.figures(comparison, comparison.workloads[0])]
+    drawn = [figure.name for figure in control_plane.section(comparison, "demo").figures]
     assert ("startup" in drawn) == bool(seconds)

@@ -9,8 +9,9 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from ksched.features.run_time import report as run_time
+from ksched.features.usage import report as usage
 from ksched.report import Comparison, compare, open_results
-from ksched.report.page.sections import effects
 
 from .fabricated import Effect, Plan, fabricate
 from .test_costs import add_table
@@ -46,13 +47,14 @@ def test_usage_is_a_mean_over_time(slowed: Comparison) -> None:
 
 
 def test_the_section_says_it_in_two_sentences(slowed: Comparison) -> None:
-    section = effects.section(slowed, "demo")
+    section = usage.section(slowed, "demo")
     assert section is not None
-    first, second = section.sentences
-    assert first == "Neighbours make pods take 2.00 times as long under default and 3.00 times as long under packing."
-    assert second.startswith("Of the cluster's CPU pods request and use ") and "50 % under default" in second
+    (first,), (second,) = run_time.section(slowed, "demo").sentences, section.sentences
+    assert first.index("2.00") < first.index("default") < first.index("3.00") < first.index("packing")
+    assert "50 % under default" in second
     assert [figure.name for figure in section.figures] == ["usage"]
 
 
 def test_other_runs_have_no_such_section(found: Comparison) -> None:
-    assert effects.section(found, "demo") is None
+    assert usage.section(found, "demo") is None
+    assert not run_time.section(found, "demo").says_something

@@ -8,10 +8,10 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 
+from ksched.features.gangs import report as groups
 from ksched.features.gangs.report import group_wait_mean, groups_never_complete
 from ksched.report import Comparison, compare, open_results
 from ksched.report.data.results import RunTables
-from ksched.report.page.sections import groups
 
 from .fabricated import Effect, Plan, fabricate
 from .test_costs import add_table
@@ -50,7 +50,7 @@ def compared(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
 
 
 def test_metrics_of_groups(compared: Comparison) -> None:
-    found = {name: [compared.mean(policy, "demo", name) for policy in ("parts", "whole")] for name in groups.METRICS}
+    found = {m.name: [compared.mean(policy, "demo", m.name) for policy in ("parts", "whole")] for m in groups.METRICS}
     assert found == {
         "group_wait_mean": [100, 100],
         "group_start_spread": [60, 0],

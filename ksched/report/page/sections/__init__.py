@@ -37,16 +37,17 @@ from __future__ import annotations
 
 from importlib import import_module
 
+from ksched import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.section import Section
 
-SECTIONS = ("classes", "times", "owners", "groups", "costs", "effects", "energy")
+SECTIONS = ("classes", "times", "owners", "interruptions", "energy")
 """Modules of this package, in the order of the page."""
 
 
 def all_sections(comparison: Comparison) -> dict[str, list[Section]]:
     """Workload -> its sections, without those that have nothing to say."""
-    modules = [import_module(f"{__name__}.{name}") for name in SECTIONS]
+    modules = [import_module(f"{__name__}.{name}") for name in SECTIONS] + features.modules("report")
     return {
         workload: [
             made

@@ -1,0 +1,95 @@
+"""Report the resources that pods use and how often nodes are overloaded."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+
+import numpy as np
+import pandas as pd
+
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.charts.curves import time_figures
+from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.registry import metric
+from ksched.report.page.numbers import listed
+from ksched.report.page.section import Section
+from ksched.report.page.tables import metric_table
+from ksched.report.views.series import Floats, bin_means, over_time
+
+
+@metric("used", title="Really used", unit="%", better="none")
+def used(run: RunTables) -> Mapping[str, float]:
+    """CPU and memory that pods used, mean over time, of the cluster's capacity. Defined for runs with `usage`."""
+    found = {part: _time_mean(run, f"used_{part}") for part in ("cpu", "memory")}
+    return {part: value for part, value in found.items() if not math.isnan(value)}
+
+
+@metric("overloaded_time", title="Time that nodes are overloaded", unit="%", better="lower")
+def overloaded_time(run: RunTables) -> float:
+    """Share of the nodes' time in which their pods wanted more CPU than they have. Defined for runs with `usage`."""
+    return _time_mean(run, "overloaded")
+
+
+def _time_mean(run: RunTables, column: str) -> float:
+    """The mean of a column whose rows are about the time since the row before, in percent."""
+    rows = run.optional("usage")
+    if rows is None or len(rows) < 2 or rows["t_us"].iloc[-1] == rows["t_us"].iloc[0]:
+        return math.nan
+    return 100 * float(np.average(rows[column].iloc[1:], weights=np.diff(rows["t_us"])))
+
+
+USAGE = Table(
+    "usage",
+    "What pods really used, one row a sample, where the experiment has `usage`; beside it `samples` says what they "
+    "requested.",
+    (
+        time_column("t_us", "When the sample was taken."),
+        Column("used_cpu", "number", "CPU used since the sample before.", "share of the cluster's capacity"),
+        Column("used_memory", "number", "Memory used now.", "share of the cluster's capacity"),
+        Column(
+            "overloaded",
+            "number",
+            "Time since the sample before in which pods wanted more CPU than their node has.",
+            "share of the nodes' time",
+        ),
+        Column("overloaded_nodes", "integer", "Nodes on which pods now want more CPU than there is.", "nodes"),
+    ),
+)
+
+
+TABLES = (USAGE,)
+METRICS = (used, overloaded_time)
+
+USED = ("CPU used, %", "memory used, %", "time with too little CPU, %")
+"""Panels of the chart of usage."""
+
+
+def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Bin the usage over time."""
+    return over_time(comparison, workload, USAGE.name, USED, _used)
+
+
+def _used(rows: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
+    times = rows["t_us"].to_numpy(dtype="float64") / 1e6
+    columns = ("used_cpu", "used_memory", "overloaded")
+    return tuple(100 * bin_means(times, rows[name].to_numpy(dtype="float64"), edges) for name in columns)
+
+
+def section(comparison: Comparison, workload: str) -> Section | None:
+    """Compare requested and used resources; return None if usage was not recorded."""
+    clauses = [
+        f"{comparison.mean(policy, workload, 'allocation_mean', 'cpu'):.0f} % and {cpu:.0f} % under {policy}"
+        for policy in comparison.policies
+        if not math.isnan(cpu := comparison.mean(policy, workload, "used", "cpu"))
+    ]
+    if not clauses:
+        return None
+    shown = ("used", "allocation_mean.cpu", "allocation_mean.memory", "overloaded_time")
+    return Section(
+        "Resource usage",
+        sentences=[f"Of the cluster's CPU pods request and use {listed(clauses)}."],
+        tables=metric_table(comparison, workload, shown),
+        figures=time_figures(comparison, workload, time_series(comparison, workload), "usage", "What pods really use"),
+    )
