@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 _NODES_LISTED = 10
 _MUCH_YAML = 20_000_000
-"""Bytes that take several seconds."""
+"""Input size in bytes at which parsing takes several seconds."""
 
 
 def explain(
@@ -134,7 +134,7 @@ def _read(path: Path) -> list[KubeObject]:
 
 
 def _message(said: Explanation) -> str | None:
-    """Why the pod is not placed, as its events say it."""
+    """Return the scheduling failure message, as in the pod's events."""
     if said.refused is not None:
         return said.refused
     if said.gated is not None:
@@ -143,7 +143,7 @@ def _message(said: Explanation) -> str | None:
 
 
 def as_json(said: Explanation, wanted: frozenset[str]) -> dict[str, Any]:
-    """An explanation as plain data, with the rejections and scores of the ``wanted`` nodes."""
+    """Return an explanation as plain data, with the rejections and scores of the ``wanted`` nodes."""
     from ksched.inspection.stored_explanation import StoredExplanation
 
     decision = said.decision

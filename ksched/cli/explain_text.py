@@ -33,9 +33,9 @@ _NUMBER_COLUMNS = ("raw", "normalised", "weight", "points")
 
 
 def print_explanation(said: Explanation, wanted: frozenset[str], *, limit: int, seed: int | None) -> None:
-    """Print ``said`` about the ``wanted`` nodes, listing at most ``limit`` nodes at a time.
+    """Print an explanation for the ``wanted`` nodes, with at most ``limit`` nodes per list.
 
-    ``seed`` is named where it decided between equals, if the user gave it.
+    A user-supplied ``seed`` is shown if it broke a tie.
     """
     console = Console(highlight=False, soft_wrap=False)
     if isinstance(said, StoredExplanation):
@@ -110,7 +110,7 @@ def _print_obstacles(console: Console, said: Explanation) -> None:
 
 
 def _another(here: Iterable[Obstacle], there: Iterable[Obstacle]) -> Text:
-    """Whether a node like this one, but empty, would take the pod."""
+    """Describe whether an empty copy of the node would fit the pod."""
     known = {obstacle.plugin for obstacle in here}
     new = "; ".join(obstacle.remedies[0] for obstacle in there if obstacle.plugin not in known)
     if not there:
@@ -166,7 +166,7 @@ def _title(console: Console, text: str) -> None:
 
 
 def _detailed(said: Explanation, shown: pd.DataFrame, *, whole: bool) -> list[str]:
-    """The nodes to spell out: those the user named, or else the chosen one and the next best."""
+    """Return the nodes to spell out: those the user named, or else the chosen one and the next best."""
     names: list[str] = shown["node"].tolist()
     if not whole:
         return names
@@ -212,7 +212,7 @@ def _table() -> Table:
 
 
 def fold(name: str, width: int) -> str:
-    """A CamelCase name on several lines of about ``width``: "NodeResourcesFit" -> "NodeResources", "Fit"."""
+    """Wrap a CamelCase name at about ``width``: "NodeResourcesFit" -> "NodeResources", "Fit"."""
     lines = [""]
     for word in re.findall(r"[A-Z]*[^A-Z]+|[A-Z]+", name):
         if lines[-1] and len(lines[-1]) + len(word) > width:

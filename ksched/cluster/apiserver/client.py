@@ -48,14 +48,14 @@ class Watch:
         self.interrupt()
 
     def interrupt(self) -> None:
-        """The connection is lost, and what is on its way; the watcher has not noticed yet."""
+        """Drop the connection and its in-flight events without notifying the watcher."""
         self._pipe.close()
         if self._close is not None:
             self._close()
             self._close = None
 
     def fail(self, error: ApiError) -> None:
-        """Tell the watcher that the watch has ended."""
+        """Notify the watcher that the watch has ended."""
         if self.open:
             self.open = False
             self._receive([WatchEvent("ERROR", error)])
@@ -72,7 +72,7 @@ class Client:
         self._connect(api.config.request, api.config.response, api.config.watch)
 
     def _connect(self, request: Delay, response: Delay, watch: Delay) -> None:
-        """Have requests, responses and watch events take so long."""
+        """Set the latencies of requests, responses and watch events."""
         api, user, kernel, streams = self.api, self.user, self.api.kernel, self.api.streams
         self._requests = Channel(
             kernel, Sampler(request, streams, f"client/{user}/request"), priority=DELIVERY, inline=True
@@ -232,7 +232,7 @@ class Client:
         on_update: Callable[[K, K], object] | None = None,
         on_delete: Callable[[K], object] | None = None,
     ) -> Informer[K]:
-        """A local copy of the selected objects, kept up to date; see :class:`Informer`. It starts at once."""
+        """Start and return an :class:`Informer` for the selected objects."""
         selection = Selection(cls, namespace, label_selector, field_selector)
         informer: Informer[K] = Informer(self, cls, selection)
         informer.add_handler(on_add, on_update, on_delete)
@@ -240,7 +240,7 @@ class Client:
         return informer
 
     def _reply(self, then: Then | None) -> Then:
-        """The callback for the api-server: it sends the answer to ``then`` with the ``response`` delay."""
+        """Return the callback for the api-server: it sends the answer to ``then`` with the ``response`` delay."""
         return _ignore if then is None else partial(self._answer, then)
 
     def _answer(self, then: Then, result: Any, error: ApiError | None) -> None:
@@ -250,7 +250,7 @@ class Client:
             self._outage.hold(partial(self._answer, then, result, error), partial(self._answer, then, None))
 
     def set_outage(self, outage: Outage | None) -> None:
-        """From now on the api-server cannot be reached, or can be again."""
+        """Start or end an API server outage for this client."""
         before, self._outage = self._outage, outage
         self._verbs = self._reached if outage is None else _Unreached(self, outage)
         if before is not None:
@@ -261,7 +261,7 @@ class Client:
                 outage.hold(partial(watch.fail, Unreachable()), watch.fail)
 
     def set_delay(self, delay: Delay | None) -> None:
-        """From now on each way takes so long, None: as configured. Watches begin anew."""
+        """Override the one-way latency (None restores it) and restart the watches."""
         config = self.api.config
         self._connect(delay or config.request, delay or config.response, delay or config.watch)
         if self._outage is not None:
@@ -272,7 +272,7 @@ class Client:
             self.api.kernel.post(watch.fail, Unreachable())
 
     def list_selected(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
-        """The list an informer starts from: the selected objects, from the watch cache."""
+        """Return the list an informer starts from: the selected objects, from the watch cache."""
         self._verbs.list_cached(cls, selection, self._reply(then))
 
 
@@ -302,32 +302,28 @@ class _Unreached:
 
 
 def _ignore(result: Any, error: ApiError | None) -> None:
-    """For calls made without ``then``."""
+    """Discard the response to a call without ``then``."""
 
 
-# A client that repeats its writes until the api-server decides on them, as a script around kubectl does.
 RETRY = SECOND
 
 
 class PersistentClient:
-    """Writes as :class:`Client` has them; while the api-server or its storage fails, they are tried again every second.
+    """A client that retries writes every second while the API server or its storage fails.
 
-    A write that failed may have been carried out all the same, so one that finds its work done has succeeded.
+    A failed write may have been applied, so a retry that finds it done counts as a success.
     """
 
     def __init__(self, client: Client) -> None:
         self._client = client
 
     def create(self, obj: KubeObject, then: Then | None = None) -> None:
-        """See :meth:`Client.create`."""
         self._insist(partial(self._client.create, obj), then)
 
     def patch(self, cls: type[K], namespace: str | None, name: str, change: Callable[[K], K], **options: Any) -> None:
-        """See :meth:`Client.patch`."""
         self._insist(partial(self._client.patch, cls, namespace, name, change, **options))
 
     def delete(self, cls: type[KubeObject], namespace: str | None, name: str, **options: Any) -> None:
-        """See :meth:`Client.delete`."""
         self._insist(partial(self._client.delete, cls, namespace, name, **options))
 
     def _insist(self, call: Callable[..., object], then: Then | None = None, *, again: bool = False) -> None:

@@ -14,7 +14,7 @@ from ksched.objects.machinery.meta import KubeObject
 
 
 def resource_name(model: type[KubeObject]) -> str:
-    """What errors call the objects of a kind: ``pods``, ``deployments.apps``."""
+    """Return the qualified resource name: ``pods``, ``deployments.apps``."""
     group = model.API_VERSION.rpartition("/")[0]
     return f"{model.PLURAL}.{group}" if group else model.PLURAL
 
@@ -37,12 +37,12 @@ class Resource:
         self.prefix = self._path.encode()
 
     def key(self, namespace: str | None, name: str) -> bytes:
-        """The etcd key of one object."""
+        """Return the etcd key of one object."""
         return (f"{self._path}{namespace}/{name}" if self.namespaced else self._path + name).encode()
 
 
 _DIRECTORIES = {"nodes": "minions", "services": "services/specs", "endpoints": "services/endpoints"}
-"""Where upstream keeps kinds that once had another name."""
+"""Upstream's legacy storage paths."""
 
 
 class Resources(dict[type[KubeObject], Resource]):
@@ -54,26 +54,22 @@ class Resources(dict[type[KubeObject], Resource]):
 
 
 RESOURCES = Resources({kind.model: Resource(kind) for kind in DECLARED.values() if kind.stored})
-"""Those that every api-server serves."""
+"""The resources that every API server serves."""
 
 
-# Objects by name, for the parts of the api-server that decide by them.
 class Lookup:
-    """What there is now, and nothing of what is not served.
-
-    Resources go by their names in errors: ``pods``, ``storageclasses.storage.k8s.io``.
-    """
+    """Synchronous reads of served objects, by :func:`resource_name`."""
 
     def __init__(self, etcd: Etcd) -> None:
         self._etcd = etcd
         self._served: dict[str, tuple[Resource, Cacher]] = {}
 
     def add(self, resource: Resource, cacher: Cacher) -> None:
-        """One more resource is served."""
+        """Register a served resource."""
         self._served[resource.name] = resource, cacher
 
     def find(self, resource_name: str, namespace: str | None, name: str) -> Any | None:
-        """One object. What was made a moment ago may not be in the watch cache yet: then etcd tells."""
+        """Return an object from the watch cache, falling back to etcd for recent writes."""
         if resource_name not in self._served:
             return None
         resource, cacher = self._served[resource_name]
@@ -85,7 +81,7 @@ class Lookup:
         return found
 
     def every(self, resource_name: str, namespace: str | None = None) -> list[Any]:
-        """All objects, or those of one namespace, in order of name."""
+        """List all objects, or those of one namespace, by name."""
         if resource_name not in self._served:
             return []
         objects = self._served[resource_name][1].objects

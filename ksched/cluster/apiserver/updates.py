@@ -1,4 +1,4 @@
-"""What an update makes of an object: what a client may set, and what stays (pkg/registry/rest/update.go)."""
+"""Validation and update strategies (pkg/registry/rest/update.go)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.pod_parts import check_ephemeral_update
 
 
-# Validation of what is to be stored.
 def check(obj: KubeObject, old: KubeObject | None = None) -> None:
     """Validate a new object, or one that is to replace ``old``. Raises ApiError 422."""
     if violated := violations(obj, old):
@@ -39,7 +38,7 @@ def check_preconditions(resource: Resource, wanted: KubeObject, current: KubeObj
 
 
 def other_uid(resource: Resource, current: KubeObject, wanted: str) -> errors.ApiError:
-    """409: the object of this name is not the one that was meant."""
+    """Build the 409 error for a failed UID precondition."""
     key = resource.key(current.metadata.namespace, current.name).decode()
     why = f"Precondition failed: UID in precondition: {wanted}, UID in object meta: {current.metadata.uid}"
     message = f"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: {why}"
@@ -47,7 +46,7 @@ def other_uid(resource: Resource, current: KubeObject, wanted: str) -> errors.Ap
 
 
 def with_status(kind: Kind[Any], current: Any, wanted: Any) -> Any:
-    """The result of an update of the status: ``current`` with the status and the labels of ``wanted``."""
+    """Apply a status update: copy the status and labels of ``wanted`` to ``current``."""
     meta, given = current.metadata, wanted.metadata
     changes = {name: new for name in _WITH_STATUS if (new := getattr(given, name)) != getattr(meta, name)}
     if wanted.status == current.status and not changes:
@@ -66,7 +65,7 @@ def with_status(kind: Kind[Any], current: Any, wanted: Any) -> Any:
 
 
 _WITH_STATUS = ("labels", "annotations", "finalizers", "owner_references", "managed_fields")
-"""What of the metadata an update of the status may change."""
+"""Metadata fields that a status update may change."""
 _ALL_BUT_MANAGERS = _WITH_STATUS[:-1]
 _KEPT_WITH_STATUS = {
     "CustomResourceDefinition": _ALL_BUT_MANAGERS,
@@ -80,7 +79,7 @@ _KEPT_WITH_STATUS = {
     "ValidatingAdmissionPolicy": _ALL_BUT_MANAGERS,
     "VolumeAttachment": _ALL_BUT_MANAGERS,
 }
-"""What of it stays all the same, by kind (the strategies' PrepareForUpdate)."""
+"""Exceptions by kind (the strategies' PrepareForUpdate)."""
 
 
 def _with_spec(wanted: Any, current: Any) -> Any:
@@ -88,7 +87,7 @@ def _with_spec(wanted: Any, current: Any) -> Any:
 
 
 def _no_rule(errors: FieldErrors, new: Any, old: Any) -> None:
-    """A part without rules for changes: only the object that results has to be valid."""
+    """Accept any change; only the resulting object is validated."""
 
 
 APPROVAL = "approval"
@@ -98,11 +97,11 @@ PARTS: dict[str, tuple[Callable[[Any, Any], Any], Callable[[FieldErrors, Any, An
     "finalize": (_with_spec, _no_rule),
     "resize": (pod_parts.resized, pod_parts.check_resized),
 }
-"""Subresources that change a part of the spec: what they make of the new object and the old one, and their rules."""
+"""Subresources that change part of the spec, with their merge and validation functions."""
 
 
 def with_part(kind: Kind[Any], current: Any, wanted: Any, subresource: str) -> Any:
-    """The result of an update of one part of the spec."""
+    """Return the result of an update of one part of the spec."""
     take, add_violated = PARTS[subresource]
     new = default(take(wanted, current))
     if new.spec == current.spec:
@@ -119,7 +118,7 @@ def with_part(kind: Kind[Any], current: Any, wanted: Any, subresource: str) -> A
 
 
 def updated(kind: Kind[Any], current: Any, wanted: Any) -> Any:
-    """The result of an update: system fields and status stay, the generation is raised (rest.BeforeUpdate)."""
+    """Apply an update, keeping system fields and status and raising the generation (rest.BeforeUpdate)."""
     old = current.metadata
     content_changed = _content(wanted) != _content(current)
     if content_changed:
@@ -150,7 +149,7 @@ def _metadata_changed(new: Any, old: Any) -> bool:
 
 
 def _content(obj: KubeObject) -> dict[str, Any]:
-    """What an object says beside its metadata and status: the spec, for most kinds."""
+    """Return the fields other than metadata and status."""
     found = {name: value for name, value in obj.__dict__.items() if name not in _NOT_CONTENT}
     return found | (obj.__pydantic_extra__ or {})
 

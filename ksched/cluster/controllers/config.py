@@ -1,4 +1,4 @@
-"""What can be set about the controllers; upstream's constants by default."""
+"""Controller options, with upstream's defaults."""
 
 from __future__ import annotations
 

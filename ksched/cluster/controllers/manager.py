@@ -40,14 +40,13 @@ from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.machinery.meta import KubeObject
 from ksched.sim.kernel import MILLISECOND, Kernel
 
-# Controllers that exist from the first object of their kind on.
 _POLL = MILLISECOND
 
 
 class OnDemand:
-    """Makes a controller when it gets something to do. Until then no event of a pod has to pass it.
+    """A controller that is created with the first object of its kind, and so handles no pod events before.
 
-    It starts when the informers know the objects of ``kinds``, as upstream's controllers wait for all of theirs.
+    As upstream, it waits for the informers of ``kinds`` to sync.
     """
 
     def __init__(
@@ -119,11 +118,8 @@ class ControllerManager:
             self.endpoint_slice = OnDemand(context, Service, EndpointSliceController, Node, Pod)
 
 
-# The controllers of what surrounds workloads in a whole cluster.
-#
-# Runs do without them, and without the models of their kinds (:mod:`ksched.objects.unsimulated`).
 def start_surroundings(context: Context, usage: UsageSource) -> tuple[object, ...]:
-    """Start them, and give them back."""
+    """Start and return the controllers that only a full control plane needs."""
     return (
         EndpointsController(context),
         EndpointSliceController(context),

@@ -1,4 +1,4 @@
-"""What can be set about kubelets, their container runtimes and images."""
+"""Options of the kubelet and the container runtime."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from ksched.sim.kernel import MILLISECOND, MINUTE, SECOND
 
 
 def _amount(value: Any) -> int:
-    """A whole number from a Kubernetes quantity."""
+    """Parse a Kubernetes quantity as an integer."""
     if isinstance(value, bool) or not isinstance(value, int | str):
         raise ValueError("must be an amount such as 100M or 2Gi")
     return Quantity.parse(value).value()
 
 
 Amount = Annotated[int, BeforeValidator(_amount)]
-"""Bytes as an int; a file may say ``200Mi``."""
+"""A size in bytes; accepts quantities such as ``200Mi``."""
 
 
 def _static_pod(value: Any) -> dict[str, Any]:
-    """A manifest of a Pod, checked."""
+    """Validate a static pod's manifest."""
     if not isinstance(value, dict) or value.get("kind") != "Pod":
         raise ValueError("must be the manifest of a Pod")
     try:
@@ -113,5 +113,5 @@ class RuntimeConfig(Options):
         return _MEASURED | given if isinstance(given, dict) and given.get("latencies") == "measured" else given
 
     def located(self, folder: Path) -> RuntimeConfig:
-        """The same, with the file of a user's own runtime looked up in ``folder``."""
+        """Resolve the path of a custom runtime relative to ``folder``."""
         return self.model_copy(update={"name": str(folder / self.name)}) if ".py:" in self.name else self

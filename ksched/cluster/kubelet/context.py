@@ -1,4 +1,4 @@
-"""A kubelet that hangs: what runtimes, timers and the api-server tell it waits until it goes on."""
+"""The state that the kubelet's components share, and deferral of their callbacks during a stall."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class _Part(Protocol):
 
 
 def deferred_while_stalled(method: Callable[..., None]) -> Callable[..., None]:
-    """For methods that are called from outside of the kubelet."""
+    """Defer calls while the kubelet is stalled. Apply it to callbacks of runtimes, timers and informers."""
 
     def call(self: _Part, *args: Any) -> None:
         held = self.kubelet.held

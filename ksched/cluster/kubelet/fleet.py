@@ -1,4 +1,4 @@
-"""The kubelets of all nodes: one appears with each Node object and goes with it."""
+"""Run one kubelet per Node object, and inject node faults."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
 
 _STATUS_PERIOD = 10 * SECOND
-"""How often a kubelet sees to it that the status of its node is right (nodeStatusUpdateFrequency)."""
+"""Interval between node status updates (nodeStatusUpdateFrequency)."""
 
 
 class Kubelets:
@@ -46,7 +46,7 @@ class Kubelets:
         *,
         addresses: bool = False,
     ) -> None:
-        """``addresses``: whether pods get one."""
+        """Watch the nodes. ``addresses`` enables pod IPs."""
         self.on_machine: list[Callable[[str], object]] = []
         """Called with the name of a node whose machine has failed or is back."""
         self.on_silence: list[Callable[[str, bool], object]] = []
@@ -71,7 +71,7 @@ class Kubelets:
         self._reporter = PersistentClient(told)
         self._heartbeats = Heartbeats(told, clock)
         self._silenced: Counter[str] = Counter()
-        """By node: how many of a failed machine, a kubelet that hangs and a network that is cut keep it silent."""
+        """Number of active faults by node: machine failure, kubelet stall and network partition."""
         if not kubelet.enabled:
             return
         # A machine starts its kubelet, which registers the Node; here the Node comes first and the machine with it.
@@ -90,7 +90,7 @@ class Kubelets:
         return {name: {"cpu": used.cpu, "memory": 1000 * used.memory} for name, used in measured.items()}
 
     def fail(self, node_name: str) -> None:
-        """The machine stops, and all that runs there. It does not say so: the node controller has to find out."""
+        """Crash the machine and its containers. The node controller has to detect the failure."""
         if node_name in self._failed:
             return
         self._failed.add(node_name)
@@ -100,7 +100,7 @@ class Kubelets:
             listener(node_name)
 
     def recover(self, node_name: str) -> None:
-        """The machine is back. Containers of pods that are still its own start again."""
+        """Restart the machine and the pods that are still bound to it."""
         if node_name not in self._failed:
             return  # its node has been deleted
         self._failed.remove(node_name)
@@ -113,7 +113,7 @@ class Kubelets:
             listener(node_name)
 
     def stall(self, node_name: str) -> None:
-        """The kubelet hangs: no heartbeat, no status, nothing starts or is stopped. Containers run on."""
+        """Stall the kubelet: no heartbeats, status updates, starts or stops. Containers keep running."""
         if node_name in self._stalled:
             return
         self._fall_silent(node_name)
@@ -122,7 +122,7 @@ class Kubelets:
             self.by_node[node_name].stall()
 
     def resume(self, node_name: str) -> None:
-        """The kubelet goes on and finds out what has happened meanwhile."""
+        """Resume a stalled kubelet."""
         if node_name not in self._stalled:
             return  # its node has been deleted
         self._stalled.remove(node_name)
@@ -131,17 +131,17 @@ class Kubelets:
             self.by_node[node_name].resume()
 
     def cut_off(self, node_name: str) -> None:
-        """The network between the node and the api-server is cut. Pods run on, and end there as they would."""
+        """Partition the node from the API server. Its pods keep running."""
         self._fall_silent(node_name)
         self._api.outages.cut(_user(node_name))
 
     def reconnect(self, node_name: str) -> None:
-        """The network is whole again: the kubelet finds out which of its pods are gone, and reports on the others."""
+        """Heal the partition, so that the kubelet resynchronizes its pods."""
         self._api.outages.mend(_user(node_name))
         self._speak_again(node_name)
 
     def _fall_silent(self, node_name: str) -> None:
-        """The node is not heard of from now on; until now it was, and was ready."""
+        """Stop the node's heartbeats, after recording that it was ready until now."""
         self._silenced[node_name] += 1
         if self._silenced[node_name] == 1:
             report_ready(self._reporter, self._clock, node_name)
@@ -220,6 +220,6 @@ def _user(node_name: str) -> str:
 
 
 def _addresses() -> Iterator[str]:
-    """Addresses of pods, none of them twice."""
+    """Yield unique pod IPs."""
     for second, third, last in product(range(244, 256), range(256), range(1, 255)):
         yield f"10.{second}.{third}.{last}"

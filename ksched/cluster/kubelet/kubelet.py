@@ -1,8 +1,4 @@
-"""The kubelet: runs the pods bound to its node and reports what becomes of them.
-
-One per Node. It watches its own pods, admits them, has a worker bring each to what its spec wants, and stops pods that
-are deleted. Rules: pkg/kubelet (kubelet.go, pod_workers.go).
-"""
+"""The kubelet: admits, runs and stops the pods of its node (pkg/kubelet/kubelet.go, pod_workers.go)."""
 
 from __future__ import annotations
 
@@ -31,7 +27,7 @@ from ksched.sim.kernel import SECOND, Kernel
 
 
 class Listeners(NamedTuple):
-    """Who wants to know: ``start_up(pod, times)``, and ``event(pod, type, reason, message)`` as Kubernetes' Events."""
+    """Callbacks ``start_up(pod, times)`` and ``event(pod, type, reason, message)``."""
 
     start_up: list[Callable[[Pod, StartUp], object]]
     event: list[Callable[[Pod, str, str, str], object]]
@@ -53,7 +49,7 @@ class Kubelet:
         images_have_sizes: bool = False,
         addresses: Iterator[str] | None = None,
     ) -> None:
-        """``addresses``: where those of new pods come from; without it they have none, which only clients miss."""
+        """Start the kubelet. ``addresses`` supplies pod IPs; without it pods have none."""
         self.kubelet = self  # for what its parts have in common, see awake
         self.node_name = node.name
         self.kernel = kernel
@@ -62,7 +58,7 @@ class Kubelet:
         self.runtime = runtime
         self.on_start_up, self.on_event = listeners
         self.held: list[tuple[Callable[..., None], Sequence[Any]]] | None = None
-        """While the kubelet hangs, what it has yet to do."""
+        """Calls deferred during a stall; None if not stalled."""
         self.is_stopped = False
         self.capacity = Capacity(node)
         self._client = client
@@ -90,11 +86,11 @@ class Kubelet:
 
     @property
     def workers(self) -> list[PodWorker]:
-        """What sees to each of them."""
+        """The pod workers, in order of arrival."""
         return list(self._workers.values())
 
     def used(self, pod: Pod) -> dict[str, Used]:
-        """What the containers of a pod use now, by name: those of which anything says it."""
+        """Return the current usage by container name, omitting containers without a usage source."""
         worker = self._workers.get(pod.metadata.uid or "")
         running = () if worker is None else (run.now for run in worker.main if run.is_running)
         return {
@@ -104,26 +100,26 @@ class Kubelet:
         }
 
     def record_event(self, pod: Pod, kind: str, reason: str, message: str) -> None:
-        """Tell the listeners of an Event."""
+        """Send an Event to the listeners."""
         for heard in self.on_event:
             heard(pod, kind, reason, message)
 
     def node_changed(self, node: Node) -> None:
-        """The Node object has changed."""
+        """Update the capacity from the Node object."""
         self.capacity.update(node)
 
     def stall(self) -> None:
-        """Hang: do nothing from now on. Containers run on."""
+        """Defer all further work. Containers keep running."""
         self.held = []
 
     def resume(self) -> None:
-        """Go on, first with what has come up meanwhile."""
+        """End the stall and run the deferred calls."""
         held, self.held = self.held or [], None
         for method, args in held:
             method(*args)
 
     def stop(self) -> None:
-        """The machine is gone, and with it everything that ran there."""
+        """Shut down and kill all containers."""
         self.is_stopped = True
         self._informer.stop()
         self._client.api.outages.leave(self._client)
@@ -220,7 +216,7 @@ class Kubelet:
     # ---------------------------------------------------------------------------------------------------------
 
     def _find_dead(self, worker: PodWorker) -> None:
-        """The pod ran here before the machine failed: containers that had not ended died with that, as if killed."""
+        """Restore a pod's state after a machine failure, marking unfinished containers as killed."""
         status = worker.pod.status
         worker.start_time = status.start_time or worker.start_time
         statuses = {known.name: known for known in status.container_statuses}
@@ -236,7 +232,7 @@ class Kubelet:
         worker.started_up = True
 
     def _limit(self, worker: PodWorker, seconds: int) -> None:
-        """See to activeDeadlineSeconds, which counts from the pod's start time."""
+        """Enforce activeDeadlineSeconds, counted from the pod's start time."""
         begun = worker.pod.status.start_time
         due = (self.clock.parse(begun) if begun else self.kernel.now) + seconds * SECOND
         worker.deadline = self.kernel.call_at(
@@ -249,13 +245,13 @@ class Kubelet:
         worker.end_for("DeadlineExceeded", message, worker.pod.spec.termination_grace_period_seconds or 0)
 
     def give_back(self, worker: PodWorker) -> None:
-        """The pod needs nothing of the node any more."""
+        """Release the pod's resources and ports."""
         if worker.needs is not None:
             self.capacity.give_back(worker.needs)
             worker.needs = None
 
     def _drop(self, worker: PodWorker) -> None:
-        """Nothing of the pod runs any more."""
+        """Kill the pod's containers and cancel its timers."""
         worker.is_gone = worker.is_terminating = worker.is_over = True
         if worker.round is not None:
             worker.round.is_cancelled = True

@@ -1,4 +1,4 @@
-"""An explanation in a sentence: where the pod goes, or what keeps it waiting."""
+"""Summarize an explanation in one sentence."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def answer(said: Explanation) -> str:
-    """The sentence."""
+    """State where the pod is placed, or why it is pending."""
     name, node = said.title or said.pod.key, said.decision.node
     if said.refused is not None:
         return f"the api-server refuses {name}: {said.refused}"
@@ -74,7 +74,7 @@ def _cause(said: Explanation) -> str:
 
 
 def _short_of(said: Explanation, short: Shortage) -> str:
-    """Of which resource no node has enough, and what keeps the pod from nodes that are not short of it."""
+    """Describe the insufficient resource, and the obstacles on nodes that have enough of it."""
     total, resource = len(said.nodes), short.resource
     wanted, free = _amount(resource, short.wanted), _amount(resource, short.free)
     # Where the pod asks for its nodes by name, the others need no explanation.
@@ -100,7 +100,7 @@ def _amount(resource: str, value: int) -> str:
 
 
 def _elsewhere(said: Explanation, start: str, then: str = ", ", without: str | None = None) -> str:
-    """The first obstacle on the nearest node."""
+    """Return the first obstacle on the nearest node."""
     for node, obstacles in said.nearest.items():
         if obstacles and node != without:
             apart = distinct(obstacle.plugin for obstacle in obstacles)
@@ -110,7 +110,7 @@ def _elsewhere(said: Explanation, start: str, then: str = ", ", without: str | N
 
 
 def _everywhere(said: Explanation) -> str:
-    """On how many nodes a DaemonSet's pods can run, and why not on the others."""
+    """Describe how many nodes can run a DaemonSet's pods, and why the others cannot."""
     total, rejected = len(said.nodes), said.rejections()
     if rejected.empty:
         return f"can run on every one of {count(total, 'node')}"
@@ -120,14 +120,14 @@ def _everywhere(said: Explanation) -> str:
 
 
 def _why_not(said: Explanation, nodes: list[str]) -> str:
-    """What keeps the pod from nodes that have the same reasons, in the words about one of them."""
+    """Describe a group of nodes with equal rejection reasons by one example."""
     asked = next((said.obstacles[node] for node in nodes if said.obstacles.get(node)), ())
     rejected = said.rejections()
     return asked[0].remedies[0] if asked else str(rejected["reason"][rejected["node"] == nodes[0]].iloc[0])
 
 
 def _lead(said: Explanation) -> str:
-    """How far the chosen node is ahead of the next, and by which plugins."""
+    """Describe the chosen node's lead over the runner-up, by plugin."""
     decision = said.decision
     if said.via_nominated:
         return "room was made for it there"

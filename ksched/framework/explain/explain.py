@@ -1,8 +1,7 @@
-"""Why this node, why not that one: every plugin asked about every node, nothing cut short.
+"""Evaluate every plugin on every node, keeping all rejections and raw, normalised and weighted scores.
 
-``Framework.schedule`` stops at a node's first rejection; an explanation runs every Filter on its own and keeps raw,
-normalised and weighted scores. It changes nothing and starts from the plain algorithm, so it also checks the cached
-one.
+Unlike ``Framework.schedule``, this does not stop at a node's first rejection. It is read-only and uncached, so it also
+checks the cached algorithm.
 """
 
 from __future__ import annotations
@@ -40,11 +39,10 @@ def explain(
     fit_on: Iterable[str] = (),
     decision: Decision | None = None,
 ) -> Explanation:
-    """Ask every plugin of ``framework`` about ``pod`` on every node of its table.
+    """Evaluate every plugin of ``framework`` for ``pod`` on every node.
 
-    ``fit_on`` names nodes for which :attr:`Explanation.obstacles` says what would have to change for the pod to fit.
-    ``decision`` is what came of it, where that is known; otherwise the framework is asked for it too. A plugin with
-    state of its own sees every question: ask a :func:`~ksched.framework.twin.twin` where that matters.
+    ``fit_on`` names the nodes for :attr:`Explanation.obstacles`. ``decision`` is computed if omitted. Stateful plugins
+    observe these calls; use a :func:`~ksched.framework.explain.twin.twin` to isolate them.
     """
     explainer = Explainer(framework, pod, cycle or framework.new_cycle(pod))
     start = framework.order.start
@@ -54,7 +52,7 @@ def explain(
 
 
 class Explainer:
-    """Asks about one pod in one cycle."""
+    """The evaluation of one pod in one cycle."""
 
     def __init__(self, framework: Framework, pod: PodView, cycle: Cycle) -> None:
         self.framework = framework
@@ -116,7 +114,7 @@ class Explainer:
         return self.pod.pod.status.nominated_node_name or ""
 
     def _filtered(self) -> BoolArray:
-        """Ask every filter about every node; bool[n], those that pass all."""
+        """Run every filter on every node and return the feasibility mask, bool[n]."""
         if self.outcome.status is not None:
             return np.zeros(self.table.n, dtype=np.bool_)
         feasible = self.considered.copy()
@@ -134,7 +132,7 @@ class Explainer:
         return feasible
 
     def _blocked(self) -> dict[int, Status]:
-        """Rows that reject the pod while nominated pods it must yield to are counted there."""
+        """Return the rows that reject the pod once nominated pods with precedence are counted."""
         framework = self.framework
         if self.outcome.status is not None or not framework.nominator.concerns(self.pod):
             return {}
@@ -150,7 +148,7 @@ class Explainer:
             return None
 
     def _looked_at(self, feasible: BoolArray) -> BoolArray:
-        """bool[n]: the nodes the scheduler looks at until it has found enough that are feasible."""
+        """Return the nodes evaluated before enough feasible ones are found, bool[n]."""
         framework = self.framework
         wanted = selection.nodes_to_find(self.table.n, framework.profile.percentage_of_nodes_to_score)
         if self.outcome.node_names is not None or wanted >= int(feasible.sum()):
@@ -179,7 +177,7 @@ class Explainer:
         return left
 
     def _scored(self, feasible: BoolArray) -> tuple[tuple[ScoreDetail, ...], tuple[str, ...]]:
-        """The scores of the feasible rows, and the names of plugins that had nothing to say."""
+        """Return the scores of the feasible rows and the names of skipped plugins."""
         framework, rows = self.framework, np.flatnonzero(feasible)
         nodes = NodeView(self.table, rows)
         details, skipped = [], []

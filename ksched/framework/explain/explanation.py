@@ -1,4 +1,4 @@
-"""What an explanation says: per node and plugin the rejections, the scores and the choice; as objects and as tables."""
+"""The rejections, scores and decision for one pod, as objects and tables."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """Objects that are not there although ``why``; ``resources`` as kubectl names them."""
+    """Objects absent from the manifests, ``why`` they matter, and their kubectl ``resources``."""
 
     what: str
     why: str
     resources: str
     decisive: bool = False
-    """Nothing can be said without."""
+    """Whether no answer is possible without them."""
 
     def __str__(self) -> str:
         return f"no {self.what} in the manifests: {self.why}"
@@ -45,19 +45,18 @@ class ScoreDetail:
 
     @property
     def weighted(self) -> Int64Array:
-        """What the plugin adds to the total."""
+        """The plugin's contribution to the total."""
         return self.normalized * self.weight
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Explanation:
-    """Everything that was said about one pod.
+    """All plugin results for one pod.
 
-    ``statuses``: per Filter that ran, per row, None (passes) or its status; extenders that reject nodes follow, by
-    their urlPrefix. Extenders' scores come last.
-    ``feasible`` bool[n]: can run the pod and was looked at; ``scores`` and ``totals`` cover these rows in row order.
-    ``looked_at`` bool[n] is False for nodes left out because percentageOfNodesToScore found enough before them, or
-    because the pod's nominated node fits. ``skipped_scores`` had nothing to say.
+    ``statuses`` holds a status or None (passed) per Filter and row, followed by rejecting extenders by urlPrefix.
+    ``feasible`` (bool[n]) marks evaluated nodes that fit; ``scores`` (extenders last) and ``totals`` cover these rows
+    in order. ``looked_at`` (bool[n]) is False for nodes skipped because of percentageOfNodesToScore or a fitting
+    nominated node. ``skipped_scores`` names the Score plugins that were skipped.
     """
 
     pod: PodView
@@ -78,36 +77,36 @@ class Explanation:
     via_nominated: bool = False
     """The pod's nominated node fits and is therefore the only one looked at."""
     obstacles: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
-    """For the nodes that were asked about: all that keeps the pod from them, nothing where it fits."""
+    """The obstacles on each requested node; empty if the pod fits."""
     notes: tuple[str, ...] = ()
-    """What was left out of the cluster and might surprise, in sentences."""
+    """Notes on objects that were left out of the cluster."""
     nearest: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
-    """For a pod that fits nowhere: what keeps it from the nodes that come nearest."""
+    """The obstacles on the closest candidates, if the pod fits nowhere."""
     shortage: Shortage | None = None
     """The one resource that is missing, where it is a single one."""
     title: str = ""
-    """What the pod is called where it is not the cluster's own: "the next pod of Deployment default/web"."""
+    """The name of a hypothetical pod: "the next pod of Deployment default/web"."""
     on_every_node: bool = False
-    """A DaemonSet is asked about: every feasible node gets a pod."""
+    """Whether the subject is a DaemonSet, so that every feasible node gets a pod."""
     gated: Status | None = None
     """Why the pod does not even enter the queue."""
     bound_to: str | None = None
-    """The node the pod is on. The rest says what the scheduler would decide if it were not."""
+    """The pod's current node. The other fields treat the pod as unbound."""
     refused: str | None = None
-    """Why an api-server would not take the pod, which is new to it."""
+    """The reason why admission would reject the new pod."""
     not_started: str | None = None
     """Why a pod that has its node does not run there."""
     another_node: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
-    """What would keep the pod from a new node like these, with no pods but those of DaemonSets."""
+    """The obstacles on a new copy of each node that runs only DaemonSet pods."""
     remarks: tuple[str, ...] = ()
-    """What the scheduler does not look at, or counts otherwise than one expects, where it matters here."""
+    """Warnings about relevant facts that the scheduler ignores or counts unexpectedly."""
     missing: tuple[Missing, ...] = ()
-    """What the manifests lack and the answer may depend on."""
+    """Absent objects on which the answer may depend."""
     planned_by: str = ""
     """The plugin that chose the node for several pods at once: scores had no part in it."""
 
     in_run: str = ""
-    """What the run decided, where the pod by itself would get another answer: with its group, say."""
+    """The run's decision, if it differs from that for the pod alone, as in a gang."""
 
     @property
     def answer(self) -> str:
@@ -118,7 +117,7 @@ class Explanation:
 
     @property
     def state(self) -> str:
-        """Where the pod stands: "refused", "gated", "ended", "bound", "unknown", "placed" or "pending"."""
+        """One of "refused", "gated", "ended", "bound", "unknown", "placed" and "pending"."""
         if self.refused is not None:
             return "refused"
         if self.gated is not None:
@@ -136,7 +135,7 @@ class Explanation:
         return f"<Explanation: {self.answer}; {fits}; see .ranking(), .score_table() and .rejections()>"
 
     def rejections(self) -> pd.DataFrame:
-        """One row per node and plugin that rejects it: node, plugin, code, reason; several reasons joined by "; ".
+        """Return one row per node and plugin that rejects it: node, plugin, code, reason; several reasons joined by "; ".
 
         Every node that was looked at and is not feasible has a row. "PreFilter" is named where several plugins
         narrowed the search; "nominated pods" comes before a reason that holds only once these are counted.
@@ -157,7 +156,7 @@ class Explanation:
         return frame.sort_values(["node", "plugin"], kind="stable", ignore_index=True)
 
     def _pre_filter_statuses(self) -> dict[str, list[Status | None]]:
-        """What PreFilter said, in the form of ``statuses``."""
+        """Return the PreFilter results in the form of ``statuses``."""
         status = self.pre_filter.status
         if status is not None:
             return {status.plugin or "PreFilter": [status] * len(self.nodes)}
@@ -165,7 +164,7 @@ class Explanation:
         return {"PreFilter": [None if kept else left_out for kept in self.considered]}
 
     def ranking(self) -> pd.DataFrame:
-        """One row per feasible node, best first: node, total, and a column per Score plugin with its points.
+        """Return one row per feasible node, best first: node, total, and a column per Score plugin with its points.
 
         Points are the normalised score times the weight; they add up to the total.
         """
@@ -176,7 +175,7 @@ class Explanation:
         return frame.sort_values(["total", "node"], ascending=[False, True], kind="stable", ignore_index=True)
 
     def score_table(self) -> pd.DataFrame:
-        """One row per feasible node (best first) and Score plugin: node, plugin, raw, normalized, weight, points."""
+        """Return one row per feasible node (best first) and Score plugin: node, plugin, raw, normalized, weight, points."""
         rows = [self.nodes[row] for row in np.flatnonzero(self.feasible)]
         position = {name: i for i, name in enumerate(rows)}
         cells = [

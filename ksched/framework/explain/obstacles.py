@@ -1,4 +1,4 @@
-"""What would have to change for a pod to fit on one node: every filter that rejects it, and what would help."""
+"""Find the filters that reject a pod on a node, and their remedies."""
 
 from __future__ import annotations
 
@@ -27,11 +27,7 @@ _SAME = {"NodeUnschedulable": "TaintToleration", "VolumeZone": "VolumeBinding"}
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """One plugin that keeps the pod from a node: its reasons, and what would have to change, in sentences.
-
-    ``resolvable``: evicting pods from the node could help. ``remedies`` are the reasons again where the plugin says
-    nothing better.
-    """
+    """A plugin's rejection of a node. ``resolvable``: preemption could help. ``remedies`` default to the reasons."""
 
     plugin: str
     reasons: tuple[str, ...]
@@ -58,20 +54,20 @@ class Shortage:
 
 
 def distinct(plugins: Iterable[str]) -> list[str]:
-    """``plugins`` without those that say again what another one of them says."""
+    """Drop plugins that duplicate another's rejection."""
     named = list(plugins)
     return [name for name in named if _SAME.get(name) not in named]
 
 
 def only_on(names: Iterable[str] | None) -> str:
-    """Why PreFilter leaves the other nodes out."""
+    """Return why PreFilter leaves the other nodes out."""
     return f"the pod may only run on {first(sorted(names or ())) or 'no node at all'}"
 
 
 def find_nearest(explainer: Explainer) -> tuple[str, ...]:
-    """Of a pod that fits nowhere: nodes with the fewest obstacles, one for each set of obstacles that nodes have.
+    """Return the nodes with the fewest obstacles, one per distinct set of obstacles.
 
-    Of equally many, those come later where a node is not of the kind that the pod asks for, by its labels or resources.
+    On a tie, nodes without the labels or resource types that the pod requires come last.
     """
     kinds: dict[tuple[tuple[str, tuple[str, ...], bool], ...], list[int]] = {}
     asked = list(explainer.statuses.items())
@@ -94,10 +90,7 @@ def find_nearest(explainer: Explainer) -> tuple[str, ...]:
 
 
 def find_shortage(explainer: Explainer) -> Shortage | None:
-    """The resource that no node has enough of, or no node that would take the pod otherwise; None without such a one.
-
-    Of several that are short everywhere the one of which most is missing.
-    """
+    """Return the scarcest resource that is insufficient on all nodes, or all otherwise feasible ones, or None."""
     if _FIT not in explainer.statuses:
         return None
     rows = np.flatnonzero(explainer.considered)
@@ -128,7 +121,7 @@ def _alike(explainer: Explainer, resource: str) -> tuple[str, ...]:
 
 
 def _short(explainer: Explainer, rows: IntArray) -> dict[str, float]:
-    """Resources of which no node has enough, and which part of the request is missing where most is free."""
+    """Return the resources that are insufficient everywhere, with the smallest missing fraction of each."""
     view, short = NodeView(explainer.table, rows), {}
     for resource in (PODS, *explainer.pod.requests):
         wanted = _wanted(explainer, resource)
@@ -143,7 +136,7 @@ def _wanted(explainer: Explainer, resource: str) -> int:
 
 
 def _missing(explainer: Explainer, rows: list[int]) -> FloatArray:
-    """float64[n]: which part of what the pod requests is missing on each node, summed over resources."""
+    """Sum the missing fractions of the pod's requests per node, float64[n]."""
     view = NodeView(explainer.table, np.array(rows, dtype=np.intp))
     missing: FloatArray = np.zeros(len(rows), dtype=np.float64)
     for resource, wanted in explainer.pod.requests.items():
@@ -155,7 +148,7 @@ def _missing(explainer: Explainer, rows: list[int]) -> FloatArray:
 def find_obstacles(
     explainer: Explainer, blocked: Mapping[int, Status], names: Iterable[str]
 ) -> dict[str, tuple[Obstacle, ...]]:
-    """By node name the plugins that reject the pod there, in their order. InputError for an unknown node."""
+    """Return the rejecting plugins in order, by node name. Raise InputError for an unknown node."""
     found = {}
     for name in names:
         row = explainer.table.index.get(name)
@@ -201,7 +194,7 @@ def _by_plugin(explainer: Explainer, plugin: Any, status: Status, row: int) -> O
 
 
 def _nominated(explainer: Explainer, status: Status, row: int) -> Obstacle:
-    """The node would do if it were not for pods that are about to come."""
+    """Describe a rejection caused by nominated pods."""
     what_if = explainer.framework.what_if(explainer.evaluation)
     rivals = ", ".join(pod.key for pod in what_if.rivals(row))
     remedy = f"room on the node is kept for {rivals}: it would have to go elsewhere, or the pod have a higher priority"
@@ -209,10 +202,10 @@ def _nominated(explainer: Explainer, status: Status, row: int) -> Obstacle:
 
 
 def count(number: int, noun: str) -> str:
-    """``1 pod``, ``2 pods``."""
+    """Format a count: ``1 pod``, ``2 pods``."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def first(names: list[str], most: int = 3) -> str:
-    """The first names, and whether there are more."""
+    """Join the first names, with an ellipsis if there are more."""
     return ", ".join(names[:most]) + (", ..." if len(names) > most else "")

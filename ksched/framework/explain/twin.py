@@ -1,7 +1,6 @@
-"""A second framework over the same state, for questions that must leave no trace.
+"""Copy a framework for queries without side effects.
 
-The twin shares the table, the objects and the nominations, which are only read. What asking changes it has for itself:
-caches, the place where the next search of nodes begins, and copies of the plugins with the state they are in.
+The twin shares the read-only table, objects and nominations. It has its own caches, search offset and plugin state.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ _NEVER_COPIED = (type, ModuleType, FunctionType, BuiltinFunctionType)
 
 
 def twin(framework: Framework, profile: Profile | None = None) -> Framework:
-    """A twin of ``framework``, or one that runs ``profile`` on its state.
+    """Return a twin of ``framework``, or one that runs ``profile`` on its state.
 
     Plugins that both profiles run with the same arguments keep their state; others are new instances.
     """
@@ -50,7 +49,7 @@ def twin(framework: Framework, profile: Profile | None = None) -> Framework:
 
 
 def copied(plugin: Any) -> Any:
-    """A copy of a plugin with state of its own; what belongs to the framework (tables, objects, pods) is shared."""
+    """Copy a plugin and its state, sharing the framework's tables, objects and pods."""
     memo = {id(shared): shared for shared in _shared(plugin)}
     try:
         return copy.deepcopy(plugin, memo)
@@ -66,7 +65,7 @@ def _args(profile: Profile, name: str) -> dict[str, Any]:
 
 
 def _shared(plugin: Any) -> Iterator[Any]:
-    """The objects of ksched's own classes that the plugin's state leads to."""
+    """Yield the objects of ksched's own classes that the plugin's state leads to."""
     seen = {id(plugin)}
     ahead = [plugin]
     while ahead:

@@ -1,4 +1,4 @@
-"""Profiles made from profiles: other weights, other arguments, one plugin more. For trying things out."""
+"""Derive profiles with different weights, arguments or plugins."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ksched.framework.protocols import POINTS, implements
 
 
 def with_weights(profile: Profile, weights: Mapping[str, int]) -> Profile:
-    """``profile`` with these Score weights. 0 takes a plugin out; one that did not score yet is found by its name.
+    """Return ``profile`` with these Score weights. 0 takes a plugin out; one that did not score yet is found by its name.
 
     Raises InputError for an unknown plugin, one that does not score, or a weight that is no whole number >= 0.
     """
@@ -34,7 +34,7 @@ def with_weights(profile: Profile, weights: Mapping[str, int]) -> Profile:
 def with_plugin(
     profile: Profile, plugin: type | str, *, weight: int = 1, points: tuple[str, ...] = tuple(POINTS)
 ) -> Profile:
-    """``profile`` with ``plugin``, a class or a reference, enabled last at those of ``points`` that it implements.
+    """Return ``profile`` with ``plugin``, a class or a reference, enabled last at those of ``points`` that it implements.
 
     It takes the place of a plugin of the same name. Weight 0 leaves it out of Score.
     """
@@ -51,7 +51,7 @@ def with_plugin(
 
 
 def with_args(profile: Profile, args: Mapping[str, Mapping[str, Any]]) -> Profile:
-    """``profile`` with these arguments laid over those it has, plugin by plugin and key by key."""
+    """Return ``profile`` with these arguments laid over those it has, plugin by plugin and key by key."""
     known = [plugin.name for plugin in profile.plugins()]
     merged = {name: dict(given) for name, given in profile.args.items()}
     for name, more in args.items():
@@ -68,7 +68,7 @@ def _at(profile: Profile, changed: Mapping[str, tuple[Enabled, ...]]) -> Profile
 
 
 def _without_others(profile: Profile, found: PluginClass) -> Profile:
-    """One name, one plugin: another class of this name leaves all points."""
+    """Remove other plugin classes of this name from all extension points."""
     return _at(
         profile,
         {

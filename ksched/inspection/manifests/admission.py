@@ -90,7 +90,7 @@ def _suggestion(given: Given, pod: Pod, reason: str) -> str:
 
 
 def find_additions(written: Pod, new: Pod) -> Iterator[str]:
-    """Sentences where the pod requests more than its manifest says, or its manifest says too little."""
+    """Yield warnings about requests added by admission and about missing limits."""
     before, after = pod_requests(written.spec), pod_requests(new.spec)
     more = [
         f"{name} {shown(name, value)} instead of {shown(name, before.get(name, 0))}"

@@ -1,4 +1,4 @@
-"""The claims of a pod: why one has no volume, and which other pod is in the way."""
+"""Diagnose a pod's unbound and conflicting volume claims."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _LISTED = 3
 
 
 def claims_of(given: Given, pod: PodView) -> Iterator[PersistentVolumeClaim]:
-    """The pod's claims that are there."""
+    """Yield the pod's claims that are there."""
     for volume in pod.info.volumes:
         claim = given.get(PersistentVolumeClaim, f"{pod.namespace}/{claim_name(volume, pod.name)}")
         if claim is not None:
@@ -34,13 +34,13 @@ def claims_of(given: Given, pod: PodView) -> Iterator[PersistentVolumeClaim]:
 
 
 def waits_for_scheduler(given: Given, claim: PersistentVolumeClaim) -> bool:
-    """Whether the claim gets its volume once the scheduler has chosen a node."""
+    """Return whether the claim gets its volume once the scheduler has chosen a node."""
     named = given.get(StorageClass, class_of(claim))
     return not claim.spec.volume_name and named is not None and named.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
 
 
 def find_claim_remarks(given: Given, pod: PodView, node: str | None, *, bound: bool) -> Iterator[str]:
-    """What is to be known about the claims of a pod that is ``bound`` to a node or would go there (None: nowhere)."""
+    """Yield warnings about a pod's claims on its ``bound`` or chosen node (None if it has neither)."""
     known = [claim.name for claim in given.every(PersistentVolumeClaim) if claim.namespace == pod.namespace]
     for volume in pod.info.volumes:
         name = claim_name(volume, pod.name)
@@ -86,7 +86,7 @@ def _unbound(given: Given, claim: PersistentVolumeClaim, node: str | None) -> It
 
 
 def _cannot_make(given: Given, claim: PersistentVolumeClaim, found: StorageClass) -> Iterator[str]:
-    """Where the class makes no volumes, and where there is no room for one."""
+    """Describe where topology or capacity prevents provisioning."""
     places = [r for term in found.allowed_topologies for r in term.match_label_expressions]
     if places:
         where = " or ".join(f"{place.key} in ({', '.join(place.values)})" for place in places)
@@ -99,7 +99,7 @@ def _cannot_make(given: Given, claim: PersistentVolumeClaim, found: StorageClass
 
 
 def _unfit(given: Given, claim: PersistentVolumeClaim) -> str:
-    """What is wrong with the volumes that come nearest to the claim."""
+    """Describe why the closest volumes do not match the claim."""
     volumes = given.every(PersistentVolume)
     volumes = [volume for volume in volumes if class_of(volume) == class_of(claim)] or volumes
     against = [f"volume {volume.name} {why}" for volume in volumes if (why := _against(volume, claim))]
@@ -122,7 +122,7 @@ def _against(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
 
 
 def _in_use(given: Given, pod: PodView, node: str | None) -> Iterator[str]:
-    """Claims that one node, or one pod, may use at a time, and that another pod uses."""
+    """Report single-node and single-pod claims that another pod uses."""
     exclusive = {c.name: c.spec.access_modes for c in claims_of(given, pod) if c.spec.access_modes in _EXCLUSIVE}
     for other in given.every(Pod) if exclusive else ():
         if other.key == pod.key or other.namespace != pod.namespace or not other.spec.node_name:

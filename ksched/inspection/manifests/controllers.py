@@ -1,8 +1,4 @@
-"""What the controllers of a cluster do about new objects before a pod is scheduled: bind claims, count for budgets.
-
-Upstream: pkg/controller/volume/persistentvolume, pkg/controller/disruption, plugin/pkg/admission/storage. What a
-cluster has already (it has a uid) is as it is: if a claim is unbound there, that has a reason.
-"""
+"""Apply the volume and disruption controllers' rules to new objects. Exported objects (with a UID) keep their state."""
 
 from __future__ import annotations
 
@@ -34,7 +30,7 @@ from ksched.tables import PodView
 
 
 def settle(given: Given) -> None:
-    """Bring new claims, volumes and budgets into the state that controllers would bring them into."""
+    """Bind new claims and volumes, and compute the status of new disruption budgets."""
     given.also([_available(volume) for volume in given.every(PersistentVolume)])
     for claim in given.every(PersistentVolumeClaim):
         if not claim.spec.volume_name:
@@ -43,7 +39,7 @@ def settle(given: Given) -> None:
 
 
 def settle_ephemeral(given: Given, pod: Pod) -> None:
-    """Add the claims that are made for the ephemeral volumes of a new pod, as far as they are not there."""
+    """Add the missing claims of a new pod's ephemeral volumes."""
     owner = pod.replaced(metadata=pod.metadata.replaced(uid=PodView(pod).uid))
     for volume in pod.spec.volumes:
         claim = ephemeral_claim(owner, volume)
@@ -59,7 +55,7 @@ def _available(volume: PersistentVolume) -> PersistentVolume:
 
 
 def _settled(given: Given, claim: PersistentVolumeClaim) -> Iterator[PersistentVolumeClaim | PersistentVolume]:
-    """The claim, and the volume it gets without waiting for a pod."""
+    """Yield the claim and, if it binds immediately, its volume."""
     claim = with_default_class(claim, given.every(StorageClass))
     found = given.get(StorageClass, class_of(claim))
     waits = found is not None and found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
@@ -77,7 +73,7 @@ def _settled(given: Given, claim: PersistentVolumeClaim) -> Iterator[PersistentV
 
 
 def _volume_for(given: Given, claim: PersistentVolumeClaim, found: StorageClass | None) -> PersistentVolume | None:
-    """The smallest volume that will do, or a new one where the claim is not said to wait for it."""
+    """Return the best existing volume, or provision one unless the claim states a phase."""
     existing = best_volume(claim, sorted(given.every(PersistentVolume), key=lambda one: one.name), delayed=False)
     if existing is not None:
         return existing
@@ -89,7 +85,7 @@ def _volume_for(given: Given, claim: PersistentVolumeClaim, found: StorageClass 
 
 
 def _counted(given: Given, budget: PodDisruptionBudget) -> PodDisruptionBudget:
-    """The budget with the number of pods that may go: all that run are taken to be ready."""
+    """Compute the allowed disruptions, assuming that all bound pods are ready."""
     spec, status = budget.spec, budget.status
     if budget.metadata.uid or status.disruptions_allowed is not None or spec.selector is None:
         return budget

@@ -1,4 +1,4 @@
-"""Explaining a pod from manifests alone: nodes, bound pods and the rest become a cluster for one decision."""
+"""Explain one scheduling decision in the cluster that manifests describe."""
 
 from __future__ import annotations
 
@@ -25,16 +25,12 @@ from ksched.objects.core.storage import CSINode
 from ksched.objects.wellknown import FINISHED, HOSTNAME_LABEL, MIRROR_POD
 from ksched.tables import PodView
 
-# Would one more node help? A node is copied with the pods that every such node has, and the scheduler asked.
 _OF_THIS_NODE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
-"""Domains of taints that tell the state of a node, which a new one does not share."""
+"""Domains of node-state taints, which a new node does not inherit."""
 
 
 def another_node(framework: Framework, pod: PodView, names: Iterable[str]) -> dict[str, tuple[Obstacle, ...]]:
-    """For each node named, what would keep ``pod`` from a new one like it; nothing where that would take the pod.
-
-    The copy carries the node's DaemonSet and static pods. The table is afterwards what it was.
-    """
+    """Return the obstacles on a temporary copy of each node that runs only its DaemonSet and static pods."""
     return {name: _obstacles(framework, pod, name) for name in names}
 
 
@@ -120,7 +116,7 @@ def explain_objects(
 
 
 def _answered(given: Given, framework: Framework, asked: Asked, pod: PodView, fit_on: tuple[str, ...]) -> Explanation:
-    """What the scheduler decides about a pod without a node, preemption included, and what would help."""
+    """Explain the scheduling of an unbound pod, including preemption and remedies."""
     cycle, daemon_set = framework.new_cycle(pod), isinstance(asked.workload, DaemonSet)
     said = explain(framework, pod, cycle, fit_on=fit_on)
     if daemon_set and said.decision.feasible:
@@ -144,7 +140,7 @@ def _answered(given: Given, framework: Framework, asked: Asked, pod: PodView, fi
 
 
 def _admitted(given: Given, asked: Asked) -> tuple[Asked, tuple[str, ...], str | None]:
-    """A new pod as admission leaves it, what that adds to its requests, and why it would be refused."""
+    """Admit a new pod; return it with warnings and the rejection reason, if any."""
     new, refused = admit(given, asked.pod)
     settle_ephemeral(given, new)
     return replace(asked, pod=new), tuple(find_additions(asked.pod, new)), refused

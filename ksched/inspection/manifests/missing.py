@@ -1,4 +1,4 @@
-"""What manifests lack and an answer may depend on, and the command that gets it from the cluster."""
+"""Find objects that are absent from the manifests and may affect the answer."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _SPREADING = {"ReplicaSet": ReplicaSet, "StatefulSet": StatefulSet, "Replication
 
 
 def command(missing: Iterable[Missing]) -> str:
-    """What to type for all of it."""
+    """Return the kubectl command that exports the missing objects."""
     resources = dict.fromkeys(name for one in missing for name in one.resources.split(","))
     return f"kubectl get {','.join(resources)} --all-namespaces -o json > more.json"
 
@@ -30,7 +30,7 @@ def command(missing: Iterable[Missing]) -> str:
 def find_missing(
     given: Given, pod: PodView, decision: Decision, workload: StatefulSet | None = None
 ) -> Iterator[Missing]:
-    """What is missing for this pod, the most telling first."""
+    """Yield the missing objects for this pod, most relevant first."""
     spec = pod.pod.spec
     yield from _volumes(given, pod, placed=decision.node is not None)
     if workload is not None and workload.spec.volume_claim_templates and not given.every(StorageClass):
@@ -108,7 +108,7 @@ def _terms(pod: Pod) -> Iterator[PodAffinityTerm]:
 
 
 def _others(given: Given) -> Iterator[Missing]:
-    """A cluster has pods in several namespaces, kube-system among them."""
+    """Detect a partial export: a real cluster has pods in several namespaces, including kube-system."""
     spaces = {other.namespace for other in given.every(Pod) if _is_exported(other)}
     if len(spaces) == 1:
         why = f"those of {spaces.pop()} are there alone, and others take room on the nodes too"

@@ -1,7 +1,4 @@
-"""The cluster that manifests describe: its objects as an api-server holds them, and a table of its nodes.
-
-What an api-server has taken, and every pod on a node, is a fact: it is not checked as a new object would be.
-"""
+"""Index manifests and build their node table. Exported objects and bound pods are not validated."""
 
 from __future__ import annotations
 
@@ -33,13 +30,13 @@ _MINOR = re.compile(r"v?1\.(\d+)")
 
 
 class Given:
-    """The objects of manifests by kind and key, each once; ``notes`` say what is not as it was written."""
+    """Manifest objects by kind and key. ``notes`` lists overridden and omitted objects."""
 
     def __init__(self, objects: Iterable[KubeObject]) -> None:
         self._objects: dict[type[KubeObject], dict[str, KubeObject]] = {}
         self.notes: list[str] = []
         self.without_phase: set[str] = set()
-        """Keys of the claims that do not say whether they are bound or pending."""
+        """Keys of the claims without a stated phase."""
         for obj in objects:
             self._add(obj)
 
@@ -64,11 +61,11 @@ class Given:
         others[obj.key] = obj
 
     def every(self, kind: type[K]) -> list[K]:
-        """The objects of a kind, in the order they came."""
+        """Return the objects of a kind, in the order they came."""
         return [obj for obj in self._objects.get(kind, {}).values() if isinstance(obj, kind)]
 
     def get(self, kind: type[K], key: str) -> K | None:
-        """The object of this kind and key ("namespace/name", or the name of a cluster-scoped one)."""
+        """Return the object of this kind and key ("namespace/name", or the name of a cluster-scoped one)."""
         found = self._objects.get(kind, {}).get(key)
         return found if isinstance(found, kind) else None
 
@@ -77,17 +74,17 @@ class Given:
         return [obj for kind in self._objects if resource_name(kind) == resource for obj in self.every(kind)]
 
     def also(self, made: Iterable[KubeObject]) -> None:
-        """Objects that controllers would make."""
+        """Add or replace objects on behalf of controllers."""
         for obj in made:
             self._objects.setdefault(type(obj), {})[obj.key] = obj
 
     def listers(self) -> Listers:
-        """What plugins look up: everything but nodes, pods and namespaces."""
+        """Return plugin listers for everything except nodes, pods and namespaces."""
         kinds = self._objects.keys() - {Node, Pod, Namespace, *OF_ADMISSION}
         return Listers(obj for kind, objects in self._objects.items() if kind in kinds for obj in objects.values())
 
     def admitted(self, pod: Pod, features: Features) -> Pod:
-        """``pod`` as the api-server of a version stores it: with its class's priority, and label keys merged."""
+        """Resolve the pod's priority and merge its label keys, as this API server version would."""
         if pod.spec.priority is None:
             wanted = priority_class(pod.spec.priority_class_name, self.every(PriorityClass))
             if wanted is not None:
@@ -96,10 +93,7 @@ class Given:
         return merge_label_keys(pod, **features.merged_label_keys)
 
     def framework(self, profile: Profile, without: frozenset[str], seed: int = 0) -> Framework:
-        """A scheduler over the cluster but for the pods whose keys are in ``without``.
-
-        Room that preemption makes for pending pods is kept for them.
-        """
+        """Build a framework, with nominations, that excludes the pod keys in ``without``."""
         framework = Framework(profile, self.table(profile.features, without), seed=seed, objects=self.listers())
         groups = framework.objects.pod_groups
         if groups is not None:
@@ -111,7 +105,7 @@ class Given:
         return framework
 
     def table(self, features: Features, without: frozenset[str]) -> NodeTable:
-        """The nodes with the pods on them, but for the pods whose keys are in ``without``."""
+        """Build the node table, excluding the pod keys in ``without``."""
         table = node_table(features)
         for node in self.every(Node):
             table.add_node(node)
@@ -155,16 +149,13 @@ class Given:
 
 
 def _check(obj: KubeObject) -> None:
-    """InputError where an api-server refuses ``obj`` for more than devices without a limit, which a remark is about."""
+    """Raise InputError for an invalid object. A missing device limit only causes a warning."""
     if any(not error.body.endswith(LIMIT_WANTED) for error in violations(obj).found):
         validate(obj)
 
 
 def kubernetes_of(objects: Iterable[KubeObject]) -> str | None:
-    """The version of Kubernetes that a cluster's nodes run, the newest of them; None where they do not say.
-
-    Where ksched does not know it, the nearest that it knows.
-    """
+    """Return the known Kubernetes version closest to the newest kubelet's, or None if no node reports one."""
     minors = set(_minors(objects))
     if not minors:
         return None

@@ -1,4 +1,4 @@
-"""Why preemption chose its victims, and the budgets that their eviction breaks."""
+"""Explain the choice of preemption victims and the disruption budgets it violates."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ _CRITERIA = (
 )
 """In the order in which kube-scheduler compares nodes (pickOneNodeForPreemption)."""
 _SUM = 3
-"""The place of the sum among them."""
+"""Index of the priority sum among the criteria."""
 
 
 def find_choice(given: Given, framework: Framework, cycle: Cycle, pod: PodView, decision: Decision) -> Iterator[str]:
-    """A sentence about the choice, where there were several nodes."""
+    """Describe the choice among several candidate nodes."""
     plugin: Any = framework.plugins.get("DefaultPreemption")
     if plugin is None:
         return
@@ -50,7 +50,7 @@ def find_choice(given: Given, framework: Framework, cycle: Cycle, pod: PodView, 
 
 
 def find_broken(given: Given, victims: Iterable[str], node: str) -> Iterator[str]:
-    """Disruption budgets that the eviction of ``victims`` breaks."""
+    """Describe the disruption budgets that evicting ``victims`` violates."""
     for budget, hit in _broken(given, victims):
         allowed = budget.status.disruptions_allowed or 0
         yield (
@@ -60,7 +60,7 @@ def find_broken(given: Given, victims: Iterable[str], node: str) -> Iterator[str
 
 
 def _broken(given: Given, victims: Iterable[str]) -> Iterator[tuple[PodDisruptionBudget, list[str]]]:
-    """Budgets that allow fewer disruptions than there are ``victims`` among their pods, and these."""
+    """Find the violated budgets, each with its victims."""
     pods = [pod for key in victims if (pod := given.get(Pod, key)) is not None]
     for budget in given.every(PodDisruptionBudget):
         if budget.spec.selector is None:

@@ -1,4 +1,4 @@
-"""How many of the pods that a workload has yet to make fit, one after the other."""
+"""Count how many of a workload's missing replicas fit."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from ksched.objects.wellknown import FINISHED
 from ksched.tables import PodView
 
 _MOST = 500
-"""Pods that are tried; more would take long and say little."""
+"""Maximum number of replicas to try."""
 
 
 def find_replicas(given: Given, framework: Framework, pod: PodView, workload: KubeObject) -> Iterator[str]:
-    """A sentence about the pods to come where ``workload`` lacks several, or makes none. The table stays as it is."""
+    """Describe a workload that lacks several replicas or creates none. The table is left unchanged."""
     if isinstance(workload, Job | CronJob) and workload.spec.suspend:
         yield f"{workload.KIND} {workload.name} is suspended (spec.suspend): it makes no pods until that is false"
         return
@@ -55,7 +55,7 @@ def _wanted(workload: KubeObject) -> int | None:
 
 
 def _own(given: Given, workload: KubeObject) -> Iterator[Pod]:
-    """The pods that the workload's selector means."""
+    """Return the pods that the workload selects."""
     if isinstance(workload, Job):
         matcher = LabelSelectorMatcher({JOB_NAME_LABEL: workload.name})
     else:
@@ -68,7 +68,7 @@ def _own(given: Given, workload: KubeObject) -> Iterator[Pod]:
 
 
 def _fill(framework: Framework, pod: PodView, number: int) -> tuple[list[str], str]:
-    """The nodes that the next pods go to until one finds none, and what the scheduler says of that one."""
+    """Place replicas until one fails; return their nodes and the failure."""
     placed: list[tuple[PodView, str]] = []
     message = ""
     try:

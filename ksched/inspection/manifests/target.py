@@ -1,6 +1,6 @@
-"""The pod a question is about: one of the cluster's, or the next one that a Deployment or another workload would make.
+"""Resolve the pod to explain: an existing one, or a workload's next pod.
 
-What controllers put into a pod of theirs: pkg/controller/{deployment,statefulset,daemon,job} upstream.
+Upstream: pkg/controller/{deployment,statefulset,daemon,job}.
 """
 
 from __future__ import annotations
@@ -42,10 +42,7 @@ _NODE_PROBLEMS: Final = ("disk-pressure", "memory-pressure", "pid-pressure", "un
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """``pod`` is not bound to a node. ``workload`` would make it, with the objects ``beside`` it.
-
-    ``instead_of`` are keys of pods that the cluster is taken to be without.
-    """
+    """An unbound ``pod``, its ``workload``, objects created ``beside`` it, and keys of pods to exclude."""
 
     pod: Pod
     workload: KubeObject | None = None
@@ -54,7 +51,7 @@ class Asked:
 
     @property
     def title(self) -> str:
-        """What the answer calls it."""
+        """The pod's name in the answer."""
         if self.workload is None:
             return self.pod.key
         kind = self.workload.KIND
@@ -62,9 +59,9 @@ class Asked:
 
 
 def find(given: Given, name: str) -> Asked:
-    """What ``name`` means: "web-0", "shop/web-0", "web", "deployment/web", "shop/deploy/web".
+    """Resolve "web-0", "shop/web-0", "web", "deployment/web" or "shop/deploy/web", or raise InputError.
 
-    A name without a namespace is in "default", or else in the only namespace that has it. InputError if there is none.
+    A name without a namespace is looked up in "default", or else in the only namespace that has it.
     """
     pod = given.get(Pod, name if "/" in name else f"{DEFAULT_NAMESPACE}/{name}")
     if pod is not None:
@@ -81,7 +78,7 @@ def find(given: Given, name: str) -> Asked:
 
 
 def _parts(name: str) -> tuple[str | None, tuple[type[KubeObject], ...], str]:
-    """Namespace, kinds and name that a text means."""
+    """Parse a reference into namespace, kinds and name."""
     *before, plain = name.split("/")
     kinds = _kinds(before[-1]) if before else ()
     if kinds:
@@ -90,7 +87,7 @@ def _parts(name: str) -> tuple[str | None, tuple[type[KubeObject], ...], str]:
 
 
 def _kinds(text: str) -> tuple[type[KubeObject], ...]:
-    """What kubectl takes for a kind: deployment, deployments, deploy, deployments.apps."""
+    """Resolve kubectl's spellings of a kind: deployment, deployments, deploy, deployments.apps."""
     wanted = text.lower().partition(".")[0]
     known: tuple[type[KubeObject], ...] = (Pod, *WORKLOADS)
     return tuple(kind for kind in known if wanted in (kind.KIND.lower(), kind.PLURAL, *kind.SHORT_NAMES))
@@ -111,7 +108,7 @@ def _of_pod(pod: Pod) -> Asked:
 
 
 def next_pod(given: Given, workload: KubeObject) -> Asked:
-    """The next pod that ``workload`` would make."""
+    """Return the next pod that ``workload`` would make."""
     if isinstance(workload, Deployment):
         replica_set = _newest(given, workload) or _new_set(workload)
         pod = _made(replica_set.spec.template, workload, replica_set)
@@ -166,14 +163,14 @@ def _is_owned(obj: KubeObject, owner: KubeObject) -> bool:
 
 
 def _newest(given: Given, deployment: Deployment) -> ReplicaSet | None:
-    """The ReplicaSet whose pods are those of the Deployment's present template."""
+    """Return the ReplicaSet whose pods are those of the Deployment's present template."""
     sets = [one for one in given.every(ReplicaSet) if _is_owned(one, deployment)]
     sets = [one for one in sets if one.spec.template.spec == deployment.spec.template.spec]
     return max(sets, key=lambda one: int(one.metadata.annotations.get(REVISION_ANNOTATION, "0")), default=None)
 
 
 def _new_set(deployment: Deployment) -> ReplicaSet:
-    """The one that a new template would be given."""
+    """Build the ReplicaSet of a new template."""
     template, selector = deployment.spec.template, deployment.spec.selector
     hashed = {TEMPLATE_HASH_LABEL: _NEW_HASH}
     labels = template.metadata.labels | hashed
@@ -187,7 +184,7 @@ def _new_set(deployment: Deployment) -> ReplicaSet:
 
 
 def _of_stateful_set(given: Given, workload: StatefulSet) -> Asked:
-    """The pod with the first ordinal that runs nowhere, and its claims."""
+    """Return the pod with the first ordinal that runs nowhere, and its claims."""
     spec = workload.spec
     number = (spec.ordinals.start if spec.ordinals else None) or 0
     while (pod := given.get(Pod, f"{workload.key}-{number}")) is not None and pod.spec.node_name:
@@ -204,7 +201,7 @@ def _of_stateful_set(given: Given, workload: StatefulSet) -> Asked:
 
 
 def _claims(given: Given, workload: StatefulSet, pod: str) -> Iterator[tuple[str, PersistentVolumeClaim]]:
-    """The claims that a pod waits for, by the names of their templates.
+    """Yield the claims that a pod waits for, by the names of their templates.
 
     A new claim whose class does not wait for the pod has its volume before the pod is scheduled, anywhere.
     """
@@ -221,14 +218,14 @@ def _claims(given: Given, workload: StatefulSet, pod: str) -> Iterator[tuple[str
 
 
 def _class(given: Given, claim: PersistentVolumeClaim) -> StorageClass | None:
-    """The class of a claim, or the default one where it names none (admission plugin DefaultStorageClass)."""
+    """Return the class of a claim, or the default one where it names none (admission plugin DefaultStorageClass)."""
     if claim.spec.storage_class_name is not None:
         return given.get(StorageClass, claim.spec.storage_class_name)
     return default_storage_class(given.every(StorageClass))
 
 
 def _daemon_tolerations(pod: Pod) -> Iterator[Toleration]:
-    """What the DaemonSet controller lets its pods tolerate (util.AddOrUpdateDaemonPodTolerations)."""
+    """Return the tolerations of DaemonSet pods (util.AddOrUpdateDaemonPodTolerations)."""
 
     def of(problem: str, effect: str) -> Any:
         return Toleration(key=f"node.kubernetes.io/{problem}", operator="Exists", effect=effect)

@@ -1,4 +1,4 @@
-"""What the scheduler does not look at, or counts otherwise than one expects, where it matters for the answer."""
+"""Warn about surprising scheduler behavior, and about bound pods that do not start or terminate."""
 
 from __future__ import annotations
 
@@ -19,7 +19,6 @@ from ksched.objects.machinery.selectors import IN
 from ksched.objects.wellknown import MIRROR_POD
 from ksched.tables import NodeTable, NodeView, PodView
 
-# Bound pods: why one does not start on its node, or is not deleted.
 _KUBELET = frozenset({"NodeResourcesFit", "NodeAffinity", "NodePorts"})
 """Filters that the kubelet applies too before it starts a pod (pkg/kubelet/lifecycle/predicate.go)."""
 _UNREACHABLE, _NOT_READY = "node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"
@@ -27,7 +26,7 @@ _ON_THEIR_WAY = (None, "", "ContainerCreating", "PodInitializing")
 
 
 def why_not_started(given: Given, pod: Pod) -> str | None:
-    """What keeps the containers of a bound pod from running, None where nothing is known to."""
+    """Return why a bound pod's containers do not run, or None if unknown."""
     status, node = pod.status, pod.spec.node_name or ""
     if status.phase not in (None, "Pending"):
         return None
@@ -48,7 +47,7 @@ def why_not_started(given: Given, pod: Pod) -> str | None:
 
 
 def find_bound_remarks(table: NodeTable, said: Explanation, node: str) -> Iterator[str]:
-    """What the scheduler, or the kubelet, has against the pod's node, and why the pod is still there."""
+    """Yield the scheduler's and kubelet's objections to the pod's node, and why the pod remains there."""
     meta, phase = said.pod.pod.metadata, said.pod.pod.status.phase
     if MIRROR_POD in meta.annotations:
         yield f"it is a static pod: the kubelet of {node} runs it from a file, and no scheduler decides"
@@ -81,7 +80,7 @@ def find_bound_remarks(table: NodeTable, said: Explanation, node: str) -> Iterat
 
 
 def find_remarks(given: Given, framework: Framework, said: Explanation) -> Iterator[str]:
-    """Sentences, the most telling first."""
+    """Yield warnings, most relevant first."""
     pod, node = said.pod, said.bound_to or said.decision.node
     if pod.spec.resource_claims and "DynamicResources" not in framework.plugins:
         names = ", ".join(claim.name or "" for claim in pod.spec.resource_claims)
@@ -113,7 +112,7 @@ def find_remarks(given: Given, framework: Framework, said: Explanation) -> Itera
 
 
 def _leaving(table: NodeTable, nodes: Iterable[str]) -> Iterator[str]:
-    """Pods that are being deleted still take their room."""
+    """Warn that terminating pods still hold their resources."""
     for name in nodes:
         leaving = [placed.pod for placed in table.pods_on(name) if placed.pod.terminating]
         if leaving:
@@ -124,7 +123,7 @@ def _leaving(table: NodeTable, nodes: Iterable[str]) -> Iterator[str]:
 
 
 def _equals(table: NodeTable, said: Explanation) -> Iterator[str]:
-    """Nodes whose pods alone keep this one away, and where preemption finds no victim."""
+    """Report nodes that are blocked only by pods that cannot be preempted."""
     priority = said.pod.priority
     if said.pod.spec.preemption_policy == "Never":
         if priority:
@@ -142,7 +141,7 @@ def _equals(table: NodeTable, said: Explanation) -> Iterator[str]:
 
 
 def _unknown_labels(table: NodeTable, pod: PodView) -> Iterator[str]:
-    """Labels that the pod requires and no node has, and the values that nodes have instead."""
+    """Report required labels that no node has, with the existing values."""
     wanted: list[tuple[str, tuple[str, ...]]] = [(key, (value,)) for key, value in pod.spec.node_selector.items()]
     rules = pod.spec.affinity.node_affinity if pod.spec.affinity else None
     required = rules.required_during_scheduling_ignored_during_execution if rules else None
@@ -156,7 +155,7 @@ def _unknown_labels(table: NodeTable, pod: PodView) -> Iterator[str]:
 
 
 def _cores(table: NodeTable, pod: PodView) -> Iterator[str]:
-    """Many cores that would fit as thousandths are probably meant as such."""
+    """Warn about a CPU request that was probably meant in millicores."""
     wanted = pod.requests.get(CPU, 0)
     nodes = NodeView(table)
     if wanted % 100_000 == 0 and nodes.allocatable(CPU).max() < wanted <= 1000 * nodes.free(CPU).max():
@@ -164,7 +163,7 @@ def _cores(table: NodeTable, pod: PodView) -> Iterator[str]:
 
 
 def _tolerated(table: NodeTable, said: Explanation) -> Iterator[str]:
-    """A toleration does not draw a pod to the nodes it is for."""
+    """Warn that a toleration does not attract a pod to tainted nodes."""
     spec, chosen = said.pod.spec, said.decision.node
     if spec.node_selector or (spec.affinity and spec.affinity.node_affinity):
         return
@@ -179,14 +178,14 @@ def _tolerated(table: NodeTable, said: Explanation) -> Iterator[str]:
 
 
 def _last_message(pod: PodView) -> Iterator[str]:
-    """What the scheduler said when it last tried a pod that would fit now."""
+    """Report the last scheduling failure of a pod that would fit now."""
     for condition in pod.pod.status.conditions:
         if condition.type == "PodScheduled" and condition.status == "False" and condition.message:
             yield f"when the scheduler last tried, it said: {condition.message}"
 
 
 def _assumed(table: NodeTable, said: Explanation) -> Iterator[str]:
-    """Scores look at requests, and count containers without any as if they had some; kubectl describe does not."""
+    """Warn that scoring assumes default requests for containers without any, unlike kubectl describe."""
     ranking = said.ranking().set_index("node")
     if "NodeResourcesFit" not in ranking:
         return

@@ -1,7 +1,6 @@
-"""The way of an object through admission: defaults, what plugins add, validation, what plugins refuse.
+"""The admission chain: defaulting, mutation, validation and validating plugins.
 
-Every pod of a template carries the very same spec object, so all of it runs once per spec and the result is shared by
-every pod made of it; per pod only the name and the labels remain to be checked.
+Pods of a template share one spec object, so the chain runs once per spec. Only name and labels are checked per pod.
 """
 
 from __future__ import annotations
@@ -36,9 +35,7 @@ from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta
 from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
 
-# The admission plugins of the api-server, in the order in which upstream asks them.
-#
-# Two have a place of their own: PodTopologyLabels has a part in bindings, and ResourceQuota comes last, for it writes.
+# In upstream's order. PodTopologyLabels (which also handles bindings) and ResourceQuota (which writes) run separately.
 PLUGINS: Final[tuple[type[Plugin], ...]] = (
     NamespaceLifecycle,
     LimitRanger,
@@ -54,9 +51,8 @@ PLUGINS: Final[tuple[type[Plugin], ...]] = (
 )
 
 
-# PodTopologyLabels: a pod carries the region and the zone of its node, for its containers to read.
 def topology_labels(objects: ObjectSource, node_name: str) -> dict[str, str]:
-    """The labels that a pod takes from its node. A node that does not exist has none."""
+    """Return the region and zone labels that a pod inherits from its node, if that exists (PodTopologyLabels)."""
     node = objects.find("nodes", None, node_name)
     labels = node.metadata.labels if node is not None else {}
     return {key: labels[key] for key in (REGION_LABEL, ZONE_LABEL) if key in labels}
@@ -82,7 +78,7 @@ class _Admitted(NamedTuple):
 
 
 class _Steps(NamedTuple):
-    """The methods of the plugins that have a part in objects of one kind."""
+    """The plugin methods that apply to one kind."""
 
     create: tuple[Callable[[Any], Any], ...]
     update: tuple[Callable[[Any, Any], Any], ...]
@@ -91,7 +87,7 @@ class _Steps(NamedTuple):
 
 
 class Admission:
-    """Prepares new objects, and judges changes and deletions."""
+    """Admission of creations, updates and deletions."""
 
     def __init__(self, around: Surroundings, features: Features) -> None:
         self._around = around
@@ -112,7 +108,7 @@ class Admission:
     # -- new objects ------------------------------------------------------------------------------------------
 
     def admit(self, obj: KubeObject, metadata: ObjectMeta) -> Any:
-        """A copy of the object with this metadata, defaulted, completed and checked.
+        """Return a copy of the object with this metadata, defaulted, completed and checked.
 
         Raises ApiError: 403 or 404 from a plugin, 422 if it is not valid.
         """
@@ -171,7 +167,7 @@ class Admission:
         return admitted
 
     def _with_own_labels(self, pod: Pod, keys: tuple[str, ...]) -> PodSpec:
-        """The pod's spec with its labels merged into selectors: one object for all pods with the same values."""
+        """Merge the pod's labels into its selectors. Pods with equal values share the resulting spec."""
         variants = self._merged.get(pod.spec)
         if variants is None:
             variants = self._merged.put(pod.spec, {})
@@ -182,12 +178,12 @@ class Admission:
         return found
 
     def admit_to_pod(self, namespace: str, name: str) -> None:
-        """Ask about a new binding or eviction of a pod, which are made in its namespace as objects are."""
+        """Admit a binding or eviction as a creation in the pod's namespace."""
         for plugin in self._of_all:
             plugin.create(Pod(metadata=ObjectMeta(name=name, namespace=namespace)))
 
     def admit_binding(self, namespace: str, name: str, wanted: Assignment) -> Assignment:
-        """The binding with what plugins add."""
+        """Admit a binding and add the topology labels."""
         self.admit_to_pod(namespace, name)
         labels = topology_labels(self._around.objects, wanted.node)
         return wanted._replace(labels={**(wanted.labels or {}), **labels}) if labels else wanted
@@ -195,7 +191,7 @@ class Admission:
     # -- changes and deletions --------------------------------------------------------------------------------
 
     def complete(self, obj: Any, old: Any) -> Any:
-        """The object that is to replace ``old``, with what plugins add. Raises ApiError 403 or 404."""
+        """Run the mutating plugins on an update. Raise ApiError 403 or 404."""
         for plugin in self._of_all:
             obj = plugin.update(obj, old)
         for update in self._steps_of(type(obj)).update:
@@ -203,12 +199,12 @@ class Admission:
         return obj
 
     def judge(self, obj: Any, old: Any) -> None:
-        """Ask the plugins that refuse valid changes. Raises ApiError 403."""
+        """Run the validating plugins on an update. Raise ApiError 403."""
         for refuse in self._steps_of(type(obj)).check:
             refuse(obj, old)
 
     def judge_deletion(self, obj: Any) -> None:
-        """Ask the plugins that forbid deletions. Raises ApiError 403."""
+        """Run the validating plugins on a deletion. Raise ApiError 403."""
         for plugin in self._of_all:
             plugin.delete(obj)
         for refuse in self._steps_of(type(obj)).delete:
@@ -228,13 +224,13 @@ class Admission:
 
 
 def _as_asked(obj: KubeObject, metadata: ObjectMeta) -> KubeObject:
-    """The object as plugins see it: its name is generated after them."""
+    """Return the object as plugins see it: its name is generated after them."""
     name = obj.metadata.name
     return obj.replaced(metadata=metadata if metadata.name == name else metadata.replaced(name=name))
 
 
 def _shared(given: PodSpec, completed: PodSpec) -> PodSpec:
-    """One object for equal completions of a spec, in this cluster or the next."""
+    """Intern an admitted spec across clusters."""
     variants = _COMPLETED.get(given)
     if variants is None:
         variants = _COMPLETED.put(given, deque(maxlen=_MOST_VARIANTS))

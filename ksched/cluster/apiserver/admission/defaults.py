@@ -12,12 +12,11 @@ from ksched.objects.core.pod import Pod, Toleration
 from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import BETA_CLASS
 
-# DefaultStorageClass: a claim that names no class gets the one marked as default.
 _MARKS: Final = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
 
 class DefaultStorageClass(Plugin):
-    """Sets the class. The empty name asks for a volume without class, and stays."""
+    """Assigns the default class to a claim without one. An empty class name is kept."""
 
     resources = ("persistentvolumeclaims",)
 
@@ -39,19 +38,18 @@ def default_storage_class(classes: Iterable[StorageClass]) -> StorageClass | Non
 
 
 def default_of(classes: Iterable[Any], *marks: str) -> Any | None:
-    """The newest class with an annotation that marks the default; of equally old ones the first by name."""
+    """Return the newest class with an annotation that marks the default; of equally old ones the first by name."""
     marked = [found for found in classes if any(found.metadata.annotations.get(mark) == "true" for mark in marks)]
     marked.sort(key=lambda found: found.name)
     return max(marked, key=lambda found: found.metadata.creation_timestamp or "", default=None)
 
 
-# DefaultIngressClass: an ingress that names no class gets the one marked as default.
 _MARK: Final = "ingressclass.kubernetes.io/is-default-class"
 _CLASS_AS_ANNOTATION: Final = "kubernetes.io/ingress.class"
 
 
 class DefaultIngressClass(Plugin):
-    """Sets the class. Ingresses are stored as they were written: nothing in the cluster reads them."""
+    """Assigns the default class to an Ingress without one. Ingress specs are untyped."""
 
     resources = ("ingresses.networking.k8s.io",)
 
@@ -63,12 +61,11 @@ class DefaultIngressClass(Plugin):
         return ingress if chosen is None else ingress.replaced(spec={**spec, "ingressClassName": chosen.name})
 
 
-# DefaultTolerationSeconds: a pod stays some minutes on a node that is not ready or cannot be reached.
 _TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 
 class DefaultTolerationSeconds(Plugin):
-    """Adds tolerations for the two taints that evict pods, unless the pod has its own."""
+    """Adds time-limited not-ready and unreachable tolerations, unless the pod has its own."""
 
     resources = ("pods",)
 
@@ -96,12 +93,11 @@ def _covers(toleration: Toleration, taint: str) -> bool:
     return toleration.key in (taint, None, "") and toleration.effect in ("NoExecute", None, "")
 
 
-# TaintNodesByCondition: a new node takes no pods before the node controller has seen it ready.
 _NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule")
 
 
 class TaintNodesByCondition(Plugin):
-    """Adds the taint, which only the node lifecycle controller takes off."""
+    """Taints a new node as not ready, until the node lifecycle controller removes the taint."""
 
     resources = ("nodes",)
     only_strict = True
@@ -113,7 +109,6 @@ class TaintNodesByCondition(Plugin):
         return node.replaced(spec=node.spec.replaced(taints=(*taints, _NOT_READY)))
 
 
-# StorageObjectInUseProtection: new claims, volumes and VolumeAttributesClasses get a protection finalizer.
 _FINALIZERS: Final = {
     "PersistentVolumeClaim": "kubernetes.io/pvc-protection",
     "PersistentVolume": "kubernetes.io/pv-protection",
@@ -122,7 +117,7 @@ _FINALIZERS: Final = {
 
 
 class StorageObjectInUseProtection(Plugin):
-    """Adds the finalizer, which a controller removes once a deleted object is no longer in use."""
+    """Adds a protection finalizer, which a controller removes once a deleted object is unused."""
 
     resources = ("persistentvolumeclaims", "persistentvolumes", "volumeattributesclasses.storage.k8s.io")
     only_strict = True

@@ -1,4 +1,4 @@
-"""What an admission plugin is, and what it knows of the cluster."""
+"""The admission plugin interface."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class ObjectSource(Protocol):
 
 
 class Surroundings(NamedTuple):
-    """What plugins know beside the object. ``is_strict``: see ``ApiServerConfig.admission``."""
+    """The context of admission plugins. For ``is_strict``, see ``ApiServerConfig.admission``."""
 
     objects: ObjectSource
     clock: Clock
@@ -30,12 +30,12 @@ class Surroundings(NamedTuple):
 
 
 class Plugin:
-    """One admission plugin. A subclass overrides what it has a part in."""
+    """Base class of admission plugins."""
 
     resources: ClassVar[tuple[str, ...]] = ()
-    """What it is asked about: ``pods``, ``ingresses.networking.k8s.io``. None stands for everything."""
+    """Handled resources, such as ``pods``; empty means all."""
     reads: ClassVar[tuple[str, ...]] = ()
-    """Resources that decide what it makes of a pod's spec."""
+    """Resources on which the admission of a pod spec depends."""
     only_strict: ClassVar[bool] = False
     """It runs only where ``ApiServerConfig.admission`` is strict."""
 
@@ -43,11 +43,11 @@ class Plugin:
         self.around = around
 
     def create(self, obj: Any) -> Any:
-        """The new object with what this plugin adds."""
+        """Mutate a new object."""
         return obj
 
     def update(self, obj: Any, old: Any) -> Any:
-        """The same for an object that is to replace ``old``."""
+        """Mutate an object that replaces ``old``."""
         return obj
 
     def check(self, obj: Any, old: Any | None) -> None:
@@ -58,6 +58,6 @@ class Plugin:
 
 
 def refused(obj: KubeObject, why: str) -> ApiError:
-    """403: a plugin does not let the object in. One without a name yet goes by the beginning of it."""
+    """Build a 403 error, naming an unnamed object by its generateName."""
     name = obj.metadata.name or obj.metadata.generate_name or "Unknown"
     return errors.forbidden(resource_name(type(obj)), name, why)

@@ -1,6 +1,6 @@
-"""ResourceQuota: what is made in a namespace is charged to its quotas first, and refused where they are used up.
+"""ResourceQuota admission: charge new objects to quotas, and reject those that exceed one.
 
-Only the quota controller gives back what a deletion frees. A quota whose status says nothing enforces nothing.
+Only the quota controller releases usage. A quota without a status is not enforced.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ Amounts = dict[str, Quantity]
 Then = Callable[[ApiError | None], object]
 
 _CHANGING: Final = ("services", "persistentvolumeclaims")
-"""Resources that can come to take more by an update; of pods it is the subresource ``resize``."""
+"""Resources whose usage an update can increase. Pods grow only through ``resize``."""
 _COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
 _OF_PODS: Final = frozenset(
     ("count/pods", "pods", *_COMPUTE, *(f"{what}.{name}" for what in ("requests", "limits") for name in _COMPUTE))
 )
 _TO_BE_SAID: Final = ("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
-"""Where one of these is limited, every container has to say how much it takes."""
+"""Resources that every container must specify if a quota limits them."""
 
 
 def can_grow(resource_name: str, subresource: str | None) -> bool:
-    """Whether an update can make the object take more of a quota."""
+    """Return whether an update can make the object take more of a quota."""
     return resource_name in _CHANGING if subresource is None else (resource_name, subresource) == ("pods", "resize")
 
 
@@ -59,7 +59,7 @@ def charge(api: ApiServer, quotas: list[ResourceQuota], obj: Any, old: Any | Non
 
 
 def _write(api: ApiServer, quotas: list[ResourceQuota], change: Callable[[Any], Any], then: Then) -> None:
-    """Change one quota after the other, each as it is by then."""
+    """Patch the quotas in sequence."""
     if not quotas:
         then(None)
         return
@@ -75,7 +75,7 @@ def _write(api: ApiServer, quotas: list[ResourceQuota], change: Callable[[Any], 
 
 
 def _charged(obj: Any, taken: Amounts, quota: ResourceQuota) -> ResourceQuota:
-    """The quota with this much more in use."""
+    """Add usage to a quota. Raise ApiError 403 if it is exceeded."""
     hard, used = quota.status.hard, quota.status.used
     asked = {name: taken[name] for name in sorted(taken) if name in hard}
     if not asked:
@@ -92,7 +92,7 @@ def _charged(obj: Any, taken: Amounts, quota: ResourceQuota) -> ResourceQuota:
 
 
 def _check(quota: ResourceQuota, obj: Any) -> None:
-    """Refuse a pod that does not say what it has to, and a quota that does not say what is in use."""
+    """Reject a pod that omits required resources, or any object if the quota's usage is unknown."""
     limits = _limits(quota, obj)
     if isinstance(obj, Pod) and obj.spec.resources is None:
         missing = {
@@ -112,7 +112,7 @@ def _check(quota: ResourceQuota, obj: Any) -> None:
 
 
 def _limits(quota: ResourceQuota, obj: Any) -> list[str]:
-    """Which of the quota's limits are about objects of this kind."""
+    """Return the quota's limits that apply to this kind."""
     from ksched.cluster.quota import usage
 
     hard = quota.status.hard
@@ -123,7 +123,7 @@ def _limits(quota: ResourceQuota, obj: Any) -> list[str]:
 
 
 def _is_prefixed(name: str) -> bool:
-    """Huge pages, and resources of other makers: ``requests.nvidia.com/gpu``."""
+    """Match huge pages and extended resources, such as ``requests.nvidia.com/gpu``."""
     plain = name.removeprefix("requests.")
     return plain.startswith("hugepages-") or ("/" in plain and plain != name)
 
@@ -135,6 +135,6 @@ def _says(container: Container, name: str) -> bool:
 
 
 def _more(amount: Quantity, before: Quantity | None) -> Quantity | None:
-    """What ``amount`` is above ``before``, None if nothing."""
+    """Return the increase over ``before``, or None."""
     more = amount if before is None else amount - before
     return more if more.nano > 0 else None

@@ -1,4 +1,4 @@
-"""Where the pods of a DaemonSet belong, and what makes them stay there (pkg/controller/daemon/util)."""
+"""Placement and rolling updates of DaemonSet pods (pkg/controller/daemon/util, update.go)."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ _ON_HOST_NETWORK = _tolerated("network-unavailable", NO_SCHEDULE)
 
 
 def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
-    """Those of the template, and those that every pod of a DaemonSet has."""
+    """Return the template's tolerations plus those of every DaemonSet pod."""
     found = list(spec.tolerations)
     for added in (*_ALWAYS, _ON_HOST_NETWORK) if spec.host_network else _ALWAYS:
         same = [index for index, known in enumerate(found) if known.replaced(toleration_seconds=None) == added]
@@ -53,7 +53,7 @@ def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
 
 
 class Placement:
-    """Which nodes a DaemonSet wants a pod on."""
+    """Node eligibility for a DaemonSet."""
 
     def __init__(self, daemon_set: DaemonSet) -> None:
         spec = daemon_set.spec.template.spec
@@ -66,7 +66,7 @@ class Placement:
         self._tolerations = tolerations(spec)
 
     def on(self, node: Node) -> tuple[bool, bool]:
-        """(whether the node should get a pod, whether one that is there may stay)."""
+        """Return whether the node should get a pod, and whether an existing pod may stay."""
         labels = node.metadata.labels
         if (self._node_name and self._node_name != node.name) or self._labels.items() - labels.items():
             return False, False
@@ -78,7 +78,7 @@ class Placement:
 
 
 def new_pod(daemon_set: DaemonSet, digest: str, node: str) -> Pod:
-    """A pod that only ``node`` can take."""
+    """Build a pod pinned to ``node``."""
     template = daemon_set.spec.template
     labels = template.metadata.labels | {REVISION_LABEL: digest}
     generation = _generation(daemon_set)
@@ -92,7 +92,7 @@ def new_pod(daemon_set: DaemonSet, digest: str, node: str) -> Pod:
 
 
 def target(pod: Pod) -> str | None:
-    """The node that the pod is on or was made for."""
+    """Return the node that the pod is on or was made for."""
     if pod.spec.node_name:
         return pod.spec.node_name
     node_affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
@@ -105,7 +105,7 @@ def target(pod: Pod) -> str | None:
 
 
 def is_updated(daemon_set: DaemonSet, pod: Pod, digest: str) -> bool:
-    """Whether the pod is one of the present template."""
+    """Return whether the pod is one of the present template."""
     labels, generation = pod.metadata.labels, _generation(daemon_set)
     if labels.get(REVISION_LABEL) == digest:
         return True
@@ -113,13 +113,13 @@ def is_updated(daemon_set: DaemonSet, pod: Pod, digest: str) -> bool:
 
 
 def _generation(daemon_set: DaemonSet) -> str | None:
-    """The number of the template, which an annotation holds; None if it is no number."""
+    """Parse the template generation annotation; return None if it is not a number."""
     text = daemon_set.metadata.annotations.get(_GENERATION, "")
     return text if text.isdecimal() else None
 
 
 def _bound_to(node: str, affinity: Affinity) -> Affinity:
-    """The affinity with the one node instead of what it required of nodes."""
+    """Replace the required node affinity with a single node."""
     field = NodeSelectorRequirement(key=METADATA_NAME, operator=IN, values=(node,))
     selector = NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(field,)),))
     node_affinity = affinity.node_affinity or NodeAffinity()
@@ -128,7 +128,6 @@ def _bound_to(node: str, affinity: Affinity) -> Affinity:
     )
 
 
-# Which pods of a DaemonSet a rolling update replaces next (pkg/controller/daemon/update.go).
 PodsByNode = Mapping[str, Sequence[Pod]]
 
 
@@ -140,7 +139,7 @@ class Moves(NamedTuple):
 
 
 class DaemonRollout:
-    """A DaemonSet's rolling update; ``is_available`` judges a pod, ``wants`` the names of nodes."""
+    """A DaemonSet's rolling update; ``is_available`` tests pods and ``wants`` tests node names."""
 
     def __init__(
         self, daemon_set: DaemonSet, digest: str, is_available: Callable[[Pod], bool], wants: Callable[[str], bool]
@@ -151,12 +150,12 @@ class DaemonRollout:
         self._wants = wants
 
     def next_moves(self, pods: PodsByNode, desired: int) -> Moves:
-        """What to do now; ``desired`` is the number of nodes that should have a pod."""
+        """Plan the next step; ``desired`` is the number of nodes that should have a pod."""
         surge, unavailable = limits(self._set, desired)
         return self._surge(pods, surge, desired) if surge else self._replace(pods, unavailable)
 
     def _pair(self, pods: Sequence[Pod]) -> tuple[list[Pod], list[Pod]]:
-        """(the pods of the present template, the others), without those that are going."""
+        """Split non-terminating pods into updated and old ones."""
         staying = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
         new = [pod for pod in staying if is_updated(self._set, pod, self._digest)]
         return new, [pod for pod in staying if pod not in new]
@@ -209,7 +208,7 @@ class DaemonRollout:
 
 
 def limits(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
-    """(surplus pods, missing pods) that a rolling update may have; one may be missing if neither is allowed."""
+    """Return (maxSurge, maxUnavailable); the latter is 1 if both would be 0."""
     strategy = daemon_set.spec.update_strategy
     rolling = strategy.rolling_update if strategy is not None and strategy.type == "RollingUpdate" else None
     if rolling is None:
@@ -221,5 +220,5 @@ def limits(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
 
 
 def allows_surge(daemon_set: DaemonSet) -> bool:
-    """Whether a node may have two pods for a while."""
+    """Return whether a node may have two pods for a while."""
     return limits(daemon_set, 1)[0] > 0

@@ -63,7 +63,7 @@ class DaemonSetController:
             self._node_changed(new)
 
     def _node_changed(self, node: Node) -> None:
-        """Wake the sets for which this node makes a difference."""
+        """Enqueue the DaemonSets that the node affects."""
         for daemon_set in self._sets.list():
             wanted, may_stay = Placement(daemon_set).on(node)
             if any(pod.spec.node_name == node.name for pod in self._pods.of(daemon_set)):
@@ -75,7 +75,7 @@ class DaemonSetController:
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: str) -> Steps:
-        """Bring one DaemonSet's pods and status to where its spec wants them."""
+        """Reconcile a DaemonSet's pods and status."""
         if not self._written.is_shown(key):
             raise modified("daemonsets.apps", key)
         namespace, _, name = key.partition("/")
@@ -102,7 +102,7 @@ class DaemonSetController:
             raise failure
 
     def _by_node(self, daemon_set: DaemonSet) -> Any:
-        """The set's pods by the node they are on or meant for, without those that have ended and are being deleted."""
+        """Group pods by target node, skipping finished pods that are being deleted."""
         found: dict[str, list[Pod]] = {}
         pods = yield from self._pods.claim(daemon_set)
         for pod in pods:
@@ -141,7 +141,7 @@ class DaemonSetController:
         yield from self._apply(daemon_set, digest, create, delete)
 
     def _may_delete(self, daemon_set: DaemonSet, pod: Pod, node: str) -> bool:
-        """Whether a pod that ended may go now. The next one may fail at once, too, so each waits longer."""
+        """Return whether a finished pod's deletion back-off has expired."""
         found = f"daemon pod {pod.namespace}/{pod.name} on node {node}, will try to"
         if pod.status.phase == SUCCEEDED:
             self._events.record(_COMPONENT, daemon_set, "SucceededDaemonPod", f"Found succeeded {found} delete it")
@@ -156,7 +156,7 @@ class DaemonSetController:
         return True
 
     def _surplus(self, daemon_set: DaemonSet, running: Sequence[Pod], digest: str) -> list[Pod]:
-        """All but the oldest new pod and, until that works, the oldest old one."""
+        """Return all pods except the oldest updated one and, until that is available, the oldest old one."""
         pods = sorted(running, key=_age)
         new = [pod for pod in pods if pod.metadata.labels.get(REVISION_LABEL) == digest]
         old = [pod for pod in pods if pod not in new]
@@ -197,7 +197,7 @@ class DaemonSetController:
     # -- revisions --------------------------------------------------------------------------------------------
 
     def _history(self, daemon_set: DaemonSet) -> Any:
-        """(the revision of the set's template, the others)."""
+        """Return the current revision and the old ones."""
         revisions = yield from self._revisions.of(daemon_set)
         data = data_of(daemon_set.spec.template)
         same = [revision for revision in revisions if revision.data == data]
@@ -230,7 +230,7 @@ class DaemonSetController:
         raise error
 
     def _clean_up(self, daemon_set: DaemonSet, old: list[ControllerRevision]) -> Any:
-        """Delete the oldest revisions beyond the history limit, but for those of pods."""
+        """Delete the oldest unused revisions beyond the history limit."""
         limit = daemon_set.spec.revision_history_limit
         surplus = len(old) - (10 if limit is None else limit)
         if surplus <= 0:
@@ -243,7 +243,7 @@ class DaemonSetController:
     # -- status -----------------------------------------------------------------------------------------------
 
     def _update_status(self, daemon_set: DaemonSet, digest: str, has_acted: bool) -> Any:
-        """Write the status if it has changed; after a conflict once more, to the newest revision."""
+        """Write a changed status, retrying once on conflict."""
         by_node = yield from self._by_node(daemon_set)
         counts = self._counts(daemon_set, digest, by_node)
         if counts["number_ready"] != counts["number_available"]:
@@ -268,7 +268,7 @@ class DaemonSetController:
         raise error
 
     def _counts(self, daemon_set: DaemonSet, digest: str, by_node: dict[str, list[Pod]]) -> dict[str, int]:
-        """The status' counters; of several pods on a node the oldest counts."""
+        """Return the status' counters; of several pods on a node the oldest counts."""
         placement, counted, misplaced, desired = Placement(daemon_set), [], 0, 0
         for node in self._nodes.list():
             wanted, _ = placement.on(node)
@@ -291,5 +291,5 @@ class DaemonSetController:
 
 
 def _age(pod: Pod) -> tuple[bool, str, str]:
-    """The oldest pod that has a node first."""
+    """Return a sort key that puts the oldest scheduled pod first."""
     return not pod.spec.node_name, pod.metadata.creation_timestamp or "", pod.name

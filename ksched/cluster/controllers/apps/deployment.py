@@ -43,7 +43,7 @@ class _Sync:
         return [*self.old, self.newest] if self.newest is not None else self.old
 
     def note(self, condition: Condition | None = None, revision: str | None = None) -> bool:
-        """Change the copy; whether that has changed anything."""
+        """Update the copy and return whether it changed."""
         before = self.deployment
         annotations = before.metadata.annotations
         if revision is not None and annotations.get(REVISION_ANNOTATION) != revision:
@@ -115,7 +115,7 @@ class DeploymentController:
             yield from self._recreate(sync)
 
     def _note_pause(self, sync: _Sync) -> Any:
-        """Time that a rollout was paused must not count as time without progress."""
+        """Record pause and resume, so that paused time does not count toward the progress deadline."""
         deployment = sync.deployment
         known = condition_of(deployment.status.conditions, statuses.PROGRESSING)
         if not statuses.has_deadline(deployment) or (known is not None and known.reason == statuses.TIMED_OUT):
@@ -128,7 +128,7 @@ class DeploymentController:
         yield from self._update_status(sync)
 
     def _roll(self, sync: _Sync) -> Any:
-        """One move of a rolling update: grow the newest set, else shrink the old ones."""
+        """Advance a rolling update: scale up the newest set, or else scale down the old ones."""
         yield from self._make_newest(sync)
         deployment, newest = sync.deployment, sync.newest
         assert newest is not None
@@ -143,7 +143,7 @@ class DeploymentController:
         yield from self._report_rollout(sync)
 
     def _shrink_old(self, sync: _Sync, newest: ReplicaSet) -> Any:
-        """Scale the old sets down as far as availability allows; unhealthy pods first. Whether any has shrunk."""
+        """Scale down old sets as availability allows, unhealthy pods first. Return whether any shrank."""
         deployment = sync.deployment
         old = rollout.by_age([s for s in sync.old if s.spec.replicas])
         _, unavailable = rollout.surge_and_unavailable(deployment)
@@ -175,7 +175,7 @@ class DeploymentController:
         return removed > 0
 
     def _recreate(self, sync: _Sync) -> Any:
-        """First all old pods go, then the new ones come."""
+        """Delete all old pods before creating new ones."""
         active = [s for s in sync.old if s.spec.replicas]
         for replica_set in active:
             yield from self._resize(sync.deployment, replica_set, 0)
@@ -196,7 +196,7 @@ class DeploymentController:
         return any(not is_finished(pod) for s in sync.old for pod in self._pods.of(s.metadata.uid or ""))
 
     def _scale(self, sync: _Sync) -> Any:
-        """The number of replicas has changed: the one set with pods follows, or several in proportion."""
+        """Apply a changed replica count to the active sets, proportionally."""
         deployment, wanted = sync.deployment, sync.deployment.spec.replicas or 0
         active = [s for s in sync.sets if s.spec.replicas]
         if len(active) <= 1:
@@ -215,10 +215,7 @@ class DeploymentController:
     # -- ReplicaSets ------------------------------------------------------------------------------------------
 
     def _find_sets(self, sync: _Sync, sets: list[ReplicaSet]) -> Any:
-        """Tell the newest set from the old ones, and bring its annotations and the Deployment's up to date.
-
-        Gives the newest set if that had to be updated.
-        """
+        """Identify the newest set and sync its annotations and the Deployment's. Return it if it was updated."""
         newest = rollout.newest(sync.deployment, sets)
         sync.old = [s for s in rollout.by_age(sets) if newest is None or s.metadata.uid != newest.metadata.uid]
         if newest is None:
@@ -266,7 +263,7 @@ class DeploymentController:
             yield from self._update_status(sync)
 
     def _resolve_collision(self, sync: _Sync, wanted: ReplicaSet, error: ApiError) -> Any:
-        """The set of this name if it is the one that was wanted; else another name is tried next time."""
+        """Return the existing set of this name if it matches; otherwise retry with another name."""
         there = self._replica_sets.get(wanted.namespace, wanted.name)
         if there is None:
             raise error
@@ -320,7 +317,7 @@ class DeploymentController:
         return ReplicaSet(metadata=meta, spec=spec)
 
     def _resize(self, deployment: Deployment, replica_set: ReplicaSet, size: int) -> Any:
-        """Give a ReplicaSet its size, and note for which size of the Deployment that is."""
+        """Scale a ReplicaSet and annotate it with the Deployment's size."""
         annotations = replica_set.metadata.annotations | rollout.size_annotations(deployment)
         if size == (replica_set.spec.replicas or 0) and annotations == replica_set.metadata.annotations:
             return replica_set
@@ -365,7 +362,7 @@ class DeploymentController:
             yield from self._write_status(sync, status)
 
     def _look_again(self, deployment: Deployment, status: DeploymentStatus) -> None:
-        """Have the Deployment looked at when its rollout will count as stuck."""
+        """Requeue the Deployment at its progress deadline."""
         progress = condition_of(deployment.status.conditions, statuses.PROGRESSING)
         if not statuses.has_deadline(deployment) or progress is None or progress.reason == statuses.TIMED_OUT:
             return
@@ -388,7 +385,7 @@ class DeploymentController:
 
 
 def _is_scaled(sync: _Sync) -> bool:
-    """Whether ``spec.replicas`` is not what the sets with pods were last sized for."""
+    """Return whether ``spec.replicas`` is not what the sets with pods were last sized for."""
     wanted = sync.deployment.spec.replicas or 0
     sized_for = (rollout.desired_replicas(s) for s in sync.sets if s.spec.replicas)
     return any(size is not None and size != wanted for size in sized_for)

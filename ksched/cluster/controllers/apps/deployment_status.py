@@ -1,4 +1,4 @@
-"""What a Deployment's status says (pkg/controller/deployment/sync.go and progress.go)."""
+"""Compute a Deployment's status (pkg/controller/deployment/sync.go and progress.go)."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ Conditions = tuple[Condition, ...]
 
 
 def has_deadline(deployment: Deployment) -> bool:
-    """Whether a rollout that makes no progress is reported."""
+    """Return whether a rollout that makes no progress is reported."""
     return deployment.spec.progress_deadline_seconds not in (None, _NO_DEADLINE)
 
 
 def condition(clock: Clock, kind: str, status: str, reason: str, message: str) -> Condition:
-    """A condition that turned so now."""
+    """Build a condition that transitions now."""
     now = clock.timestamp()
     return Condition(
         type=kind, status=status, reason=reason, message=message, last_update_time=now, last_transition_time=now
@@ -37,7 +37,7 @@ def condition(clock: Clock, kind: str, status: str, reason: str, message: str) -
 
 
 def noted(conditions: Conditions, new: Condition) -> Conditions:
-    """``conditions`` with ``new``, unless there is one with its status and reason."""
+    """Set ``new`` unless a condition with its status and reason exists."""
     known = condition_of(conditions, new.type or "")
     if known is not None and known.status == new.status:
         if known.reason == new.reason:
@@ -49,7 +49,7 @@ def noted(conditions: Conditions, new: Condition) -> Conditions:
 def counted(
     clock: Clock, deployment: Deployment, newest: ReplicaSet | None, sets: Sequence[ReplicaSet]
 ) -> DeploymentStatus:
-    """The status by the numbers of all ``sets``, with the condition Available."""
+    """Compute the replica counts and the Available condition from ``sets``."""
     available = rollout.available(sets)
     _, unavailable = rollout.surge_and_unavailable(deployment)
     if available >= (deployment.spec.replicas or 0) - unavailable:
@@ -71,7 +71,7 @@ def counted(
 def of_rollout(
     clock: Clock, deployment: Deployment, newest: ReplicaSet | None, sets: Sequence[ReplicaSet]
 ) -> DeploymentStatus:
-    """The status during a rollout: it says also how that gets on, and what keeps a ReplicaSet from making pods."""
+    """Compute the status during a rollout, including progress and replica failures."""
     status = counted(clock, deployment, newest, sets)
     conditions = status.conditions
     if has_deadline(deployment):
@@ -105,7 +105,7 @@ def _progress(clock: Clock, deployment: Deployment, newest: ReplicaSet | None, s
 
 
 def is_complete(deployment: Deployment, status: DeploymentStatus) -> bool:
-    """Whether all wanted pods are new and available, and no old one is left."""
+    """Return whether all wanted pods are new and available, and no old one is left."""
     wanted = deployment.spec.replicas or 0
     counts = (status.updated_replicas, status.replicas, status.available_replicas)
     observed = (status.observed_generation or 0) >= (deployment.metadata.generation or 0)
@@ -113,7 +113,7 @@ def is_complete(deployment: Deployment, status: DeploymentStatus) -> bool:
 
 
 def _has_progressed(old: DeploymentStatus, new: DeploymentStatus) -> bool:
-    """Whether there are more new pods, fewer old ones, or more ready or available ones."""
+    """Return whether there are more new pods, fewer old ones, or more ready or available ones."""
 
     def outdated(status: DeploymentStatus) -> int:
         return (status.replicas or 0) - (status.updated_replicas or 0)
@@ -134,13 +134,13 @@ def _has_timed_out(clock: Clock, deployment: Deployment, status: DeploymentStatu
 
 
 def time_left(clock: Clock, deployment: Deployment, progress: Condition) -> int:
-    """Nanoseconds until the rollout counts as stuck, should nothing happen."""
+    """Return the ns until the progress deadline."""
     since = clock.parse(progress.last_update_time or clock.timestamp())
     return since + (deployment.spec.progress_deadline_seconds or 0) * SECOND - clock.kernel.now
 
 
 def _replica_failure(newest: ReplicaSet | None, sets: Sequence[ReplicaSet]) -> Condition | None:
-    """The failure of a ReplicaSet, of the newest if it has one, as a condition of the Deployment."""
+    """Return the failure of a ReplicaSet, of the newest if it has one, as a condition of the Deployment."""
     for replica_set in (*([newest] if newest is not None else []), *sets):
         failed = condition_of(replica_set.status.conditions, REPLICA_FAILURE)
         if failed is not None:

@@ -27,13 +27,13 @@ from ksched.sim.kernel import SECOND
 
 COMPONENT = "horizontal-pod-autoscaler"
 PERIOD = 15 * SECOND
-"""From one look at an autoscaler to the next, and from its creation to the first."""
+"""Sync period, and delay of the first sync."""
 _MILLI = 10**6
 Key = tuple[str, str]
 
 
 class Proposal(NamedTuple):
-    """What one metric asks for, and what it says: ``current`` goes into the status."""
+    """The replica count that one metric proposes, with its ``current`` value for the status."""
 
     replicas: int
     metric: str
@@ -41,7 +41,7 @@ class Proposal(NamedTuple):
 
 
 class Decision(NamedTuple):
-    """How many pods there are to be, and why. ``is_settled``: the next look will decide the same if nothing changes."""
+    """A replica count and its reason. ``is_settled``: the next sync decides the same unless something changes."""
 
     replicas: int
     reason: str = ""
@@ -50,7 +50,7 @@ class Decision(NamedTuple):
 
 
 class NoMetricError(Exception):
-    """A metric cannot be had: (reason of the condition, message)."""
+    """An unavailable metric; the arguments are the condition's reason and message."""
 
 
 class HorizontalPodAutoscalerController:
@@ -73,7 +73,7 @@ class HorizontalPodAutoscalerController:
         self.queue.add_after(_key(autoscaler), PERIOD)
 
     def sync(self, key: Key) -> Steps:
-        """Scale the workload if need be, and say in the status why, or why not."""
+        """Scale the workload if needed and update the status."""
         autoscaler = self._autoscalers.get(*key)
         if autoscaler is None:
             return
@@ -89,7 +89,7 @@ class HorizontalPodAutoscalerController:
         self.queue.add_after(key, PERIOD)
 
     def _scale(self, autoscaler: HorizontalPodAutoscaler) -> Any:
-        """(the new status, whether the next look will find the same if nothing changes)."""
+        """Scale the target; return the new status and whether it is stable."""
         told = _Status(autoscaler.status, self._clock.timestamp())
         target, why = yield from self._target(autoscaler)
         if target is None:
@@ -118,7 +118,7 @@ class HorizontalPodAutoscalerController:
         return told.status, decision.is_settled and decision.replicas == current
 
     def _decide(self, autoscaler: HorizontalPodAutoscaler, target: Any, told: _Status) -> Decision:
-        """How many pods there should be: within the bounds, and there by what the metrics say."""
+        """Compute the desired replica count from the bounds and metrics."""
         spec, current = autoscaler.spec, target.spec.replicas or 0
         history = self._histories.setdefault(_key(autoscaler), History(self._kernel.now, current))
         fewest = 1 if spec.min_replicas is None else spec.min_replicas
@@ -143,7 +143,7 @@ class HorizontalPodAutoscalerController:
         return Decision(verdict.replicas, reason, [proposal.current for proposal in proposals], is_settled)
 
     def _rescale(self, autoscaler: HorizontalPodAutoscaler, target: Any, decision: Decision, told: _Status) -> Any:
-        """Set the workload's number of pods; whether that was refused."""
+        """Set the replica count and return whether the request failed."""
         wanted = decision.replicas
         _, error = yield call(self._client.scale, type(target), autoscaler.namespace, target.name, wanted)
         size = f"New size: {wanted}; reason: {decision.reason}"
@@ -159,7 +159,7 @@ class HorizontalPodAutoscalerController:
         return False
 
     def _target(self, autoscaler: HorizontalPodAutoscaler) -> Any:
-        """(the workload, None) or (None, why it cannot be had)."""
+        """Return (workload, None) or (None, error message)."""
         wanted = autoscaler.spec.scale_target_ref
         kind = next((kind for kind in DECLARED.values() if kind.name == wanted.kind), None)
         if kind is None:
@@ -175,7 +175,7 @@ class HorizontalPodAutoscalerController:
     # -- metrics ----------------------------------------------------------------------------------------------
 
     def _proposals(self, autoscaler: HorizontalPodAutoscaler, target: Any, current: int) -> list[Proposal]:
-        """What each metric asks for. Those that cannot be had are left out unless all are."""
+        """Return a proposal per available metric. Raise NoMetricError if there is none."""
         selects = LabelSelectorMatcher(target.spec.selector).matches
         pods = [
             pod
@@ -197,7 +197,7 @@ class HorizontalPodAutoscalerController:
 
 
 class _Status:
-    """The status of an autoscaler in the making."""
+    """A builder of an autoscaler's status."""
 
     def __init__(self, status: HorizontalPodAutoscalerStatus, now: str) -> None:
         self.status = status
@@ -264,7 +264,7 @@ def _proposal(
 
 
 def _request(pod: Pod, resource: str) -> int:
-    """What the pod's containers request together (in thousandths)."""
+    """Sum the containers' requests in milli-units."""
     total = 0
     for container in pod.spec.containers:
         requested = container.resources.requests.get(resource) if container.resources is not None else None
@@ -279,7 +279,7 @@ def _request(pod: Pod, resource: str) -> int:
 
 
 def _unavailable(autoscaler: HorizontalPodAutoscaler, metric: MetricSpec) -> tuple[str, str]:
-    """Reason and message for a metric that no part of the cluster offers."""
+    """Return the reason and message for an unsupported metric."""
     api = "unable to fetch metrics from custom metrics API: no known available metric versions found"
     if metric.external is not None:
         name = metric.external.metric.name if metric.external.metric is not None else ""

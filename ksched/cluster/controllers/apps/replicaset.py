@@ -1,4 +1,4 @@
-"""The ReplicaSet controller: as many pods as the spec says (pkg/controller/replicaset/replica_set.go)."""
+"""The ReplicaSet and ReplicationController controllers (pkg/controller/replicaset, replication)."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class ReplicaSetController:
 
     MODEL: ClassVar[type[KubeObject]] = ReplicaSet
     COUNTS_TERMINATING: ClassVar[bool] = True
-    """Whether the status says how many pods are being deleted."""
+    """Whether the status counts terminating pods."""
 
     def __init__(self, context: Context) -> None:
         self._client = context.client
@@ -53,7 +53,7 @@ class ReplicaSetController:
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: str) -> Steps:
-        """Bring one ReplicaSet's pods and status to where its spec wants them."""
+        """Reconcile a ReplicaSet's pods and status."""
         namespace, _, name = key.partition("/")
         replica_set = self._sets.get(namespace, name)
         if replica_set is None:
@@ -88,7 +88,7 @@ class ReplicaSetController:
         return failure
 
     def _surplus(self, replica_set: Any, pods: list[Pod], number: int) -> list[Pod]:
-        """The pods to delete; those of all sets of the same owner count as neighbours on a node."""
+        """Return the pods to delete; those of all sets of the same owner count as neighbours on a node."""
         if number == len(pods):
             return pods
         owner = replica_set.metadata.controller
@@ -99,7 +99,7 @@ class ReplicaSetController:
     # -- status -----------------------------------------------------------------------------------------------
 
     def _update_status(self, replica_set: Any, status: Any) -> Any:
-        """Write the status, if it has changed; after a conflict once more, to the newest revision."""
+        """Write a changed status, retrying once on conflict."""
         if same_status(status, replica_set.status):
             return
         _, error = yield call(self._client.update_status, replica_set.replaced(status=status))
@@ -143,7 +143,6 @@ class ReplicaSetController:
         return (*old, Condition(**fields, reason=reason, message=failure.message))
 
 
-# The controller of ReplicationControllers, which are ReplicaSets by an older name (pkg/controller/replication).
 class ReplicationManager(ReplicaSetController):
     """Keys are ``namespace/name`` of ReplicationControllers."""
 

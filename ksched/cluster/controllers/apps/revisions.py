@@ -1,4 +1,8 @@
-"""ControllerRevisions: what the template of a StatefulSet or DaemonSet was at one time (pkg/controller/history)."""
+"""ControllerRevisions (pkg/controller/history), and name hashes identical to upstream's.
+
+A pod template is hashed as a printed Go struct (ComputeHash, dump.ForHash), revision data as JSON
+(HashControllerRevision). Both need the struct's ordered fields from ``template_fields.json``.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +23,6 @@ from ksched.objects.core.pod import PodTemplateSpec
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta
 
-# The hashes that names of ReplicaSets and ControllerRevisions end in, digit for digit as Go computes them.
-#
-# A pod template is hashed as the Go struct prints (ComputeHash in pkg/controller/controller_utils.go, with k8s.io/utils
-# dump.ForHash), a ControllerRevision's data as JSON (HashControllerRevision in pkg/controller/history). Both need every
-# field of the struct, in order: ``template_fields.json``, made by ``docs/tools/write_template_fields.py``.
 TEMPLATE = "core/v1.PodTemplateSpec"
 _OFFSET, _PRIME, _MASK = 2166136261, 16777619, 0xFFFFFFFF
 _NIL = "<nil>"
@@ -34,7 +33,7 @@ _BINARY = {suffix: 10 * power for power, suffix in enumerate(("Ki", "Mi", "Gi", 
 
 
 def template_hash(template: PodTemplateSpec, collisions: int | None) -> str:
-    """The hash of a pod template; ``collisions`` makes it differ for the same one."""
+    """Return the hash of a pod template; ``collisions`` makes it differ for the same one."""
     printed = _printed(TEMPLATE, template.to_dict())
     digest = _OFFSET
     for byte in f"({_short(TEMPLATE)}){printed}".encode():  # FNV-1a
@@ -46,7 +45,7 @@ def template_hash(template: PodTemplateSpec, collisions: int | None) -> str:
 
 
 def data_hash(data: str, collisions: int | None) -> str:
-    """The hash of a ControllerRevision's data, which is JSON."""
+    """Return the hash of a ControllerRevision's data, which is JSON."""
     digest = _OFFSET
     for byte in (data + ("" if collisions is None else str(collisions))).encode():  # FNV-1: the other way round
         digest = digest * _PRIME & _MASK ^ byte
@@ -54,13 +53,13 @@ def data_hash(data: str, collisions: int | None) -> str:
 
 
 def template_json(template: PodTemplateSpec) -> dict[str, Any]:
-    """A pod template as Go writes it in JSON: structs that are no pointers are there even if nothing is set in them."""
+    """Convert a pod template to Go's JSON form, which includes empty non-pointer structs."""
     written: dict[str, Any] = _written(TEMPLATE, template.to_dict())
     return written
 
 
 def compact_json(document: Mapping[str, Any]) -> str:
-    """``document`` as Go writes a map: by key, without spaces, and safe within HTML."""
+    """Serialize as Go does: sorted keys, no spaces, HTML-safe."""
     text = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     for character in "<>&\u2028\u2029":
         text = text.replace(character, f"\\u{ord(character):04x}")
@@ -68,7 +67,7 @@ def compact_json(document: Mapping[str, Any]) -> str:
 
 
 def _encoded_safely(digest: int) -> str:
-    """A number in letters that make no words (rand.SafeEncodeString)."""
+    """Encode a number without vowels (rand.SafeEncodeString)."""
     return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in str(digest))
 
 
@@ -81,7 +80,7 @@ class _Field(NamedTuple):
 
 @cache
 def _fields() -> tuple[dict[str, str], dict[str, list[_Field]]]:
-    """(what named types are, the fields of structs)."""
+    """Load the named types and struct fields."""
     found = json.loads(files(__package__).joinpath("template_fields.json").read_text("utf-8"))
     return found["named"], {name: [_Field(*entry) for entry in fields] for name, fields in found["structs"].items()}
 
@@ -96,7 +95,7 @@ def _plain(kind: str) -> str:
 
 @cache
 def _short(kind: str) -> str:
-    """A type's name as Go prints it: ``v1.PodSpec``."""
+    """Return a type's name as Go prints it: ``v1.PodSpec``."""
     return re.sub(r"\w+/(?=v\w+\.)", "", kind)
 
 
@@ -104,7 +103,7 @@ def _short(kind: str) -> str:
 
 
 def _printed(kind: str, value: Any) -> str:
-    """A value without the name of its type."""
+    """Format a value without its type name."""
     if value is None:
         return _printed_zero(kind)
     plain = _plain(kind)
@@ -132,7 +131,7 @@ def _printed_field(field: _Field, struct: Mapping[str, Any]) -> str:
 
 @cache
 def _printed_zero(kind: str) -> str:
-    """What a field holds that was not set."""
+    """Format a type's zero value."""
     plain = _plain(kind)
     if plain.startswith(("*", "[]", "map[")):
         return _NIL
@@ -143,7 +142,7 @@ def _printed_zero(kind: str) -> str:
 
 
 def _printed_quantity(text: str) -> str:
-    """A resource.Quantity as it was read from ``text``."""
+    """Format the resource.Quantity parsed from ``text``."""
     sign, whole, fraction, suffix = _QUANTITY.fullmatch(text).groups()  # type: ignore[union-attr]
     whole = whole.lstrip("0")
     number, notation = int(f"{sign}{whole}{fraction}" or 0) if whole or fraction else 0, "DecimalSI"
@@ -196,7 +195,7 @@ _templates: IdentityCache[ControllerRevision, PodTemplateSpec] = IdentityCache()
 
 
 def data_of(template: PodTemplateSpec) -> dict[str, Any]:
-    """The patch that gives an object this template."""
+    """Return the patch that gives an object this template."""
     data = _data.get(template)
     if data is None:
         data = _data.put(template, {"spec": {"template": template_json(template) | {"$patch": "replace"}}})
@@ -204,7 +203,7 @@ def data_of(template: PodTemplateSpec) -> dict[str, Any]:
 
 
 def template_of(revision: ControllerRevision) -> PodTemplateSpec:
-    """The template that the patch gives."""
+    """Return the template that the patch gives."""
     template = _templates.get(revision)
     if template is None:
         fields = {name: value for name, value in revision.data["spec"]["template"].items() if name != "$patch"}
@@ -222,12 +221,12 @@ class Revisions:
         self._owned = Owned(context, ControllerRevision, owner, changed)
 
     def of(self, owner: KubeObject) -> Any:
-        """The owner's revisions, the oldest first."""
+        """Return the owner's revisions, the oldest first."""
         found: list[ControllerRevision] = yield from self._owned.claim(owner)
         return sorted(found, key=lambda r: (r.revision or 0, r.metadata.creation_timestamp or "", r.name))
 
     def create(self, owner: Any, name: str, labels: dict[str, str], number: int) -> Any:
-        """(the revision of the owner's present template, the error)."""
+        """Create a revision of the owner's current template; return it and the error."""
         meta = ObjectMeta(
             name=name,
             namespace=owner.namespace,
@@ -239,7 +238,7 @@ class Revisions:
         return (yield call(self._client.create, revision))
 
     def renumber(self, revision: ControllerRevision, number: int) -> Any:
-        """The revision by another number: its template is the newest again."""
+        """Renumber a revision whose template is current again."""
         if revision.revision == number:
             return revision
         changed, error = yield call(self._client.update, revision.replaced(revision=number))

@@ -27,7 +27,7 @@ _NOT_COPIED = frozenset(
 
 
 def same_template(left: PodTemplateSpec, right: PodTemplateSpec) -> bool:
-    """Whether two templates make the same pods, their hash labels apart."""
+    """Return whether two templates make the same pods, their hash labels apart."""
     if left.spec != right.spec:
         return False
     a, b = left.metadata, right.metadata
@@ -39,18 +39,18 @@ def _without_hash(meta: ObjectMeta) -> dict[str, str]:
 
 
 def by_age(sets: Sequence[ReplicaSet]) -> list[ReplicaSet]:
-    """The oldest first."""
+    """Order sets by age, oldest first."""
     return sorted(sets, key=lambda s: (s.metadata.creation_timestamp or "", s.name))
 
 
 def newest(deployment: Deployment, sets: Sequence[ReplicaSet]) -> ReplicaSet | None:
-    """The set that has the deployment's template; the oldest, should there be several."""
+    """Return the set that has the deployment's template; the oldest, should there be several."""
     template = deployment.spec.template
     return next((s for s in by_age(sets) if same_template(s.spec.template, template)), None)
 
 
 def resolve(value: int | str | None, total: int, *, up: bool, default: int | str) -> int:
-    """An absolute number out of one or a percentage of ``total``, rounded ``up`` or down."""
+    """Resolve an integer or a percentage of ``total``, rounding ``up`` or down."""
     value = default if value is None else value
     if isinstance(value, int):
         return value
@@ -59,13 +59,13 @@ def resolve(value: int | str | None, total: int, *, up: bool, default: int | str
 
 
 def rolls(deployment: Deployment) -> bool:
-    """Whether old pods go bit by bit, and not all at once (Recreate)."""
+    """Return whether the strategy is RollingUpdate."""
     strategy = deployment.spec.strategy
     return strategy is None or strategy.type != "Recreate"
 
 
 def surge_and_unavailable(deployment: Deployment) -> tuple[int, int]:
-    """(maxSurge, maxUnavailable) in pods; never both zero while there is a pod to replace bit by bit."""
+    """Return (maxSurge, maxUnavailable) in pods; never both zero while a rolling update has pods to replace."""
     if not rolls(deployment):
         return 0, 0
     replicas = deployment.spec.replicas or 0
@@ -78,28 +78,28 @@ def surge_and_unavailable(deployment: Deployment) -> tuple[int, int]:
 
 
 def total(sets: Sequence[ReplicaSet]) -> int:
-    """The sum of ``spec.replicas``."""
+    """Return the sum of ``spec.replicas``."""
     return sum(replica_set.spec.replicas or 0 for replica_set in sets)
 
 
 def actual(sets: Sequence[ReplicaSet]) -> int:
-    """The sum of ``status.replicas``."""
+    """Return the sum of ``status.replicas``."""
     return sum(replica_set.status.replicas or 0 for replica_set in sets)
 
 
 def available(sets: Sequence[ReplicaSet]) -> int:
-    """The sum of ``status.availableReplicas``."""
+    """Return the sum of ``status.availableReplicas``."""
     return sum(replica_set.status.available_replicas or 0 for replica_set in sets)
 
 
 def terminating(sets: Sequence[ReplicaSet]) -> int | None:
-    """The sum of ``status.terminatingReplicas``; None if a set that has been looked at does not say."""
+    """Sum ``status.terminatingReplicas``; return None if a synced set does not report it."""
     told = [s.status.terminating_replicas for s in sets if s.status.observed_generation]
     return None if None in told else sum(number or 0 for number in told)
 
 
 def new_set_size(deployment: Deployment, sets: Sequence[ReplicaSet], current: int) -> int:
-    """How many pods the newest ReplicaSet may have, being at ``current``."""
+    """Return how many pods the newest ReplicaSet may have, being at ``current``."""
     wanted = deployment.spec.replicas or 0
     if not rolls(deployment):
         return wanted
@@ -109,7 +109,7 @@ def new_set_size(deployment: Deployment, sets: Sequence[ReplicaSet], current: in
 
 
 def is_saturated(deployment: Deployment, newest_set: ReplicaSet | None) -> bool:
-    """Whether the newest ReplicaSet has all the pods that the deployment wants, and all are available."""
+    """Return whether the newest ReplicaSet has all the pods that the deployment wants, and all are available."""
     wanted = deployment.spec.replicas or 0
     return (
         newest_set is not None
@@ -120,7 +120,7 @@ def is_saturated(deployment: Deployment, newest_set: ReplicaSet | None) -> bool:
 
 
 def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> list[tuple[ReplicaSet, int]]:
-    """The new size of each set when a deployment is scaled in the middle of a rollout, in the order of the changes.
+    """Return the new size of each set when a deployment is scaled in the middle of a rollout, in the order of the changes.
 
     Each grows or shrinks by its share, larger ones first; of equal ones the newer grows and the older shrinks first.
     What rounding leaves over goes to the first.
@@ -144,7 +144,7 @@ def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> list[tupl
 
 
 def _share(deployment: Deployment, replica_set: ReplicaSet, allowed: int) -> int:
-    """By how many pods one set would change if all kept their proportions."""
+    """Return a set's size change under proportional scaling."""
     size = replica_set.spec.replicas or 0
     if not deployment.spec.replicas:
         return -size
@@ -158,24 +158,24 @@ def _number(text: str | None) -> int | None:
 
 
 def revision(replica_set: ReplicaSet) -> int:
-    """Its number among the deployment's; 0 without one."""
+    """Return the revision number, or 0."""
     return _number(replica_set.metadata.annotations.get(REVISION_ANNOTATION)) or 0
 
 
 def desired_replicas(replica_set: ReplicaSet) -> int | None:
-    """What the deployment wanted when the set was last sized."""
+    """Return the Deployment's replica count when the set was last scaled."""
     return _number(replica_set.metadata.annotations.get(DESIRED_REPLICAS))
 
 
 def size_annotations(deployment: Deployment) -> dict[str, str]:
-    """What a ReplicaSet notes of the deployment when it is sized."""
+    """Return the annotations that record the Deployment's size on a ReplicaSet."""
     surge, _ = surge_and_unavailable(deployment)
     replicas = deployment.spec.replicas or 0
     return {DESIRED_REPLICAS: str(replicas), MAX_REPLICAS: str(replicas + surge)}
 
 
 def new_set_annotations(deployment: Deployment, known: dict[str, str], number: int) -> dict[str, str]:
-    """The annotations of the newest ReplicaSet, which are ``known`` so far, as the revision ``number``."""
+    """Update the newest set's ``known`` annotations for revision ``number``."""
     copied = {key: value for key, value in deployment.metadata.annotations.items() if key not in _NOT_COPIED}
     annotations = known | copied
     old = known.get(REVISION_ANNOTATION)
@@ -189,7 +189,7 @@ def new_set_annotations(deployment: Deployment, known: dict[str, str], number: i
 
 
 def _history(known: str | None, old: str) -> dict[str, str]:
-    """The numbers a ReplicaSet had before, the oldest dropped where there are too many."""
+    """Return the numbers a ReplicaSet had before, the oldest dropped where there are too many."""
     if not known:
         return {REVISION_HISTORY: old}
     kept = [*known.split(","), old]

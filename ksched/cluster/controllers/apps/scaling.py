@@ -1,7 +1,4 @@
-"""How many pods a workload should have by what they use, and how fast it may get there.
-
-Upstream: pkg/controller/podautoscaler, replica_calculator.go and the rules in horizontal.go.
-"""
+"""Replica calculation, stabilization and scaling policies (pkg/controller/podautoscaler)."""
 
 from __future__ import annotations
 
@@ -19,7 +16,7 @@ from ksched.sim.kernel import MINUTE, SECOND
 TOLERANCE = 0.1
 """A smaller deviation from the target changes nothing."""
 STABILIZATION = 5 * MINUTE
-"""For so long the highest recommendation holds before pods are taken away."""
+"""Default stabilization window for scaling down."""
 
 _UP_BY_DEFAULT = ScalingRules(
     stabilization_window_seconds=0,
@@ -40,7 +37,7 @@ _STABILIZED = "recent recommendations were {} than current one, applying the {} 
 
 
 class Verdict(NamedTuple):
-    """A number of pods, and what it says of the autoscaler's conditions: (reason, message)."""
+    """A replica count with the (reason, message) of the resulting conditions."""
 
     replicas: int
     able: tuple[str, str]
@@ -49,14 +46,14 @@ class Verdict(NamedTuple):
 
 
 class Tolerance(NamedTuple):
-    """How far usage may be off its target without consequences, each way."""
+    """The tolerated deviation from the target in each direction."""
 
     below: float = TOLERANCE
     above: float = TOLERANCE
 
     @classmethod
     def of(cls, behavior: ScalingBehavior | None) -> Tolerance:
-        """Those of an autoscaler."""
+        """Read the tolerances from a scaling behavior."""
         rules = (behavior.scale_down, behavior.scale_up) if behavior is not None else (None, None)
         return cls(*(r.tolerance.nano / 1e9 if r is not None and r.tolerance is not None else TOLERANCE for r in rules))
 
@@ -90,7 +87,7 @@ def replicas_for(
 
 
 class History:
-    """What was recommended for one autoscaler, and how it scaled: (time in ns, number of pods)."""
+    """An autoscaler's recommendations and scale events, as (time in ns, pod count)."""
 
     def __init__(self, now: int, replicas: int) -> None:
         self._recommended = [(now, replicas)]
@@ -98,13 +95,13 @@ class History:
         self._removed: list[tuple[int, int]] = []
 
     def scaled(self, now: int, before: int, after: int) -> None:
-        """The workload was scaled."""
+        """Record a scale event."""
         (self._added if after > before else self._removed).append((now, abs(after - before)))
 
     def verdict(
         self, now: int, current: int, wanted: int, bounds: tuple[int, int], behavior: ScalingBehavior | None
     ) -> Verdict:
-        """A recommendation after stabilization, the limits of the scaling policies, and the bounds."""
+        """Return a recommendation after stabilization, the limits of the scaling policies, and the bounds."""
         up = _with_defaults(behavior.scale_up if behavior is not None else None, _UP_BY_DEFAULT)
         down = _with_defaults(behavior.scale_down if behavior is not None else None, _DOWN_BY_DEFAULT)
         lowest = min([wanted, *self._since(now, up.stabilization_window_seconds)])
@@ -124,7 +121,7 @@ class History:
         return Verdict(replicas, able, limit, replicas != stable)
 
     def _since(self, now: int, seconds: int | None) -> list[int]:
-        """What was recommended within the last so many seconds."""
+        """Return the recommendations of the last ``seconds``."""
         return [count for time, count in self._recommended if time > now - (seconds or 0) * SECOND]
 
     def _within(
@@ -135,7 +132,7 @@ class History:
         bounds: tuple[int, int],
         rules: tuple[ScalingRules, ScalingRules] | None,
     ) -> tuple[int, tuple[str, str]]:
-        """(the nearest number of pods that is allowed, why it is not the one wanted)."""
+        """Clamp the replica count; return it with the limiting reason and message."""
         fewest, most = bounds
         if rules is None:
             up_to, down_to = max(2 * current, 4), 0
@@ -156,7 +153,7 @@ class History:
 
 
 def _limit(current: int, changes: Sequence[tuple[int, int]], rules: ScalingRules, now: int, sign: int) -> int:
-    """How many pods there may be at most (``sign`` 1) or at least (-1), given how many came or went lately."""
+    """Return the upper (``sign`` 1) or lower (-1) replica limit, given recent scale events."""
     if rules.select_policy == "Disabled":
         return current
     limits = []

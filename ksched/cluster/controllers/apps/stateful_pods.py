@@ -1,4 +1,4 @@
-"""The pods of a StatefulSet: their names, ordinals and volumes (pkg/controller/statefulset/stateful_set_utils.go)."""
+"""Names, ordinals and claims of StatefulSet pods (stateful_set_utils.go, stateful_pod_control.go)."""
 
 from __future__ import annotations
 
@@ -25,37 +25,37 @@ _ORDINAL = re.compile(r"(.*)-([0-9]+)")
 
 
 def ordinal(pod: Pod) -> int:
-    """The number that ends the pod's name; -1 for none."""
+    """Return the number that ends the pod's name; -1 for none."""
     found = _ORDINAL.fullmatch(pod.name)
     number = int(found[2]) if found is not None else -1
     return number if number < 1 << 31 else -1
 
 
 def is_member(stateful_set: StatefulSet, pod: Pod) -> bool:
-    """Whether the pod's name is one that the set gives."""
+    """Return whether the pod's name is one that the set gives."""
     found = _ORDINAL.fullmatch(pod.name)
     return found is not None and found[1] == stateful_set.name
 
 
 def ordinals(stateful_set: StatefulSet) -> range:
-    """The ordinals of the pods that the set wants."""
+    """Return the ordinals of the pods that the set wants."""
     first = stateful_set.spec.ordinals
     start = (first.start or 0) if first is not None else 0
     return range(start, start + (stateful_set.spec.replicas or 0))
 
 
 def revision(pod: Pod) -> str:
-    """The name of the revision that the pod was made from."""
+    """Return the name of the revision that the pod was made from."""
     return pod.metadata.labels.get(REVISION_LABEL, "")
 
 
 def claim_name(stateful_set: StatefulSet, template: PersistentVolumeClaim, number: int) -> str:
-    """The claim that the pod of this ordinal has by the template."""
+    """Return the claim that the pod of this ordinal has by the template."""
     return f"{template.name}-{stateful_set.name}-{number}"
 
 
 def new_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision_name: str, number: int) -> Pod:
-    """The pod of this ordinal, not created yet: it has no phase."""
+    """Return the pod of this ordinal, not created yet: it has no phase."""
     name = f"{stateful_set.name}-{number}"
     labels = template.metadata.labels | _identity(name, number) | {REVISION_LABEL: revision_name}
     pod = pod_from_template(template, stateful_set, controller_reference(stateful_set), name=name, labels=labels)
@@ -66,7 +66,7 @@ def new_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision_name:
 
 
 def corrected(stateful_set: StatefulSet, pod: Pod) -> Pod:
-    """The pod with the labels and volumes that the set gives it; the same object if it has them."""
+    """Return the pod with the labels and volumes that the set gives it; the same object if it has them."""
     if pod.metadata.labels.get(_NAME_LABEL) != pod.name:
         labels = pod.metadata.labels | _identity(pod.name, ordinal(pod))
         pod = pod.replaced(metadata=pod.metadata.replaced(labels=labels))
@@ -83,7 +83,7 @@ def _identity(name: str, number: int) -> dict[str, str]:
 
 
 def _volumes(stateful_set: StatefulSet, pod: Pod) -> tuple[Volume, ...]:
-    """The claims of the set's templates, then the volumes that are no claims of theirs."""
+    """Return the claims of the set's templates, then the volumes that are no claims of theirs."""
     templates = stateful_set.spec.volume_claim_templates
     if not templates:
         return pod.spec.volumes
@@ -95,16 +95,12 @@ def _volumes(stateful_set: StatefulSet, pod: Pod) -> tuple[Volume, ...]:
     return (*claims, *(volume for volume in pod.spec.volumes if volume.name not in names))
 
 
-# The claims of a StatefulSet's pods, and whose they are (pkg/controller/statefulset/stateful_pod_control.go).
 COMPONENT = "statefulset-controller"
 _DELETE = "Delete"
 
 
 class Claims:
-    """Creates the claims of pods, and makes them go with what the retention policy says: the set, the pod, neither.
-
-    Methods that give ``Any`` are steps of a sync.
-    """
+    """Creation of claims, and their ownership under the retention policy. Methods returning ``Any`` are sync steps."""
 
     def __init__(self, context: Context, written: Written) -> None:
         self._client = context.client
@@ -113,7 +109,7 @@ class Claims:
         self._events = context.events
 
     def create_missing(self, stateful_set: StatefulSet, pod: Pod) -> Any:
-        """Create the pod's claims that are not there; an error if one is going."""
+        """Create the pod's missing claims; fail if one is terminating."""
         failure = None
         for template in stateful_set.spec.volume_claim_templates:
             claim = _claim(stateful_set, template, ordinal(pod))
@@ -134,12 +130,12 @@ class Claims:
             raise failure
 
     def are_outdated(self, stateful_set: StatefulSet, pod: Pod) -> bool:
-        """Whether a claim of the pod to be created will be deleted with an earlier pod of its name."""
+        """Return whether a claim of the pod to be created will be deleted with an earlier pod of its name."""
         policy = _policy(stateful_set)
         return policy.when_scaled == _DELETE and any(_outlived(claim, pod) for claim in self._of(stateful_set, pod))
 
     def follow_policy(self, stateful_set: StatefulSet, pod: Pod) -> bool:
-        """Whether the pod's claims have the owner that the retention policy gives them."""
+        """Return whether the pod's claims have the owner that the retention policy gives them."""
         return all(_is_owned_right(claim, stateful_set, pod) for claim in self._of(stateful_set, pod))
 
     def fix_owners(self, stateful_set: StatefulSet, pod: Pod) -> Any:
@@ -176,7 +172,7 @@ def _policy(stateful_set: StatefulSet) -> ClaimRetentionPolicy:
 
 
 def _owner(stateful_set: StatefulSet, pod: Pod) -> KubeObject | None:
-    """What the pod's claims have to go with."""
+    """Return the owner that the retention policy assigns to the pod's claims."""
     policy = _policy(stateful_set)
     if policy.when_scaled == _DELETE and ordinal(pod) not in ordinals(stateful_set):
         return pod
@@ -189,13 +185,13 @@ def _names(reference: OwnerReference, owner: KubeObject) -> bool:
 
 
 def _outlived(claim: PersistentVolumeClaim, owner: KubeObject) -> bool:
-    """Whether the claim belongs to an earlier object by the name of ``owner``."""
+    """Return whether the claim belongs to an earlier object by the name of ``owner``."""
     named = next((r for r in claim.metadata.owner_references if _names(r, owner)), None)
     return named is not None and named.uid != owner.metadata.uid
 
 
 def _is_managed(claim: PersistentVolumeClaim, stateful_set: StatefulSet, pod: Pod) -> bool:
-    """Whether another controller has the claim, so that the policy does not count."""
+    """Return whether another controller has the claim, so that the policy does not count."""
     if _DELETE not in (_policy(stateful_set).when_scaled, _policy(stateful_set).when_deleted):
         return False
     for reference in claim.metadata.owner_references:

@@ -1,4 +1,4 @@
-"""The StatefulSet controller: pods with lasting names, one after the other (pkg/controller/statefulset)."""
+"""The StatefulSet controller: ordered pods with stable identities (pkg/controller/statefulset)."""
 
 from __future__ import annotations
 
@@ -114,13 +114,13 @@ class StatefulSetController:
         self._look_again(stateful_set, status, pods)
 
     def _look_again(self, stateful_set: StatefulSet, status: StatefulSetStatus, pods: Sequence[Pod]) -> None:
-        """Have the set looked at when the next ready pod becomes available."""
+        """Requeue the set for when the next ready pod becomes available."""
         if status.ready_replicas != status.available_replicas:
             waits = [self._available_in(stateful_set, pod) for pod in pods]
             self.queue.add_after(stateful_set.key, min((wait for wait in waits if wait), default=0))
 
     def _update_revision(self, stateful_set: StatefulSet, history: list[ControllerRevision]) -> Any:
-        """(the revision that has the set's template, how often names collided so far)."""
+        """Return the update revision and the collision count."""
         data = data_of(stateful_set.spec.template)
         number = (history[-1].revision or 0) + 1 if history else 1
         collisions = stateful_set.status.collision_count or 0
@@ -146,7 +146,7 @@ class StatefulSetController:
     # -- pods -------------------------------------------------------------------------------------------------
 
     def _sort(self, sync: _Sync, pods: Sequence[Pod]) -> None:
-        """Tell the wanted pods from the surplus ones, and make up those that are missing."""
+        """Separate desired from surplus pods, and build the missing ones."""
         wanted = ordinals(sync.set)
         known = {ordinal(pod): pod for pod in pods}
         sync.replicas = [known.get(number) or self._new_pod(sync, number, wanted.start) for number in wanted]
@@ -156,7 +156,7 @@ class StatefulSetController:
         sync.first_missing = next((pod for pod in in_order if self._is_missing(sync.set, pod)), None)
 
     def _new_pod(self, sync: _Sync, number: int, start: int) -> Pod:
-        """A pod of the old template below the partition, else of the new one."""
+        """Return a pod of the old template below the partition, else of the new one."""
         strategy, keep = sync.set.spec.update_strategy, 0
         if strategy is not None and strategy.rolling_update is not None:
             keep = strategy.rolling_update.partition or 0
@@ -167,10 +167,7 @@ class StatefulSetController:
         return new_pod(sync.set, template, source.name, number)
 
     def _manage(self, sync: _Sync) -> Any:
-        """Create, then delete, then replace pods; unless the set is parallel one at a time, each waiting for the last.
-
-        Each step gives whether the rest has to wait.
-        """
+        """Create, delete, then replace pods, one at a time unless parallel. Each step returns whether to stop."""
         steps: tuple[tuple[list[Pod], Callable[[_Sync, Pod], Any]], ...] = (
             (sync.replicas, self._establish),
             (sync.surplus, self._fix_claims),
@@ -191,7 +188,7 @@ class StatefulSetController:
             yield from self._replace_outdated(sync)
 
     def _establish(self, sync: _Sync, pod: Pod) -> Any:
-        """Have a wanted pod there, running, and with what makes it the set's."""
+        """Ensure that a desired pod exists, runs and has the set's identity."""
         owner = sync.set
         if is_finished(pod):
             if pod.metadata.deletion_timestamp is None:
@@ -317,7 +314,7 @@ class StatefulSetController:
         return status
 
     def _write_status(self, sync: _Sync, status: StatefulSetStatus) -> Any:
-        """Write the status if it has changed; after a conflict again, to the set as the informer then shows it."""
+        """Write a changed status, retrying on conflict with the informer's copy."""
         owner: StatefulSet | None = sync.set
         if same_status(status, sync.set.status):
             return
@@ -336,5 +333,5 @@ class StatefulSetController:
 
 
 def _is_running(pod: Pod) -> bool:
-    """Whether the pod runs and is ready."""
+    """Return whether the pod runs and is ready."""
     return pod.status.phase == RUNNING and ready_since(pod) is not None

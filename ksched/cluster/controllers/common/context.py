@@ -1,4 +1,4 @@
-"""What all controllers of the controller manager share: one client, one informer per kind, one recorder of events."""
+"""The client, informers and event recorder that all controllers share."""
 
 from __future__ import annotations
 
@@ -20,10 +20,9 @@ from ksched.sim.kernel import Kernel
 
 
 class Context:
-    """Handed to every controller. Informers are made on first use, and started once.
+    """Shared controller dependencies. Informers start on first use.
 
-    ``is_whole``: the cluster is one with everything that surrounds workloads, which runs do without. Their nodes have
-    no kubelet that reports, and are what their trace says.
+    ``is_whole`` marks a full control plane. In trace runs it is false, and kubelets do not report node status.
     """
 
     def __init__(self, kernel: Kernel, clock: Clock, client: Client, config: ControllersConfig) -> None:
@@ -37,32 +36,32 @@ class Context:
         self._dependents: dict[str, Dependents] = {}
 
     def informer(self, cls: type[KubeObject]) -> Informer[Any]:
-        """The shared informer of a kind."""
+        """Return the shared informer of a kind."""
         informer = self._informers.get(cls.KIND)
         if informer is None:
             informer = self._informers[cls.KIND] = self.client.informer(cls)
         return informer
 
     def dependents(self, cls: type[KubeObject]) -> Dependents:
-        """The shared index of a kind by controller."""
+        """Return the shared index of a kind by controller."""
         index = self._dependents.get(cls.KIND)
         if index is None:
             index = self._dependents[cls.KIND] = Dependents(self.informer(cls))
         return index
 
     def looks_after(self, node: Node) -> bool:
-        """Whether a node's taints, labels and annotations are the controllers' business."""
+        """Return whether controllers manage the node's taints, labels and annotations."""
         return self.is_whole or any(condition.type == "Ready" for condition in node.status.conditions)
 
     def kinds(self) -> list[Kind[Any]]:
-        """Every kind of object there can be in a whole cluster."""
+        """Serve and return all stored built-in kinds."""
         found = [kind for kind in list(DECLARED.values()) if kind.stored and kind.is_built_in]
         for kind in found:
             self.client.api.serve(kind)
         return found
 
     def pods_on(self, node: str) -> Any:
-        """Steps: the pods bound to a node."""
+        """List the pods bound to a node, as a sync step."""
         found, error = yield call(self.client.list, Pod, field_selector=f"spec.nodeName={node}", cached=True)
         if error is not None:
             raise error

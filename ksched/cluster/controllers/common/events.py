@@ -1,6 +1,6 @@
-"""Events: what controllers tell users about objects (client-go tools/record).
+"""Event recording (client-go tools/record).
 
-Equal events are one object that counts; of events that differ in their message alone, all from the tenth on are one.
+Identical events share one object with a count. Events that differ only in message are aggregated from the tenth on.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ if TYPE_CHECKING:
 NORMAL, WARNING = "Normal", "Warning"
 
 SIMILAR = 10
-"""So many messages of one reason may there be before they are combined."""
+"""Number of distinct messages per reason at which aggregation starts."""
 SIMILAR_WITHIN = 10 * MINUTE
 BURST = 25
-"""So many events a component may send about an object at once,"""
+"""Token bucket size per component and object."""
 REFILL = 5 * MINUTE
-"""and one more each time this has passed."""
+"""Time to refill one token."""
 
 
 class _Written(NamedTuple):
-    """The object that stands for an event, and how often that has happened."""
+    """A stored Event and its count."""
 
     name: str
     times: int
 
 
 class _Similar:
-    """The messages there were of one reason, and when the last of them came."""
+    """The messages seen for one reason, and the time of the last."""
 
     __slots__ = ("last", "messages")
 
@@ -58,7 +58,7 @@ class Recorder:
     def record(
         self, component: str, about: KubeObject | ObjectReference, reason: str, message: str, kind: str = NORMAL
     ) -> None:
-        """Say that something happened to an object; ``kind`` is Normal or Warning."""
+        """Record an event about an object; ``kind`` is Normal or Warning."""
         if not self.enabled:
             return
         target = about if isinstance(about, ObjectReference) else reference_to(about)
@@ -90,7 +90,7 @@ class Recorder:
             self._count(event)
 
     def _is_allowed(self, source: tuple[str, ...]) -> bool:
-        """Whether the component has not said too much about the object: a token bucket."""
+        """Apply the token bucket of the component and object."""
         now = self._clock.kernel.now
         free = max(self._next_free.get(source, now - BURST * REFILL), now - BURST * REFILL)
         if free + REFILL > now:
@@ -120,7 +120,7 @@ class Recorder:
         )
 
     def _count(self, event: Event) -> None:
-        """Write that it happened once more, to a new object if the first is gone."""
+        """Increment the Event's count, recreating it if it was deleted."""
 
         def again(current: Event) -> Event:
             return current.replaced(count=event.count, message=event.message, last_timestamp=event.last_timestamp)
@@ -133,7 +133,7 @@ class Recorder:
 
 
 def reference_to(obj: KubeObject) -> ObjectReference:
-    """A reference to the object as it is now: what an event says of the object it is about."""
+    """Build the reference to an Event's involved object."""
     meta = obj.metadata
     return ObjectReference(
         kind=obj.KIND,

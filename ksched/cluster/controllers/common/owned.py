@@ -19,10 +19,6 @@ from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.sim.kernel import Kernel
 
 
-# Creations and deletions a controller's informer does not show yet.
-#
-# A controller that counted its pods before then would create or delete too many (pkg/controller/controller_utils.go,
-# ControllerExpectations).
 class _Expected:
     __slots__ = ("creations", "deletions", "since")
 
@@ -33,7 +29,10 @@ class _Expected:
 
 
 class Expectations:
-    """Per controller object (by key): pods it created, counted, and pods it deleted, by uid."""
+    """Creations (counted) and deletions (by UID) that the informer has yet to show, per owner key.
+
+    Syncing earlier would create or delete too many pods (ControllerExpectations in controller_utils.go).
+    """
 
     def __init__(self, kernel: Kernel, timeout: int) -> None:
         self._kernel = kernel
@@ -41,27 +40,27 @@ class Expectations:
         self._expected: dict[str, _Expected] = {}
 
     def expect_creations(self, key: str, count: int) -> None:
-        """``count`` pods are being created."""
+        """Expect ``count`` pod creations."""
         self._of(key).creations += count
 
     def expect_deletions(self, key: str, uids: list[str]) -> None:
-        """These pods are being deleted."""
+        """Expect the deletion of these pods."""
         self._of(key).deletions.update(uids)
 
     def creation_observed(self, key: str, count: int = 1) -> None:
-        """The informer shows them, or their creation has failed."""
+        """Record observed or failed creations."""
         expected = self._expected.get(key)
         if expected is not None:
             expected.creations = max(expected.creations - count, 0)
 
     def deletion_observed(self, key: str, uid: str) -> None:
-        """The informer shows the pod's deletion, or the deletion has failed."""
+        """Record an observed or failed deletion."""
         expected = self._expected.get(key)
         if expected is not None:
             expected.deletions.discard(uid)
 
     def satisfied(self, key: str) -> bool:
-        """True when everything expected was seen, or too much time has passed to go on waiting."""
+        """Return whether the expectations are met or have expired."""
         expected = self._expected.get(key)
         if expected is None:
             return True
@@ -70,12 +69,12 @@ class Expectations:
         return self._kernel.now - expected.since > self._timeout
 
     def waits(self) -> dict[str, int]:
-        """By key, how long (ns) it is still waited for what was expected."""
+        """Return the ns until the expectations expire, by key."""
         unsatisfied = {key: expected.since for key, expected in self._expected.items() if not self.satisfied(key)}
         return {key: since + self._timeout - self._kernel.now for key, since in unsatisfied.items()}
 
     def forget(self, key: str) -> None:
-        """The object is gone."""
+        """Drop a deleted owner's expectations."""
         self._expected.pop(key, None)
 
     def _of(self, key: str) -> _Expected:
@@ -85,12 +84,8 @@ class Expectations:
         return expected
 
 
-# What syncs wrote and the informers do not show yet (pkg/controller/util/consistency).
 class Written:
-    """The last write of each owner, by key, to each of the ``kinds``.
-
-    A sync that ran before the informers show it would work with outdated objects.
-    """
+    """Each owner's last write per kind, to detect stale informers (pkg/controller/util/consistency)."""
 
     def __init__(self, context: Context, kinds: tuple[type[KubeObject], ...]) -> None:
         self._shown = {cls.KIND: 0 for cls in kinds}
@@ -104,18 +99,18 @@ class Written:
         self._shown[obj.KIND] = max(self._shown[obj.KIND], int(obj.metadata.resource_version or 0))
 
     def note(self, key: str, obj: KubeObject) -> None:
-        """A sync of ``key`` has got ``obj`` as the answer to a write."""
+        """Record ``obj`` as the result of a write for ``key``."""
         self._written.setdefault(key, {})[obj.KIND] = int(obj.metadata.resource_version or 0)
 
     def is_shown(self, key: str) -> bool:
-        """Whether the informers have come to all that syncs of ``key`` wrote."""
+        """Return whether the informers have caught up with the writes for ``key``."""
         return all(
             max(self._shown[kind], self._informers[kind].listed) >= version
             for kind, version in self._written.get(key, {}).items()
         )
 
     def forget(self, key: str) -> None:
-        """The owner is gone."""
+        """Drop a deleted owner's writes."""
         self._written.pop(key, None)
 
 
@@ -149,11 +144,11 @@ class Owned:
         context.informer(cls).on_relist.append(self._relisted)
 
     def of(self, owner: KubeObject) -> list[Any]:
-        """What names ``owner`` as its controller, in the order it became known."""
+        """Return the objects that ``owner`` controls, in order of observation."""
         return self._objects.of(owner.metadata.uid or "")
 
     def owner_of(self, obj: KubeObject) -> Any:
-        """The owner, None if the object has none of this kind, or one by that name that is another."""
+        """Return the object's controller of this kind, or None if it is absent or was replaced."""
         reference = obj.metadata.controller if obj.metadata.owner_references else None
         if reference is None or reference.kind != self._owner.KIND:
             return None
@@ -189,14 +184,14 @@ class Owned:
             self._wake_adopters(new)
 
     def _deleted(self, obj: KubeObject) -> None:
-        """An object is gone, or going: its owner need not wait for the end of it."""
+        """Record a deletion as soon as it starts."""
         owner = self.owner_of(obj)
         if owner is not None:
             self._expectations.deletion_observed(owner.key, obj.metadata.uid or "")
             self._changed(owner.key)
 
     def _relisted(self) -> None:
-        """What an owner waits for may have come and gone unseen: when it has waited long enough, it is to act."""
+        """Requeue owners when their expectations expire, since a relist can hide events."""
         for key, wait in self._expectations.waits().items():
             self._kernel.call_later(wait + 1, self._changed, key)
 
@@ -209,7 +204,7 @@ class Owned:
     # -- adoption ---------------------------------------------------------------------------------------------
 
     def claim(self, owner: KubeObject, only: Callable[[Any], bool] = lambda obj: True) -> Any:
-        """What is ``owner``'s among the objects for which ``only`` holds, after adopting and releasing."""
+        """Adopt and release objects that satisfy ``only``, and return those that ``owner`` controls."""
         selector, meta = _selector(owner), owner.metadata
         deleting = meta.deletion_timestamp is not None
         mine = []
@@ -246,15 +241,15 @@ class Owned:
     # -- creating and deleting --------------------------------------------------------------------------------
 
     def settled(self, key: str) -> bool:
-        """Whether the informer shows all that this owner created and deleted, so that it can count again."""
+        """Return whether the informer shows all of the owner's creations and deletions."""
         return self._expectations.satisfied(key)
 
     def forget(self, key: str) -> None:
-        """The owner is gone."""
+        """Drop a deleted owner's state."""
         self._expectations.forget(key)
 
     def create(self, key: str, objects: Sequence[KubeObject]) -> Any:
-        """(how many were created, the first error), after which no more are tried."""
+        """Create objects until one fails; return the number created and the first error."""
         self._expectations.expect_creations(key, len(objects))
         answers = yield from in_batches([call(self._client.create, obj) for obj in objects])
         if self._events.enabled:
@@ -270,7 +265,7 @@ class Owned:
         return created, errors[0] if errors else None
 
     def delete(self, key: str, objects: Sequence[KubeObject]) -> Any:
-        """(those that are gone or going, the first error other than 404)."""
+        """Delete objects; return those deleted or terminating, and the first error other than 404."""
         self._expectations.expect_deletions(key, [obj.metadata.uid or "" for obj in objects])
         answers = yield [call(self._client.delete, self._cls, obj.namespace, obj.name) for obj in objects]
         self.report_deletions(key, objects, answers)
@@ -285,7 +280,7 @@ class Owned:
         return gone, failure
 
     def report_deletions(self, key: str, objects: Sequence[KubeObject], answers: Sequence[Answer]) -> None:
-        """Tell of pods that a controller has deleted, or tried to."""
+        """Record events for successful and failed pod deletions."""
         if self._events.enabled:
             for obj, (_, error) in zip(objects, answers, strict=True):
                 if error is None or not error.is_not_found:
@@ -303,7 +298,7 @@ class Owned:
 
 
 def component_of(owner: type[KubeObject]) -> str:
-    """The name by which the controller of a kind tells of events."""
+    """Return the event source name of a kind's controller."""
     return "replication-controller" if owner.KIND == "ReplicationController" else f"{owner.KIND.lower()}-controller"
 
 

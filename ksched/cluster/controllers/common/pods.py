@@ -16,22 +16,22 @@ from ksched.sim.kernel import SECOND
 
 
 def is_finished(pod: Pod) -> bool:
-    """True when the pod's containers have ended for good."""
+    """Return whether the pod is in a terminal phase."""
     return pod.status.phase in FINISHED
 
 
 def is_active(pod: Pod) -> bool:
-    """True for a pod that runs or will: not finished and not being deleted."""
+    """Return whether the pod is neither finished nor being deleted."""
     return not is_finished(pod) and pod.metadata.deletion_timestamp is None
 
 
 def is_terminating(pod: Pod) -> bool:
-    """True for a pod that is being deleted while its containers may still run."""
+    """Return whether the pod is being deleted and has not finished."""
     return pod.metadata.deletion_timestamp is not None and not is_finished(pod)
 
 
 def ready_since(pod: Pod) -> str | None:
-    """When the pod became ready; None while it is not."""
+    """Return when the pod became ready; None while it is not."""
     for condition in pod.status.conditions:
         if condition.type == "Ready":
             return (condition.last_transition_time or "") if condition.status == "True" else None
@@ -39,7 +39,7 @@ def ready_since(pod: Pod) -> str | None:
 
 
 def available_in(pod: Pod, min_ready_seconds: int, clock: Clock) -> int | None:
-    """ns until the pod has been ready for ``min_ready_seconds``: 0 when it has, None while it is not ready."""
+    """Return the ns until the pod has been ready for ``min_ready_seconds``, or None if it is unready."""
     since = ready_since(pod)
     if since is None:
         return None
@@ -49,7 +49,7 @@ def available_in(pod: Pod, min_ready_seconds: int, clock: Clock) -> int | None:
 
 
 def controller_reference(owner: KubeObject) -> OwnerReference:
-    """The reference that makes ``owner`` the controller of an object."""
+    """Return the reference that makes ``owner`` the controller of an object."""
     return OwnerReference(
         api_version=owner.API_VERSION,
         kind=owner.KIND,
@@ -61,7 +61,7 @@ def controller_reference(owner: KubeObject) -> OwnerReference:
 
 
 def referred(informer: Informer[Any], namespace: str, reference: OwnerReference) -> Any:
-    """The object that a reference names; None if it is gone, even if another has its name now."""
+    """Return the object that a reference names; None if it is gone, even if another has its name now."""
     found = informer.get(namespace, reference.name or "")
     return found if found is not None and found.metadata.uid == reference.uid else None
 
@@ -72,7 +72,7 @@ _POD = Pod(metadata=ObjectMeta())
 def pod_from_template(
     template: PodTemplateSpec, owner: KubeObject, owner_reference: OwnerReference, **metadata: Any
 ) -> Pod:
-    """A pod of ``template`` controlled by ``owner``; the spec is the template's own object, shared by all."""
+    """Return a pod of ``template`` controlled by ``owner``; the spec is the template's own object, shared by all."""
     fields: dict[str, Any] = {
         "namespace": owner.namespace,
         "generate_name": f"{owner.name}-",
@@ -97,11 +97,11 @@ class Dependents:
         informer.add_handler(self._put, self._update, self._drop)
 
     def of(self, owner_uid: str) -> list[Any]:
-        """What this owner controls, in the order it became known."""
+        """Return the objects that an owner controls, in order of observation."""
         return list(self._by_owner.get(owner_uid, {}).values())
 
     def orphans(self, namespace: str) -> list[Any]:
-        """The objects without a controller in this namespace."""
+        """Return the objects without a controller in this namespace."""
         return list(self._orphans.get(namespace, {}).values())
 
     def _group(self, obj: Any) -> tuple[dict[str, dict[str, Any]], str]:
@@ -130,11 +130,10 @@ _PHASES = {PENDING: 0, "Unknown": 1, RUNNING: 2}
 
 
 def deletion_order(pods: Sequence[Pod], clock: Clock, related: Iterable[Pod] | None = None) -> list[Pod]:
-    """The order in which a ReplicaSet gives pods up (controller_utils.go, ActivePodsWithRanks).
+    """Rank pods for ReplicaSet scale-down (ActivePodsWithRanks in controller_utils.go).
 
-    First those without a node, then pending, unready, cheap to delete, sharing a node with more of the ``related``
-    pods (by default these same), ready for a shorter time, restarted more often, younger. Times count on a logarithmic
-    scale; the uid decides between times that are equal on it.
+    Order: unassigned, pending, unready, lower deletion cost, colocated with more ``related`` pods (default: these),
+    ready more recently, more restarts, newer. Times are compared on a logarithmic scale, with ties broken by UID.
     """
     now = clock.kernel.now
     neighbours = Counter(pod.spec.node_name or "" for pod in (pods if related is None else related) if is_active(pod))
@@ -165,7 +164,7 @@ def deletion_order(pods: Sequence[Pod], clock: Clock, related: Iterable[Pod] | N
 
 
 def removal_order(pods: Iterable[Pod]) -> list[Pod]:
-    """The order in which a Job gives pods up (controller_utils.go, ActivePods): by state, then the youngest first."""
+    """Rank a Job's pods for deletion: by state, then newest first (ActivePods in controller_utils.go)."""
 
     youngest = sorted(pods, key=_ages, reverse=True)
     return sorted(youngest, key=_state)
@@ -176,7 +175,7 @@ def _ages(pod: Pod) -> tuple[str, int, str]:
 
 
 def _state(pod: Pod) -> tuple[bool, int, bool]:
-    """How far a pod has come."""
+    """Rank a pod by its startup progress."""
     return bool(pod.spec.node_name), _PHASES.get(pod.status.phase or "", 1), ready_since(pod) is not None
 
 
@@ -189,7 +188,7 @@ def _by_uid(left: Pod, right: Pod) -> int:
 
 
 def _magnitude(age: int) -> int:
-    """The logarithm of an age in nanoseconds to the base 2, rounded down; -1 for none."""
+    """Return the logarithm of an age in nanoseconds to the base 2, rounded down; -1 for none."""
     return age.bit_length() - 1 if age > 0 else -1
 
 

@@ -1,4 +1,4 @@
-"""Which pods an object with a selector is about, without looking through all pods for each."""
+"""An index of pods by the objects that select them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class SelectedPods:
         self._watches = False
 
     def select(self, namespace: str, name: str, selects: Selects) -> None:
-        """Have the pods found that an object selects, or selects now."""
+        """Add or replace an object's selector."""
         if not self._watches:
             self._watches = True
             self._context.informer(Pod).add_handler(
@@ -33,11 +33,11 @@ class SelectedPods:
         self._selectors.setdefault(namespace, {})[name] = (selects, found)
 
     def forget(self, namespace: str, name: str) -> None:
-        """The object is gone, or selects nothing any more."""
+        """Remove an object's selector."""
         self._selectors.get(namespace, {}).pop(name, None)
 
     def of(self, namespace: str, name: str) -> list[Pod]:
-        """The pods an object selects, in the order they became known."""
+        """Return the pods an object selects, in the order they became known."""
         _, pods = self._selectors.get(namespace, {}).get(name, (None, {}))
         return list(pods.values())
 

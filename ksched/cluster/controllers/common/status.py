@@ -12,12 +12,8 @@ from ksched.objects.machinery.base import KubeModel
 from ksched.objects.machinery.meta import Condition, KubeObject, condition_of
 
 
-# Conditions of a status, set as upstream's helpers do (pkg/api/v1/pod, UpdatePodCondition; apimachinery api/meta).
 def set_condition(conditions: Iterable[Condition], new: Condition, now: str) -> tuple[Condition, ...]:
-    """``conditions`` with ``new`` in the place of the one of its type, else at the end.
-
-    Its time of transition is ``now``, unless its status is what it was.
-    """
+    """Replace or append a condition (UpdatePodCondition). The transition time changes only with the status."""
     before = tuple(conditions)
     old = condition_of(before, new.type or "")
     since = old.last_transition_time if old is not None and old.status == new.status else now
@@ -28,28 +24,26 @@ def set_condition(conditions: Iterable[Condition], new: Condition, now: str) -> 
 
 
 def without(conditions: Iterable[Condition], kind: str) -> tuple[Condition, ...]:
-    """``conditions`` but the one of type ``kind``."""
+    """Return ``conditions`` without the type ``kind``."""
     return tuple(known for known in conditions if known.type != kind)
 
 
 def set_pod_condition(pod: Pod, new: Condition, now: str) -> Pod:
-    """The pod with this condition in its status: the very same object when nothing changes."""
+    """Return the pod with this condition in its status: the very same object when nothing changes."""
     conditions = set_condition(pod.status.conditions, new, now)
     if conditions == pod.status.conditions:
         return pod
     return pod.replaced(status=pod.status.replaced(conditions=conditions))
 
 
-# Whether a status has changed, so that it has to be written.
 def same_status(left: KubeModel, right: KubeModel) -> bool:
-    """Whether two statuses say the same; a number that is zero may as well be absent."""
+    """Compare two statuses, treating absent numbers as zero."""
     others = right.__dict__
     return all((value or None) == (others[field] or None) for field, value in left.__dict__.items())
 
 
-# Taking finalizers off, which controllers do when they have done what an object waited for.
 def without_finalizer(client: Client, obj: KubeObject, finalizer: str) -> Call:
-    """The call that removes one finalizer of an object."""
+    """Return the call that removes one finalizer of an object."""
 
     def change(current: Any) -> Any:
         finalizers = tuple(f for f in current.metadata.finalizers if f != finalizer)

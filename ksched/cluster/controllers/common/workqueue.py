@@ -28,25 +28,22 @@ Steps = Generator[Call | Sequence[Call], Any, None]
 
 
 def call(method: Callable[..., object], *args: Any, **options: Any) -> Call:
-    """A client call still lacking its ``then``."""
+    """Bind all arguments of a client call except ``then``."""
     return lambda then: method(*args, then=then, **options)
 
 
 def part(steps: Steps) -> Call:
-    """``steps`` as a call, so that several can run at once; answers (None, the error that ended them)."""
+    """Wrap ``steps`` as a call for concurrent use. Its response is (None, error)."""
     return lambda then: run(steps, lambda error: then(None, error if isinstance(error, ApiError) else None))
 
 
 def pause(kernel: Kernel, delay: int) -> Call:
-    """A call that answers after ``delay`` ns."""
+    """Return a call that completes after ``delay`` ns."""
     return lambda then: kernel.call_later(delay, then, None, None)
 
 
 def in_batches(calls: Sequence[Call]) -> Any:
-    """Make the calls in batches of 1, 2, 4 ... up to the first batch with a failure; gives the answers there are.
-
-    What refuses one object, such as a quota, would refuse the rest, too (slowStartBatch).
-    """
+    """Issue calls in batches of 1, 2, 4 ... until one fails, and return the responses (slowStartBatch)."""
     answers: list[Answer] = []
     size = 1
     while len(answers) < len(calls):
@@ -102,7 +99,7 @@ Key = Any
 
 
 class RateLimiter:
-    """How long a failed key waits: its own exponential back-off, or its turn in the token bucket if that is later."""
+    """Retry delays: the longer of a per-key exponential back-off and a shared token bucket."""
 
     def __init__(self, kernel: Kernel, config: ControllersConfig) -> None:
         self._kernel = kernel
@@ -114,7 +111,7 @@ class RateLimiter:
         self._next_free = -self._burst * self._token_every  # when the next token becomes available, burst included
 
     def delay(self, key: Key) -> int:
-        """Nanoseconds ``key`` has to wait after one more failure."""
+        """Record a failure of ``key`` and return its delay in ns."""
         failures = self._failures.get(key, 0)
         self._failures[key] = failures + 1
         own = min(self._base << min(failures, 40), self._max)
@@ -123,11 +120,11 @@ class RateLimiter:
         return max(own, self._next_free - now)
 
     def failures(self, key: Key) -> int:
-        """How often ``key`` has failed since it was last forgotten."""
+        """Return how often ``key`` has failed since it was last forgotten."""
         return self._failures.get(key, 0)
 
     def forget(self, key: Key) -> None:
-        """``key`` has succeeded."""
+        """Reset the failure count of ``key``."""
         self._failures.pop(key, None)
 
 
@@ -157,7 +154,7 @@ class WorkQueue:
             self._wake()
 
     def add_after(self, key: Key, delay: int) -> None:
-        """Sync ``key`` after ``delay`` ns; the earliest of several wishes counts."""
+        """Sync ``key`` after ``delay`` ns, unless it is already due earlier."""
         if delay <= 0:
             self.add(key)
             return
@@ -210,11 +207,10 @@ class WorkQueue:
         return done
 
 
-# Waits that double with each failure of the same thing (client-go util/flowcontrol, Backoff).
 class Backoff:
-    """Each failure of a key doubles its wait, from ``first`` up to ``longest``.
+    """Per-key exponential back-off from ``first`` to ``longest`` (client-go util/flowcontrol).
 
-    A key that has not failed for more than twice ``longest`` starts at ``first`` again.
+    It resets after more than twice ``longest`` without a failure.
     """
 
     def __init__(self, kernel: Kernel, first: int, longest: int) -> None:
@@ -222,15 +218,15 @@ class Backoff:
         self._first = first
         self._longest = longest
         self._failed: dict[Hashable, tuple[int, int]] = {}
-        """When each key failed last, and how long it waits."""
+        """Time of the last failure and delay, by key."""
 
     def wait(self, key: Hashable) -> int:
-        """How long ``key`` waits after its last failure, 0 when that time is over."""
+        """Return how long ``key`` waits after its last failure, 0 when that time is over."""
         since, wait = self._failed.get(key, (0, 0))
         return wait if self._kernel.now - since < wait else 0
 
     def fail(self, key: Hashable) -> None:
-        """``key`` has failed."""
+        """Record a failure of ``key``."""
         now = self._kernel.now
         since, wait = self._failed.get(key, (now, 0))
         is_over = now - since > 2 * self._longest

@@ -1,4 +1,4 @@
-"""The CronJob controller: makes Jobs by a timetable (pkg/controller/cronjob)."""
+"""The CronJob controller (pkg/controller/cronjob) and its schedules (github.com/robfig/cron v3)."""
 
 from __future__ import annotations
 
@@ -19,23 +19,22 @@ from ksched.objects.apis.cron import Schedule, parse_schedule
 from ksched.objects.machinery.meta import ObjectMeta, ObjectReference
 from ksched.sim.kernel import MILLISECOND
 
-# When a CronJob's timetable comes due (github.com/robfig/cron v3).
 _EVERY = "@every "
 _YEARS = 5
 
 
 class Timetable(Protocol):
-    """When something is to happen."""
+    """A cron schedule."""
 
     def after(self, moment: datetime) -> datetime:
-        """The first time after ``moment``; a ValueError if there is none."""
+        """Return the first time after ``moment``. Raise ValueError if there is none."""
         ...
 
 
 def parse_timetable(text: str, zone: str | None = None) -> Timetable:
-    """The timetable of a text such as ``*/5 8-17 * * mon-fri``, ``@daily`` or ``@every 90m``.
+    """Parse a schedule such as ``*/5 8-17 * * mon-fri``, ``@daily`` or ``@every 90m``, or raise ValueError.
 
-    ``TZ=`` or ``CRON_TZ=`` in front of it counts for more than ``zone``. A ValueError says what is wrong.
+    A ``TZ=`` or ``CRON_TZ=`` prefix overrides ``zone``.
     """
     schedule = parse_schedule(text)
     if text.startswith(("TZ=", "CRON_TZ=")):
@@ -47,7 +46,7 @@ def parse_timetable(text: str, zone: str | None = None) -> Timetable:
 
 
 def load_zone(name: str | None) -> tzinfo:
-    """The time zone of this name, UTC for none; a ValueError if it is unknown."""
+    """Load a time zone, UTC by default. Raise ValueError if it is unknown."""
     try:
         return ZoneInfo(name) if name else UTC
     except (KeyError, OSError) as error:
@@ -55,7 +54,7 @@ def load_zone(name: str | None) -> tzinfo:
 
 
 class _Interval:
-    """Again and again after the same time."""
+    """A fixed-interval schedule."""
 
     def __init__(self, seconds: float) -> None:
         self._every = timedelta(seconds=max(int(seconds), 1))
@@ -65,7 +64,7 @@ class _Interval:
 
 
 class _Calendar(NamedTuple):
-    """At the minutes that fit the schedule, by the clocks of a time zone."""
+    """A calendar schedule in a time zone."""
 
     schedule: Schedule
     zone: tzinfo
@@ -92,7 +91,7 @@ class _Calendar(NamedTuple):
         return moment.astimezone(self.zone)
 
     def _start_of_day(self, time: datetime) -> datetime:
-        """The day's first minute, which is later than 0:00 where the clocks skip that."""
+        """Return the day's first minute, which is later than 0:00 where the clocks skip that."""
         return self._local(time.replace(hour=0, minute=0, fold=0).astimezone(UTC))
 
     def _fits_day(self, time: datetime) -> bool:
@@ -102,7 +101,7 @@ class _Calendar(NamedTuple):
 
 SCHEDULED_FOR = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 _LATE = 100 * MILLISECOND
-"""A CronJob is looked at this long after its next Job is due, as upstream allows for clock skew."""
+"""Requeue delay past the scheduled time, upstream's allowance for clock skew."""
 
 
 class _Sync:
@@ -124,7 +123,7 @@ class _Sync:
         self.is_changed = True
 
     def forget(self, uid: str | None) -> None:
-        """A Job is not active any more."""
+        """Remove a Job from the active list."""
         self.set(active=tuple(job for job in self.active if job.uid != uid))
 
 
@@ -148,7 +147,7 @@ class CronJobController:
         self.queue.add(cron_job.key)
 
     def _updated(self, old: CronJob, new: CronJob) -> None:
-        """After another timetable there is nothing to do before its first time."""
+        """Requeue the CronJob; after a schedule change, for its next scheduled time."""
         if (old.spec.schedule, old.spec.time_zone) == (new.spec.schedule, new.spec.time_zone):
             self._enqueue(new)
             return
@@ -173,7 +172,7 @@ class CronJobController:
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: str) -> Steps:
-        """Look after one CronJob's Jobs, and make the next if it is due."""
+        """Reconcile a CronJob's Jobs and create the next if it is due."""
         namespace, _, name = key.partition("/")
         cron_job = self._cron_jobs.get(namespace, name)
         if cron_job is None:
@@ -206,7 +205,7 @@ class CronJobController:
                     yield from self._delete(sync, job)
 
     def _delete(self, sync: _Sync, job: Job) -> Any:
-        """Delete a Job and its pods; the error if that fails."""
+        """Delete a Job and its pods; return the error, if any."""
         _, error = yield call(self._client.delete, Job, job.namespace, job.name, propagation="Background")
         if error is None:
             sync.forget(job.metadata.uid)
@@ -244,7 +243,7 @@ class CronJobController:
                     sync.forget(known.uid)
 
     def _read_again(self, sync: _Sync, job: Job) -> Any:
-        """The informer may not show yet that this Job was listed."""
+        """Reread the CronJob, since the informer may not list this Job as active yet."""
         current, error = yield call(self._client.get, CronJob, job.namespace, sync.cron_job.name)
         if error is not None:
             raise error
@@ -301,7 +300,7 @@ class CronJobController:
                 raise error
 
     def _create(self, sync: _Sync, due: datetime) -> Any:
-        """The new Job; None if there is one by its name that is not ours or known already."""
+        """Create the Job. Return None if its name is taken by a foreign or already known Job."""
         cron_job = sync.cron_job
         template = cron_job.spec.job_template
         scheduled = format_timestamp(due.astimezone(load_zone(cron_job.spec.time_zone)))
@@ -341,16 +340,16 @@ class CronJobController:
         self.queue.add_after(cron_job.key, wait + _LATE)
 
     def _last_due(self, cron_job: CronJob, timetable: Timetable) -> datetime | None:
-        """When the last Job was due that was not made and may still be made; None for none."""
+        """Return the latest missed schedule time that can still start, or None."""
         since, deadline = _last_start(cron_job), cron_job.spec.starting_deadline_seconds
         if deadline is not None:
             since = max(since, self._now() - timedelta(seconds=deadline))
         return self._due_since(since, timetable)[1]
 
     def _due_since(self, since: datetime, timetable: Timetable) -> tuple[datetime, datetime | None, bool]:
-        """(``since``, the last time after it that is not in the future, whether there was more than one).
+        """Return ``since``, the latest schedule time up to now, and whether there were several.
 
-        However many there were, only the last ones are looked at, by the time between the first two.
+        The interval between the first two times is used to skip ahead.
         """
         now = self._now()
         first = timetable.after(since)
@@ -376,5 +375,5 @@ def _last_start(cron_job: CronJob) -> datetime:
 
 
 def _job_name(cron_job: CronJob, due: datetime) -> str:
-    """The same for the same time, so that no Job is made twice."""
+    """Derive the name from the scheduled time, so that no Job is created twice."""
     return f"{cron_job.name}-{int(due.timestamp()) // 60}"

@@ -1,7 +1,4 @@
-"""Which pods of a Job have failed, what its policy makes of that, and how long it waits before it tries again.
-
-From pod_failure_policy.go and backoff_utils.go in pkg/controller/job.
-"""
+"""Pod failure policy and back-off of Jobs (pod_failure_policy.go, backoff_utils.go in pkg/controller/job)."""
 
 from __future__ import annotations
 
@@ -21,10 +18,7 @@ _COUNT = "Count"
 
 
 def is_failed(job: Job, pod: Pod) -> bool:
-    """Whether the pod counts as failed.
-
-    One that is being deleted does, as it may be gone before its status says so; not if the Job waits for the end.
-    """
+    """Return whether a pod counts as failed. A terminating pod does, unless the Job waits for it to finish."""
     if pod.status.phase == FAILED:
         return True
     if pod.metadata.deletion_timestamp is None or job.spec.pod_replacement_policy == "Failed":
@@ -33,7 +27,7 @@ def is_failed(job: Job, pod: Pod) -> bool:
 
 
 def verdict(job: Job, pod: Pod) -> tuple[str, str]:
-    """(what the Job's failure policy says of a failed pod, the message if it fails the Job)."""
+    """Return the failure policy's action for a pod, and the message if it fails the Job."""
     for index, rule in enumerate((job.spec.pod_failure_policy or {}).get("rules", ())):
         why = _matched(rule, pod)
         if why:
@@ -43,7 +37,7 @@ def verdict(job: Job, pod: Pod) -> tuple[str, str]:
 
 
 def _matched(rule: Mapping[str, Any], pod: Pod) -> str:
-    """What about the pod meets the rule; nothing if it does not."""
+    """Describe how the pod matches the rule, if it does."""
     name = f"{pod.namespace}/{pod.name}"
     codes = rule.get("onExitCodes")
     if codes:
@@ -62,7 +56,7 @@ def _matched(rule: Mapping[str, Any], pod: Pod) -> str:
 
 
 def finish_time(pod: Pod, clock: Clock) -> int:
-    """When the last container ended, else when the pod became unready, else when its deletion began."""
+    """Return when the last container ended, else when the pod became unready, else when its deletion began."""
     sidecars = {container.name for container in filter(is_sidecar, pod.spec.init_containers)}
     statuses = [*pod.status.container_statuses, *(s for s in pod.status.init_container_statuses if s.name in sidecars)]
     ends = [_ended(status) for status in statuses]
@@ -88,7 +82,7 @@ class Failures(NamedTuple):
     last: int = 0
 
     def and_then(self, succeeded: Sequence[Pod], failed: Sequence[Pod], clock: Clock) -> Failures:
-        """The row after these pods ended; a success ends the row."""
+        """Extend the failure streak with these finished pods; a success resets it."""
         if not succeeded and not failed:
             return self
         times = [finish_time(pod, clock) for pod in failed]
@@ -99,7 +93,7 @@ class Failures(NamedTuple):
         return Failures(len(later), max(later, default=0))
 
     def wait(self, now: int, first: int, longest: int) -> int:
-        """How long the next pod has to wait; twice as long after each failure."""
+        """Return how long the next pod has to wait; twice as long after each failure."""
         if not self.number:
             return 0
         return max(self.last + min(first << min(self.number - 1, 30), longest) - now, 0)

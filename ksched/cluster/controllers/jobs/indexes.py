@@ -16,9 +16,8 @@ from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.wellknown import COMPLETION_INDEX
 
 
-# Sets of completion indexes in the form of a Job's status: ``0-2,5,7-8`` (pkg/controller/job/indexed_job_utils.go).
 def parse_indexes(text: str | None, completions: int) -> set[int]:
-    """The indexes below ``completions`` that ``text`` names; what cannot be read is left out."""
+    """Return the indexes below ``completions`` that ``text`` names; what cannot be read is left out."""
     found: set[int] = set()
     for part in (text or "").split(","):
         first, _, last = part.partition("-")
@@ -28,7 +27,7 @@ def parse_indexes(text: str | None, completions: int) -> set[int]:
 
 
 def format_indexes(indexes: Iterable[int]) -> str:
-    """Ascending, three or more neighbours as a range, two as a pair."""
+    """Format indexes as in a Job's status: ``0-2,5,7,8``."""
     parts: list[str] = []
     start = previous = None
     for index in [*sorted(indexes), None]:
@@ -44,7 +43,7 @@ def format_indexes(indexes: Iterable[int]) -> str:
 
 
 def completion_index(pod: Pod) -> int | None:
-    """The pod's completion index, None when it has none."""
+    """Return the pod's completion index, None when it has none."""
     text = pod.metadata.annotations.get(COMPLETION_INDEX, "")
     return int(text) if text.isdecimal() else None
 
@@ -59,18 +58,18 @@ _specs: IdentityCache[PodSpec, PodSpec] = IdentityCache()
 
 
 def is_indexed(job: Job) -> bool:
-    """Whether each pod stands for one index."""
+    """Return whether the Job's completion mode is Indexed."""
     return job.spec.completion_mode == "Indexed"
 
 
 def valid_indexes(job: Job, pods: Iterable[Pod]) -> set[int]:
-    """The indexes of these pods, as far as the Job has them."""
+    """Return the indexes of these pods, as far as the Job has them."""
     indexes = (completion_index(pod) for pod in pods)
     return {index for index in indexes if index is not None and index < (job.spec.completions or 0)}
 
 
 def has_failed_for_good(job: Job, pod: Pod) -> bool:
-    """Whether the index of a pod will not be tried again."""
+    """Return whether the index of a pod will not be tried again."""
     if not is_failed(job, pod):
         return False
     action, _ = verdict(job, pod)
@@ -80,7 +79,7 @@ def has_failed_for_good(job: Job, pod: Pod) -> bool:
 
 
 def matched_success_rule(job: Job, succeeded: set[int]) -> int | None:
-    """The number of the rule by which the Job has succeeded already."""
+    """Return the number of the rule by which the Job has succeeded already."""
     rules = (job.spec.success_policy or {}).get("rules", ()) if succeeded else ()
     for number, rule in enumerate(rules):
         wanted, count = rule.get("succeededIndexes"), rule.get("succeededCount")
@@ -96,7 +95,7 @@ def matched_success_rule(job: Job, succeeded: set[int]) -> int | None:
 
 
 def last_failures(job: Job, pods: Iterable[Pod], settled: set[int]) -> dict[int, Pod]:
-    """The pod that failed last, by index, for those that are to be tried again.
+    """Return the pod that failed last, by index, for those that are to be tried again.
 
     Such a pod keeps its finalizer until the next one has taken over its count of failures.
     """
@@ -112,7 +111,7 @@ def last_failures(job: Job, pods: Iterable[Pod], settled: set[int]) -> dict[int,
 
 
 def wait_for_index(failed: Pod | None, clock: Clock, first: int, longest: int) -> int:
-    """How long an index has to wait after its last failure."""
+    """Return how long an index has to wait after its last failure."""
     if failed is None:
         return 0
     failures = Failures(_all_failures(failed) + 1, finish_time(failed, clock))
@@ -120,7 +119,7 @@ def wait_for_index(failed: Pod | None, clock: Clock, first: int, longest: int) -
 
 
 def failure_counts(job: Job, failed: Pod | None) -> dict[str, str]:
-    """The annotations by which the next pod of an index knows of the failures before it."""
+    """Return the annotations by which the next pod of an index knows of the failures before it."""
     if failed is None:
         return {_FAILURES: "0"}
     counted, ignored = _count(failed, _FAILURES), _count(failed, _IGNORED_FAILURES)
@@ -132,7 +131,7 @@ def failure_counts(job: Job, failed: Pod | None) -> dict[str, str]:
 
 
 def surplus_by_index(job: Job, active: Iterable[Pod]) -> tuple[list[Pod], list[Pod]]:
-    """(pods without an index of their own, one pod for each index)."""
+    """Return the pods with an invalid or duplicate index, and one pod per index."""
     by_index: dict[int | None, list[Pod]] = {}
     for pod in active:
         index = completion_index(pod)
@@ -149,7 +148,7 @@ def surplus_by_index(job: Job, active: Iterable[Pod]) -> tuple[list[Pod], list[P
 
 
 def with_index_variable(spec: PodSpec) -> PodSpec:
-    """The spec whose containers learn their index from their environment; one for all pods of a template."""
+    """Add the completion index to the containers' environment. Pods of a template share the result."""
     known = _specs.get(spec)
     if known is None:
         changes = {"containers": tuple(map(_informed, spec.containers))}

@@ -105,7 +105,7 @@ class JobController:
             self.orphans.add((pod.namespace, pod.name))
 
     def _is_orphan(self, pod: Pod) -> bool:
-        """Whether the Job of a pod that is held for it will not count it any more."""
+        """Return whether the Job of a pod that is held for it will not count it any more."""
         owner = pod.metadata.controller
         if owner is not None and owner.kind != Job.KIND:
             return False
@@ -113,7 +113,7 @@ class JobController:
         return job is None or (finished_condition(job) is not None and not _is_managed_elsewhere(job))
 
     def release(self, key: tuple[str, str]) -> Steps:
-        """A pod must not stay because of a Job that will not count it any more."""
+        """Remove the tracking finalizer from an orphaned pod."""
         pod = self._all_pods.get(*key)
         if pod is not None and is_tracked(pod) and self._is_orphan(pod):
             _, error = yield remove_finalizer(self._client, pod)
@@ -122,7 +122,7 @@ class JobController:
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: str) -> Steps:
-        """Bring one Job's pods and status to where its spec wants them."""
+        """Reconcile a Job's pods and status."""
         namespace, _, name = key.partition("/")
         job = self._jobs.get(namespace, name)
         if job is None or finished_condition(job) is not None:
@@ -148,7 +148,7 @@ class JobController:
             raise failed
 
     def _count(self, sync: JobSync) -> None:
-        """Counters as they will be once the pods that have just ended are counted."""
+        """Compute the counters, including newly finished pods."""
         job, status = sync.job, sync.job.status
         sync.active_pods = [pod for pod in sync.pods if is_active(pod)]
         sync.active, sync.ready = len(sync.active_pods), sum(ready_since(p) is not None for p in sync.active_pods)
@@ -188,7 +188,7 @@ class JobController:
     # -- how it ends ------------------------------------------------------------------------------------------
 
     def _outcome(self, sync: JobSync) -> Condition | None:
-        """Why the Job is over although pods may still run: what was found before counts first."""
+        """Determine why the Job is finished, even if pods still run. An earlier outcome takes precedence."""
         job = sync.job
         for known in job.status.conditions:
             if known.type in (CRITERIA_MET, FAILURE_TARGET) and known.status == "True":
@@ -205,7 +205,7 @@ class JobController:
         return None
 
     def _failure(self, sync: JobSync) -> tuple[str, str] | None:
-        """(reason, message) if the Job has failed."""
+        """Return (reason, message) if the Job has failed."""
         job, spec = sync.job, sync.job.spec
         if spec.pod_failure_policy is not None:
             for pod in sync.pods:
@@ -279,7 +279,7 @@ class JobController:
     # -- pods -------------------------------------------------------------------------------------------------
 
     def _manage(self, sync: JobSync) -> Any:
-        """Delete surplus pods, or else create missing ones; the error if there was one."""
+        """Delete surplus pods or create missing ones; return the error, if any."""
         job, spec = sync.job, sync.job.spec
         if spec.suspend:
             return (yield from self._delete(sync, self._surplus(sync, len(sync.active_pods))))
@@ -308,7 +308,7 @@ class JobController:
         return failure
 
     def _surplus(self, sync: JobSync, at_least: int) -> list[Pod]:
-        """Pods to remove: those without an index of their own, then as many more as there are too many."""
+        """Choose pods to delete, starting with invalid and duplicate indexes."""
         surplus: list[Pod] = []
         left = sync.active_pods
         if indexes.is_indexed(sync.job):
@@ -346,7 +346,7 @@ class JobController:
         return made
 
     def _next_indexes(self, sync: JobSync, count: int) -> list[int]:
-        """The first free indexes; of those that failed only the ones that have waited long enough."""
+        """Return the first free indexes; of those that failed only the ones that have waited long enough."""
         job = sync.job
         taken = indexes.valid_indexes(job, sync.active_pods) | sync.succeeded_indexes | (sync.failed_indexes or set())
         if job.spec.pod_replacement_policy == "Failed":
@@ -371,7 +371,7 @@ class JobController:
 
 
 def _is_managed_elsewhere(job: Job) -> bool:
-    """Whether another controller has been put in charge of the Job."""
+    """Return whether another controller has been put in charge of the Job."""
     return job.spec.managed_by not in (None, _OWN_NAME)
 
 

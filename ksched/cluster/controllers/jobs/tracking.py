@@ -1,7 +1,7 @@
-"""How a Job counts its pods, so that none is lost or counted twice (trackJobStatusAndRemoveFinalizers).
+"""Count each pod of a Job exactly once (trackJobStatusAndRemoveFinalizers).
 
-Pods carry a finalizer until they are counted: first the pod's uid is written to ``status.uncountedTerminatedPods``,
-then the finalizer goes, then the counter goes up. Only when all are counted is the Job Complete or Failed.
+A finished pod's UID is written to ``status.uncountedTerminatedPods``, its finalizer is removed, and then the counter is
+incremented. The Job becomes Complete or Failed only when all pods are counted.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _NONE = UncountedTerminatedPods()
 
 
 def finished_condition(job: Job) -> Condition | None:
-    """The condition that says the job has ended, if it has."""
+    """Return the condition that says the job has ended, if it has."""
     for condition in job.status.conditions:
         if condition.type in (COMPLETE, JOB_FAILED) and condition.status == "True":
             return condition
@@ -41,7 +41,7 @@ def finished_condition(job: Job) -> Condition | None:
 
 
 def is_tracked(pod: Pod) -> bool:
-    """Whether the pod is still to be counted."""
+    """Return whether the pod is still to be counted."""
     return TRACKING_FINALIZER in pod.metadata.finalizers
 
 
@@ -83,11 +83,11 @@ class JobSync:
 
     @property
     def uncounted(self) -> UncountedTerminatedPods:
-        """What the last sync that wrote left to count."""
+        """The uncounted pods in the last written status."""
         return self.job.status.uncounted_terminated_pods or _NONE
 
     def note_deleted(self, pod: Pod) -> None:
-        """An active pod is going."""
+        """Record the deletion of an active pod."""
         self.active -= 1
         self.terminating += 1
         self.ready -= ready_since(pod) is not None
@@ -102,20 +102,20 @@ class Tracker:
         self._going: dict[str, set[str]] = {}
 
     def finalizer_gone(self, key: str, pod: Pod) -> None:
-        """The informer shows that the finalizer is gone, or it was not removed."""
+        """Record an observed or failed finalizer removal."""
         self._going.get(key, set()).discard(pod.metadata.uid or "")
 
     def forget(self, key: str) -> None:
-        """The Job is gone."""
+        """Drop a deleted Job's state."""
         self._going.pop(key, None)
 
     def held(self, sync: JobSync) -> list[Pod]:
-        """The pods that still have their finalizer."""
+        """Return the pods that still have their finalizer."""
         going = self._going.get(sync.job.key, set())
         return [pod for pod in sync.pods if is_tracked(pod) and pod.metadata.uid not in going]
 
     def new_ends(self, sync: JobSync) -> tuple[list[Pod], list[Pod]]:
-        """(pods that succeeded, pods that failed) since the last sync that wrote."""
+        """Return the pods that succeeded and those that failed since the last status write."""
         job, uncounted = sync.job, sync.uncounted
         succeeded, failed = [], []
         for pod in self.held(sync):
@@ -170,7 +170,7 @@ class Tracker:
             self._events.record(COMPONENT, job, finished.reason or "", finished.message or "", WARNING)
 
     def _release(self, key: str, pods: Sequence[Pod], held: set[str | None]) -> Any:
-        """Take the finalizers off, and the pods out of ``held``; the error if there was one."""
+        """Remove the pods' finalizers and drop them from ``held``; return the error, if any."""
         self._going.setdefault(key, set()).update(pod.metadata.uid or "" for pod in pods)
         answers = yield [remove_finalizer(self._client, pod) for pod in pods]
         failure = None
@@ -191,7 +191,7 @@ class Tracker:
 
 
 def _noted(sync: JobSync, status: JobStatus, pods: Sequence[Pod]) -> tuple[JobStatus, list[Pod], bool]:
-    """(status with the ended pods noted, pods whose finalizer can go, False when there were too many at once)."""
+    """Return the status with finished pods added, the pods to release, and whether all fit in the batch."""
     job, by_index = sync.job, is_indexed(sync.job)
     uncounted = status.uncounted_terminated_pods or _NONE
     succeeded, failed = list(uncounted.succeeded), list(uncounted.failed)
@@ -227,7 +227,7 @@ def _counts_as_failure(job: Job, pod: Pod) -> bool:
 
 
 def _can_go(sync: JobSync, pod: Pod, has_failed: bool) -> bool:
-    """Whether the pod's finalizer may be removed now."""
+    """Return whether the pod's finalizer may be removed now."""
     if sync.finished is not None or sync.job.metadata.deletion_timestamp is not None:
         return True
     if pod.status.phase == SUCCEEDED:
@@ -257,7 +257,7 @@ _COUNTERS = ("active", "ready", "terminating", "succeeded", "failed", "completed
 
 
 def _differs(new: JobStatus, old: JobStatus) -> bool:
-    """Whether writing ``new`` says anything that ``old`` did not; an absent counter is not a zero one."""
+    """Return whether the statuses differ, distinguishing absent counters from zero."""
     if any(getattr(new, field) != getattr(old, field) for field in _COUNTERS):
         return True
     before, after = old.uncounted_terminated_pods or _NONE, new.uncounted_terminated_pods or _NONE
@@ -265,5 +265,5 @@ def _differs(new: JobStatus, old: JobStatus) -> bool:
 
 
 def remove_finalizer(client: Client, pod: Pod) -> Call:
-    """The call that lets the pod be deleted."""
+    """Return the call that lets the pod be deleted."""
     return without_finalizer(client, pod, TRACKING_FINALIZER)

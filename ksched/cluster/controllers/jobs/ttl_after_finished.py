@@ -24,7 +24,7 @@ class TTLAfterFinishedController:
             self.queue.add(job.key)
 
     def _expires(self, job: Job) -> int | None:
-        """When the job's time is up (ns); None while it has not ended or has no TTL."""
+        """Return the expiry time (ns), or None if the Job is unfinished or has no TTL."""
         condition = finished_condition(job)
         ttl = job.spec.ttl_seconds_after_finished
         if condition is None or ttl is None or condition.last_transition_time is None:
@@ -32,7 +32,7 @@ class TTLAfterFinishedController:
         return self._clock.parse(condition.last_transition_time) + ttl * SECOND
 
     def sync(self, key: str) -> Steps:
-        """Delete the job if its time is up, else look again when it is."""
+        """Delete an expired Job, or requeue it for its expiry."""
         namespace, _, name = key.partition("/")
         job = self._jobs.get(namespace, name)
         if job is None or not self._too_old(job):

@@ -24,11 +24,10 @@ from ksched.objects.wellknown import DISRUPTION_TARGET
 from ksched.sim.kernel import MINUTE
 
 
-# How many pods their owners want (pkg/controller/disruption, the finders of controllers).
 def scale_of_owner(context: Context, pod: Pod, owner: OwnerReference) -> tuple[str, int]:
-    """The uid and ``spec.replicas`` of a pod's controller; of the Deployment, if that is a ReplicaSet of one.
+    """Return the UID and replicas of a pod's controller, or of the Deployment that owns that.
 
-    LookupError, with upstream's message, when it is gone or has no such number.
+    Raise LookupError, with upstream's message, if it is missing or has no scale subresource.
     """
     kind = next((kind for kind in DECLARED.values() if kind.name == owner.kind), None)
     if kind is None:
@@ -93,7 +92,7 @@ class DisruptionController:
             self.stale.add_after((new.namespace, new.name), left)
 
     def _look_at_budget_of(self, pod: Pod, budgets: Sequence[str]) -> None:
-        """A pod is supposed to have one budget; of several, upstream takes one."""
+        """Enqueue the pod's budget. Of several, pick one, as upstream does."""
         if len(budgets) > 1:
             message = (
                 f'Pod "{pod.namespace}"/"{pod.name}" matches multiple PodDisruptionBudgets.  '
@@ -143,7 +142,7 @@ class DisruptionController:
             self.queue.add_after(key, first + DELETION_TIMEOUT + 1 - self._kernel.now)
 
     def _expected(self, budget: PodDisruptionBudget, pods: list[Pod]) -> tuple[int, int]:
-        """(how many pods there should be, how many of them healthy)."""
+        """Return the expected and the desired healthy pod counts."""
         spec = budget.spec
         if spec.max_unavailable is not None or isinstance(spec.min_available, str):
             expected = self._scale_of_owners(budget, pods)
@@ -152,7 +151,7 @@ class DisruptionController:
         return expected, desired_healthy(budget, expected)
 
     def _scale_of_owners(self, budget: PodDisruptionBudget, pods: list[Pod]) -> int:
-        """How many pods their controllers want together; pods without one do not count."""
+        """Sum the replicas of the pods' controllers, ignoring unmanaged pods."""
         pods_by_owner = {owner.uid: (pod, owner) for pod in pods if (owner := pod.metadata.controller) is not None}
         replicas = dict(scale_of_owner(self._context, pod, owner) for pod, owner in pods_by_owner.values())
         if any(pod.metadata.controller is None for pod in pods):
@@ -168,7 +167,7 @@ class DisruptionController:
         return sum(replicas.values())
 
     def _disrupted(self, budget: PodDisruptionBudget, pods: list[Pod]) -> dict[str, str]:
-        """The entries of ``status.disruptedPods`` that have not lapsed, of pods that are not being deleted yet."""
+        """Return the unexpired ``status.disruptedPods`` entries of pods that are not terminating."""
         disrupted = {}
         for pod in pods:
             time = budget.status.disrupted_pods.get(pod.name)
@@ -192,7 +191,7 @@ class DisruptionController:
     # -- pods that were to be disrupted -----------------------------------------------------------------------
 
     def _until_stale(self, pod: Pod) -> int | None:
-        """ns until the pod's condition DisruptionTarget is out of date; None if it cannot be."""
+        """Return the ns until the pod's DisruptionTarget condition is stale, or None."""
         target = condition_of(pod.status.conditions, DISRUPTION_TARGET)
         if target is None or target.status != "True" or target.reason == TERMINATION_BY_KUBELET:
             return None
@@ -228,7 +227,7 @@ def desired_healthy(budget: PodDisruptionBudget, expected: int) -> int:
 
 
 def _concluded(status: PodDisruptionBudgetStatus, reason: str, message: str, now: str) -> PodDisruptionBudgetStatus:
-    """The status with the condition that follows from it."""
+    """Return the status with the condition that follows from it."""
     allowed = Condition(
         type="DisruptionAllowed",
         status="True" if reason == "SufficientPods" else "False",
@@ -240,7 +239,7 @@ def _concluded(status: PodDisruptionBudgetStatus, reason: str, message: str, now
 
 
 def _go_text(budget: PodDisruptionBudget) -> str:
-    """The selector as Go prints a pointer to it."""
+    """Return the selector as Go prints a pointer to it."""
     selector = budget.spec.selector
     if selector is None:
         return "nil"

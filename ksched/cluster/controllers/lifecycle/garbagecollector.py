@@ -1,8 +1,7 @@
-"""Deletes objects whose owners are gone (pkg/controller/garbagecollector).
+"""Delete objects whose owners no longer exist (pkg/controller/garbagecollector).
 
-Keeps, from the informers, which objects name which owners. When an owner goes, its dependents are looked at: one that
-has no owner left is deleted. An owner deleted in the foreground waits for its dependents, one deleted with Orphan is
-taken out of their references first. In a whole cluster it deals with every kind, else with those that workloads need.
+Foreground deletion waits for dependents; orphan deletion first removes their owner references. A full control plane
+collects all kinds, other clusters only workload kinds.
 """
 
 from __future__ import annotations
@@ -99,7 +98,7 @@ class GarbageCollector:
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: tuple[type[KubeObject], str, str, str]) -> Steps:
-        """Look at one object: release or delete its dependents if it is going, delete it if its owners are gone."""
+        """Orphan or delete a terminating object's dependents, or delete an object without remaining owners."""
         model, namespace, name, uid = key
         current, error = yield call(self._client.get, model, namespace, name)
         if error is not None:
@@ -154,7 +153,7 @@ class GarbageCollector:
         raise_unless_gone(error)
 
     def _owner(self, model: type[KubeObject], namespace: str, reference: OwnerReference) -> Any:
-        """The owner as the api-server has it now, None when it is gone."""
+        """Return the owner as the api-server has it now, None when it is gone."""
         owner, error = yield call(self._client.get, model, namespace, reference.name or "")
         if error is not None and not error.is_not_found:
             raise error

@@ -1,4 +1,4 @@
-"""Empties namespaces that are being deleted: first of pods, then of everything else (pkg/controller/namespace)."""
+"""Set up new namespaces, and empty terminating ones, pods first (pkg/controller/namespace)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from ksched.sim.kernel import MINUTE, SECOND
 
 FINALIZER = "kubernetes"
 GRACE = 5 * SECOND
-"""From an event of a namespace to the look at it: other api-servers may still create objects there."""
+"""Delay before a sync, during which other API servers may still create objects."""
 FOR_FINALIZERS = 15
 """Seconds that finalizers are expected to take."""
 
@@ -38,7 +38,7 @@ _WHEN_DONE = {
 
 
 class _Left(NamedTuple):
-    """What is still there after a deletion: how many objects with which finalizers, and for how many seconds."""
+    """The objects and finalizers that remain after a deletion, with an estimate in seconds."""
 
     objects: int
     finalizers: Counter[str]
@@ -61,7 +61,7 @@ class NamespaceController:
             self.queue.add_after(namespace.name, GRACE)
 
     def sync(self, name: str) -> Steps:
-        """Delete what is in the namespace; once it is empty, let it go."""
+        """Delete the namespace's content, then finalize it."""
         namespace, error = yield call(self._client.get, Namespace, None, name)
         if error is not None:
             if error.is_not_found:
@@ -80,7 +80,7 @@ class NamespaceController:
             raise error
 
     def _empty(self, namespace: Namespace) -> Any:
-        """Delete the pods and, once there are none, all else; how many seconds what is left will take."""
+        """Delete pods, then all other objects. Return the estimated seconds remaining."""
         pods = yield from self._delete_all(DECLARED[Pod], namespace)
         if pods.objects:
             yield from self._report(namespace, {})
@@ -96,7 +96,7 @@ class NamespaceController:
         return max((remaining.seconds for remaining in left.values()), default=0)
 
     def _delete_all(self, kind: Kind[Any], namespace: Namespace) -> Any:
-        """Delete every object of a kind; what is left of them then."""
+        """Delete every object of a kind and return the remainder."""
         there = yield from self._list(kind, namespace.name)
         if not there:
             return _Left(0, Counter(), 0)
@@ -112,7 +112,7 @@ class NamespaceController:
         return _Left(len(left), finalizers, seconds or (FOR_FINALIZERS if left else 0))
 
     def _grace(self, pods: list[Pod], namespace: Namespace) -> int:
-        """How many seconds pods may take to end; 0 when they have had that long since the namespace was deleted."""
+        """Return the pods' grace period in seconds, or 0 if it has elapsed since the namespace's deletion."""
         seconds = [pod.spec.termination_grace_period_seconds or 0 for pod in pods if not is_finished(pod)]
         since = self._clock.parse(namespace.metadata.deletion_timestamp or "")
         longest = max(seconds, default=0)
@@ -125,7 +125,7 @@ class NamespaceController:
         return found.items
 
     def _report(self, namespace: Namespace, left: dict[str, _Left]) -> Any:
-        """Write what is left into the namespace's conditions, unless they say so already."""
+        """Report remaining content in the namespace's conditions."""
         trouble = {}
         if left:
             objects = ", ".join(f"{name} has {some.objects} resource instances" for name, some in sorted(left.items()))
@@ -157,10 +157,6 @@ def _finalized(namespace: Namespace) -> Namespace:
     return namespace.replaced(spec=namespace.spec.replaced(finalizers=kept))
 
 
-# Gives each namespace what its pods need: the service account ``default`` and the cluster's root certificate.
-#
-# Upstream: serviceaccounts_controller.go in pkg/controller/serviceaccount, and rootcacertpublisher in
-# pkg/controller/certificates.
 ROOT_CERTIFICATE = "kube-root-ca.crt"
 _ABOUT = (
     "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the "
@@ -170,7 +166,10 @@ _ABOUT = (
 
 
 class ServiceAccountController:
-    """Keys are names of namespaces."""
+    """Creator of each namespace's ``default`` service account and root certificate. Keys are namespace names.
+
+    Upstream: pkg/controller/serviceaccount and pkg/controller/certificates/rootcacertpublisher.
+    """
 
     def __init__(self, context: Context) -> None:
         self._client = context.client
@@ -190,7 +189,7 @@ class ServiceAccountController:
             self.queue.add(obj.namespace)
 
     def sync(self, name: str) -> Steps:
-        """Create what is missing, unless the namespace is going."""
+        """Create the missing objects, unless the namespace is terminating."""
         namespace = self._namespaces.get(None, name)
         if namespace is None or namespace.status.phase != "Active":
             return

@@ -1,7 +1,6 @@
-"""Removes pods that are left over: lost with their node, never placed, or ended long ago (pkg/controller/podgc).
+"""Delete orphaned, unscheduled terminating and old finished pods (pkg/controller/podgc).
 
-Upstream looks at all pods every 20 s. Here only those of a node are looked at for which an event gives a reason, ten
-seconds after it: so long it takes upstream on average.
+Upstream scans all pods every 20 s. Here a node's pods are checked 10 s, the mean delay, after a relevant event.
 """
 
 from __future__ import annotations
@@ -46,7 +45,7 @@ class PodGarbageCollector:
         self._timer: Timer | None = None
         self._nodes = context.informer(Node)
         self._looks: dict[str, int] = {}
-        """By key, when its pods are looked at next (ns)."""
+        """Time of the next check (ns), by key."""
         self._quarantined: set[str] = set()
         """Names of nodes that are gone, and may yet come back."""
         self.queue = WorkQueue(context.kernel, self.sync, context.config)
@@ -125,7 +124,7 @@ class PodGarbageCollector:
         later(due, self.queue.add, name, priority=PERIODIC)
 
     def _remove(self, pods: list[Pod], why: Condition | None = None) -> Any:
-        """Pods that have not ended have failed; then they go at once. Gives the last error."""
+        """Mark unfinished pods as failed and force-delete all. Return the last error."""
         failure = None
         for pod in pods:
             where = (Pod, pod.namespace, pod.name)
@@ -142,7 +141,7 @@ class PodGarbageCollector:
 
 
 def _is_out_of_service(node: Node) -> bool:
-    """Whether the node has the taint out-of-service, which an administrator sets, and is not Ready."""
+    """Return whether the node has the taint out-of-service, which an administrator sets, and is not Ready."""
     return has_taint(node, OUT_OF_SERVICE) and ready_status(node) != "True"
 
 

@@ -1,7 +1,4 @@
-"""Keeps what quotas say is used (pkg/controller/resourcequota).
-
-The api-server adds what is created; this controller notices what has gone, and what a new quota finds in place.
-"""
+"""Recompute quota usage after deletions and for new quotas (pkg/controller/resourcequota)."""
 
 from __future__ import annotations
 
@@ -48,7 +45,7 @@ class ResourceQuotaController:
         return [kind for kind in self._context.kinds() if kind.model.NAMESPACED and kind.name != "Event"]
 
     def _updated(self, old: KubeObject, new: KubeObject) -> None:
-        """Of the changes of an object, the end of a pod and the size of a claim are of interest."""
+        """Requeue quotas when a pod finishes or a claim is resized."""
         ended = isinstance(new, Pod) and isinstance(old, Pod) and is_finished(new) and not is_finished(old)
         if ended or (isinstance(new, PersistentVolumeClaim) and usage(old) != usage(new)):
             self._gone(new)
@@ -59,7 +56,7 @@ class ResourceQuotaController:
                 self.queue.add((quota.namespace, quota.name))
 
     def sync(self, key: Key) -> Steps:
-        """Sum up what the namespace's objects take."""
+        """Recompute the quota's usage."""
         quota = self._quotas.get(*key)
         if quota is None:
             return
@@ -74,7 +71,7 @@ class ResourceQuotaController:
 
 
 def _concerns(kind: Kind[Any], hard: Amounts) -> bool:
-    """Whether a quota limits anything that objects of this kind take."""
+    """Return whether a quota limits anything that objects of this kind take."""
     name = resource_name(kind.model)
     if f"count/{name}" in hard or name in hard or kind.model in (Pod, PersistentVolumeClaim):
         return True

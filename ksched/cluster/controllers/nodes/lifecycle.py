@@ -1,9 +1,10 @@
-"""Sets nodes whose kubelet no longer reports to Unknown, and taints failing nodes so that their pods are evicted.
+"""Mark unresponsive nodes Unknown and taint failing nodes (pkg/controller/nodelifecycle).
 
-Upstream: pkg/controller/nodelifecycle/node_lifecycle_controller.go. It checks all nodes every few seconds; here only
-when a node has changed or a heartbeat is overdue. Heartbeats are not simulated while a node works: a node without a
-lease counts as one that renews it. A node without a Ready condition is left alone, except in a whole cluster, where
-its kubelet is expected to report.
+Upstream polls; here nodes are checked on a change or an overdue heartbeat. A node without a lease counts as healthy. A
+node without a Ready condition is ignored, except under a full control plane.
+
+Tainting is rate-limited per zone (rate_limited_queue.go, handleDisruption), and slows when many nodes fail, which
+suggests a network fault.
 """
 
 from __future__ import annotations
@@ -35,16 +36,12 @@ from ksched.objects.machinery.meta import Condition, ObjectReference, condition_
 from ksched.objects.wellknown import NODE_LEASES, REGION_LABEL, ZONE_LABEL
 from ksched.sim.kernel import SECOND
 
-# How fast the pods of failing nodes are evicted: one node of a zone after the other, slower the more of them fail.
-#
-# Upstream: pkg/controller/nodelifecycle/scheduler/rate_limited_queue.go, and handleDisruption in
-# node_lifecycle_controller.go. Where most nodes seem to have failed at once, the network is the likelier culprit.
 Zone = tuple[str, str]
 """Region and zone of a node, "" where it has no such label."""
 
 
 class ZoneState(Enum):
-    """How many nodes of a zone are ready."""
+    """The health of a zone."""
 
     INITIAL = "not looked at yet"
     NORMAL = "most are"
@@ -53,7 +50,7 @@ class ZoneState(Enum):
 
 
 def zone_of(node: Node) -> Zone:
-    """The zone that counts for evictions."""
+    """Return the zone that counts for evictions."""
     labels = node.metadata.labels
     return labels.get(REGION_LABEL, ""), labels.get(ZONE_LABEL, "")
 
@@ -68,18 +65,18 @@ class EvictionQueue:
         self._next_free = 0
 
     def set_rate(self, per_second: float, now: int) -> None:
-        """From now on so many nodes a second; a wait under way begins anew."""
+        """Set the rate in nodes per second, restarting any wait."""
         every = _interval(per_second)
         is_waiting = self._every is None or now < self._next_free
         self._next_free = now + (every or 0) if is_waiting else now
         self._every = every
 
     def next_time(self, now: int) -> int | None:
-        """When the next node may be taken (ns); None while none waits or evictions are stopped."""
+        """Return when the next node may be taken (ns); None while none waits or evictions are stopped."""
         return max(self._next_free, now) if self.waiting and self._every is not None else None
 
     def take(self, now: int) -> str:
-        """The node that has waited longest."""
+        """Return the node that has waited longest."""
         assert self._every is not None
         self._next_free = now + self._every
         name = next(iter(self.waiting))
@@ -92,7 +89,7 @@ def _interval(per_second: float) -> int | None:
 
 
 def state_of(ready: Sequence[bool], config: ControllersConfig) -> ZoneState:
-    """The state of a zone by which of its nodes are ready."""
+    """Return the state of a zone by which of its nodes are ready."""
     failed = ready.count(False)
     if failed and failed == len(ready):
         return ZoneState.FULL_DISRUPTION
@@ -102,7 +99,7 @@ def state_of(ready: Sequence[bool], config: ControllersConfig) -> ZoneState:
 
 
 def rate_in(state: ZoneState, nodes: int, config: ControllersConfig) -> float:
-    """Nodes a second whose pods may be evicted in a zone of so many nodes."""
+    """Return the eviction rate in nodes per second for a zone of this size."""
     if state is not ZoneState.PARTIAL_DISRUPTION:
         return config.node_eviction_rate
     return config.secondary_node_eviction_rate if nodes > config.large_cluster_size_threshold else 0
@@ -111,9 +108,9 @@ def rate_in(state: ZoneState, nodes: int, config: ControllersConfig) -> float:
 def adapt_rates(
     zones: Mapping[Zone, EvictionQueue], ready: Mapping[Zone, Sequence[bool]], config: ControllersConfig, now: int
 ) -> tuple[bool, bool]:
-    """Set each zone's state and rate; whether every node of the cluster has failed (now, before).
+    """Update zone states and rates. Return whether all nodes have failed, now and before.
 
-    While all have, no pod is evicted: it is taken to be the controller that is cut off.
+    Evictions stop in that case, because the controller itself is presumably partitioned.
     """
     found = {zone: state_of(flags, config) for zone, flags in ready.items()}
     all_fail = all(state is ZoneState.FULL_DISRUPTION for state in found.values())
@@ -130,7 +127,7 @@ def adapt_rates(
 
 COMPONENT = "node-controller"
 EXCLUDED = "node.kubernetes.io/exclude-disruption"
-"""Label of nodes that do not count when it is judged how much of a zone has failed."""
+"""Label that excludes a node from zone health."""
 
 KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 _REPEATED = (("beta.kubernetes.io/os", "kubernetes.io/os"), ("beta.kubernetes.io/arch", "kubernetes.io/arch"))
@@ -140,7 +137,7 @@ _LOOK = "look"
 
 
 class NodeLifecycleController:
-    """Three queues: nodes whose NoSchedule taints may be out of date, the look at all nodes, and pods newly bound."""
+    """Node lifecycle, with queues for NoSchedule taints, health checks and newly bound pods."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -185,12 +182,12 @@ class NodeLifecycleController:
             self._heard.pop(lease.name, None)
 
     def _look_at(self, time: int) -> None:
-        """Look at all nodes at ``time`` or after it, when upstream's next period begins."""
+        """Schedule a health check at the first monitor period at or after ``time``."""
         period = self._config.node_monitor_period
         self.looks.add_after(_LOOK, -(-time // period) * period - self._kernel.now)
 
     def _given_up_at(self, node: Node) -> int | None:
-        """When the node will be Unknown unless it is heard of again; None: never."""
+        """Return when the node becomes Unknown without a further heartbeat, or None."""
         heard, patience = self._heard.get(node.name), self._config.node_monitor_grace_period
         if ready_status(node) is None:
             patience = self._config.node_startup_grace_period
@@ -217,7 +214,7 @@ class NodeLifecycleController:
     # -- all nodes --------------------------------------------------------------------------------------------
 
     def look(self, key: str) -> Steps:
-        """Look at all nodes, and see how fast pods may be evicted."""
+        """Check the health of all nodes and update the eviction rates."""
         nodes = [node for node in self._nodes.list() if self._context.looks_after(node)]
         yield from self._meet(nodes)
         ready: dict[Zone, list[bool]] = {}
@@ -244,7 +241,7 @@ class NodeLifecycleController:
         self._plan()
 
     def _meet(self, nodes: list[Node]) -> Any:
-        """Take note of nodes that are new, and of those that are gone."""
+        """Register new nodes and drop deleted ones."""
         there = {node.name: node for node in nodes}
         for name, node in there.items():
             if name not in self._known:
@@ -257,7 +254,7 @@ class NodeLifecycleController:
         self._known = there
 
     def _health(self, node: Node) -> Any:
-        """The node's Ready status, after it has been set to Unknown if nothing was heard of the node for too long."""
+        """Return the node's Ready status, first setting it to Unknown if its heartbeat is overdue."""
         status, given_up = ready_status(node), self._given_up_at(node)
         if given_up is None or status == "Unknown" or self._kernel.now < given_up:
             return status
@@ -293,7 +290,7 @@ class NodeLifecycleController:
         return tuple(conditions)
 
     def _mark_for_eviction(self, node: Node, status: str | None) -> Any:
-        """See to it that the node gets the NoExecute taint of its status, in its turn if it has neither yet."""
+        """Swap the node's NoExecute taint to match its status, or queue the node if it has none."""
         if status == "True":
             yield from self._spare(node)
             return
@@ -305,7 +302,7 @@ class NodeLifecycleController:
             self._zone(node).waiting[node.name] = None
 
     def _spare(self, node: Node) -> Any:
-        """The node is well again: its pods may stay."""
+        """Cancel eviction from a recovered node."""
         self._zone(node).waiting.pop(node.name, None)
         for taint in (UNREACHABLE, NOT_READY):
             yield from swap_taints(self._client, node, NO_EXECUTE, [], [taint], self._clock.timestamp())
@@ -318,7 +315,7 @@ class NodeLifecycleController:
         return queue
 
     def _plan(self) -> None:
-        """Have the next look taken when a heartbeat will be overdue, and the next nodes tainted in their turn."""
+        """Schedule the next health check and the next taints."""
         awaited = (self._given_up_at(node) for node in self._known.values() if ready_status(node) != "Unknown")
         times = [time for time in awaited if time is not None]
         if times:
@@ -361,7 +358,7 @@ class NodeLifecycleController:
             yield from self._pod_is_not_ready(pod)
 
     def _watch_pods(self) -> None:
-        """From the first failure on, pods that are bound to failed nodes have to be found."""
+        """Start watching for pods bound to failed nodes."""
         self._bound_pods = queue = WorkQueue(self._kernel, self.sync_pod, self._config)
 
         def updated(old: Pod, new: Pod) -> None:
@@ -371,7 +368,7 @@ class NodeLifecycleController:
         self._context.informer(Pod).add_handler(on_update=updated)
 
     def sync_pod(self, key: tuple[str, str]) -> Steps:
-        """A pod that was bound to a node that has failed is not ready."""
+        """Mark a pod on a failed node as not ready."""
         pod = self._context.informer(Pod).get(*key)
         node = self._nodes.get(None, pod.spec.node_name) if pod is not None else None
         if pod is not None and node is not None and ready_status(node) in ("False", "Unknown"):
@@ -401,7 +398,7 @@ class NodeLifecycleController:
 
 
 def _no_execute_keys(status: str | None) -> tuple[str, str]:
-    """(the key of the taint for a Ready status other than True, the key that must not stand beside it)."""
+    """Return the taint key for a Ready status other than True, and the opposite key."""
     return (NOT_READY, UNREACHABLE) if status == "False" else (UNREACHABLE, NOT_READY)
 
 

@@ -1,7 +1,4 @@
-"""Evicts pods from nodes with NoExecute taints that they do not tolerate, or not for ever.
-
-Upstream: pkg/controller/tainteviction/taint_eviction.go.
-"""
+"""Condition taints and NoExecute eviction (pkg/controller/nodelifecycle, tainteviction; pkg/util/taints)."""
 
 from __future__ import annotations
 
@@ -22,7 +19,6 @@ from ksched.objects.machinery.meta import Condition, ObjectReference, condition_
 from ksched.objects.wellknown import DISRUPTION_TARGET
 from ksched.sim.kernel import SECOND, Timer
 
-# Taints that say of a node what its conditions say (pkg/controller/nodelifecycle, pkg/util/taints).
 NOT_READY: Final = "node.kubernetes.io/not-ready"
 UNREACHABLE: Final = "node.kubernetes.io/unreachable"
 UNSCHEDULABLE: Final = "node.kubernetes.io/unschedulable"
@@ -42,18 +38,18 @@ _MANAGED: Final = {*KEYS_OF_CONDITIONS.values(), UNSCHEDULABLE}
 
 
 def ready_status(node: Node) -> str | None:
-    """True, False or Unknown; None before the node's condition is reported."""
+    """Return the status of the Ready condition, or None if absent."""
     condition = condition_of(node.status.conditions, "Ready")
     return condition.status if condition is not None else None
 
 
 def has_taint(node: Node, key: str, effect: str | None = None) -> bool:
-    """Whether the node has a taint of this key, and of this effect if one is given."""
+    """Return whether the node has a taint of this key, and of this effect if one is given."""
     return any(taint.key == key and effect in (None, taint.effect) for taint in node.spec.taints)
 
 
 def no_schedule_changes(node: Node) -> tuple[list[str], list[str]]:
-    """(keys of the NoSchedule taints the node lacks, of those it has without reason)."""
+    """Return the NoSchedule taint keys to add and to remove."""
     wanted = [
         key
         for condition in node.status.conditions
@@ -66,7 +62,7 @@ def no_schedule_changes(node: Node) -> tuple[list[str], list[str]]:
 
 
 def swap_taints(client: Client, node: Node, effect: str, add: Iterable[str], remove: Collection[str], now: str) -> Any:
-    """Steps: first the new taints are written, then the old ones removed."""
+    """Add the new taints, then remove the old ones, as sync steps."""
     new = [Taint(key=key, effect=effect, time_added=now) for key in add]
     if new:
         yield from _write(client, node, lambda taints: _with(taints, new))
@@ -77,7 +73,7 @@ def swap_taints(client: Client, node: Node, effect: str, add: Iterable[str], rem
 
 
 def no_execute_taints(node: Node) -> tuple[Taint, ...]:
-    """The taints for which pods have to leave the node."""
+    """Return the taints for which pods have to leave the node."""
     return tuple(taint for taint in node.spec.taints if taint.effect == NO_EXECUTE)
 
 
@@ -164,7 +160,7 @@ class TaintEvictionController:
     # -- who has to go, and when ------------------------------------------------------------------------------
 
     def sync_node(self, name: str) -> Steps:
-        """Look at the node's pods under its present taints."""
+        """Check the node's pods against its current taints."""
         for pod in (yield from self._context.pods_on(name)):
             self._consider(pod, self._taints.get(name, ()))
 
@@ -200,7 +196,7 @@ class TaintEvictionController:
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: Key) -> Steps:
-        """Say in the pod's status why it goes, then delete it."""
+        """Record the disruption in the pod's status, then delete it."""
         self._record(key, f"Marking for deletion Pod {key[0]}/{key[1]}")
         namespace, name, uid = key
         pod, error = yield call(self._client.get, Pod, namespace, name)
@@ -227,7 +223,7 @@ class TaintEvictionController:
 
 
 def tolerated_for(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> int | None:
-    """How many seconds a pod may stay under these taints; None: for ever.
+    """Return how many seconds a pod may stay under these taints; None: for ever.
 
     Of the tolerations that cover a taint the first counts, and of all taints the shortest time.
     """

@@ -1,4 +1,4 @@
-"""Tells kubelets how long they may keep Secrets and ConfigMaps: longer in large clusters (pkg/controller/ttl)."""
+"""Annotate nodes with the cache TTL for Secrets and ConfigMaps, by cluster size (pkg/controller/ttl)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class TTLController:
             self.queue.add(node.name)
 
     def _seconds(self) -> str:
-        """The time for a cluster of this size."""
+        """Return the time for a cluster of this size."""
         nodes = len(self._nodes.store)
         fewest, most, seconds = _STEPS[self._step]
         while most is not None and nodes > most:

@@ -54,7 +54,7 @@ class EndpointsController:
         self._endpoints.add_handler(on_delete=lambda gone: self.queue.add((gone.namespace, gone.name)))
 
     def sync(self, key: Key) -> Steps:
-        """Bring the Endpoints of a service up to date; those of one that is gone go too."""
+        """Update a service's Endpoints, or delete them with the service."""
         service = self._pods.services.get(*key)
         if service is None:
             if self._endpoints.get(*key) is not None:
@@ -88,7 +88,7 @@ class EndpointsController:
 
 
 def _subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...]:
-    """Ports that lead to the same addresses stand together, and each group once."""
+    """Group ports that have the same addresses into subsets."""
     also_unready = bool(service.spec.publish_not_ready_addresses)
     addresses: dict[str, EndpointAddress] = {}
     behind: dict[_Port, dict[str, bool]] = {}
@@ -114,7 +114,7 @@ def _subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...
 
 
 def _ports(service: Service, pod: Pod) -> list[_Port]:
-    """The pod's ports that the service leads to; a headless service without ports leads to the pod alone."""
+    """Return the pod's ports that the service leads to; a headless service without ports leads to the pod alone."""
     if not service.spec.ports and is_headless(service):
         return [_Port(None, None, None, None)]
     found = ((port, port_of(pod, port)) for port in service.spec.ports)
@@ -128,7 +128,7 @@ def _place(member: _Address) -> tuple[str, str]:
 
 
 def _address(service: Service, pod: Pod) -> EndpointAddress | None:
-    """The pod's address of the service's first family, None if it has none."""
+    """Return the pod's address of the service's first family, None if it has none."""
     v6 = service.spec.ip_families[:1] == ("IPv6",)
     ip = next(iter(addresses_of(pod, v6=v6)), None)
     if ip is None:
@@ -138,7 +138,7 @@ def _address(service: Service, pod: Pod) -> EndpointAddress | None:
 
 
 def _truncated(subsets: tuple[EndpointSubset, ...]) -> tuple[EndpointSubset, ...]:
-    """As many addresses as fit, those that are ready before the others."""
+    """Truncate the addresses to capacity, preferring ready ones."""
     left = CAPACITY
     kept = []
     for subset in subsets:

@@ -43,14 +43,14 @@ CONTROLLER = "endpointslice-controller.k8s.io"
 MOST = 100
 """Endpoints in one slice."""
 _NEAR = ("PreferClose", "PreferSameZone", "PreferSameNode")
-"""Traffic distributions for which endpoints say whom they are meant for."""
+"""Traffic distributions that produce hints."""
 
 _Desired = dict[tuple[object, ...], Endpoint]
-"""Endpoints by what makes them the same one."""
+"""Endpoints by identity."""
 
 
 class _Offer(NamedTuple):
-    """What a pod offers to a service. Hundreds of pods offer the same as before when one changes."""
+    """A pod's contribution to a service, cached because most pods are unchanged between syncs."""
 
     made_of: tuple[Pod, Service, Node | None]
     ports: tuple[EndpointPort, ...]
@@ -77,7 +77,7 @@ class EndpointSliceController:
             self.queue.add(key)
 
     def sync(self, key: Key) -> Steps:
-        """Bring the slices of a service up to date. Those of one that is gone go with it, as its dependents."""
+        """Update a service's slices. Those of a deleted service are garbage-collected."""
         service = self._pods.services.get(*key)
         if service is None:
             self._offers.pop(key, None)
@@ -109,7 +109,7 @@ class EndpointSliceController:
     def _reconcile(
         self, service: Service, pods: Sequence[Pod], family: str, existing: Sequence[EndpointSlice]
     ) -> tuple[list[EndpointSlice], list[EndpointSlice]]:
-        """(slices to write, slices to delete) of one address family. Endpoints of a slice have the same ports."""
+        """Return the slices to write and to delete for one address family, grouping endpoints by ports."""
         labels = _labels(service)
         desired: dict[str, tuple[tuple[EndpointPort, ...], _Desired]] = {}
         # What is divided by zone keeps its hints here; TopologyHints has the last word.
@@ -157,10 +157,9 @@ class EndpointSliceController:
 def _fill(
     existing: Iterable[EndpointSlice], desired: _Desired, labels: Mapping[str, str]
 ) -> tuple[list[EndpointSlice], list[EndpointSlice], Sequence[Endpoint]]:
-    """(changed slices, slices that are left empty, endpoints for which there is no room).
+    """Return the changed slices, the emptied slices and the endpoints that do not fit.
 
-    What has a place keeps it. New endpoints go into slices that change anyway, the fullest first, else all into one
-    that they fit best.
+    Existing endpoints stay. New ones fill already changed slices, fullest first, or else the best-fitting slice.
     """
     missing = dict(desired)
     changed, unchanged, emptied = [], [], []
@@ -216,7 +215,7 @@ def _new_slice(
 
 
 def _dated(one: EndpointSlice, trigger_time: str | None) -> EndpointSlice:
-    """The slice with the time of the change that led to it; without one if that is not known."""
+    """Return the slice with the time of the change that led to it; without one if that is not known."""
     annotations = {key: value for key, value in one.metadata.annotations.items() if key != TRIGGER_TIME}
     if trigger_time is not None:
         annotations[TRIGGER_TIME] = trigger_time
@@ -254,7 +253,7 @@ def _endpoint(service: Service, pod: Pod, node: Node | None, addresses: tuple[st
 
 
 def _ports(service: Service, pod: Pod) -> tuple[EndpointPort, ...]:
-    """The pod's ports that the service leads to."""
+    """Return the pod's ports that the service leads to."""
     found = []
     for port in service.spec.ports:
         number = port_of(pod, port)
@@ -265,7 +264,7 @@ def _ports(service: Service, pod: Pod) -> tuple[EndpointPort, ...]:
 
 
 def _hash(port: EndpointPort) -> str:
-    """What upstream sorts ports by: the hash of a port as Go prints it."""
+    """Hash a port as Go prints it, which is upstream's sort key."""
     told = (
         f"(v1.EndpointPort){{Name:(*string){port.name} Protocol:(*v1.Protocol){port.protocol} "
         f"Port:(*int32){port.port} AppProtocol:(*string){port.app_protocol or '<nil>'}}}"
@@ -274,5 +273,5 @@ def _hash(port: EndpointPort) -> str:
 
 
 def _group(ports: Iterable[EndpointPort]) -> str:
-    """The same text for the same ports."""
+    """Return a grouping key for a set of ports."""
     return " ".join(sorted(map(_hash, ports)))

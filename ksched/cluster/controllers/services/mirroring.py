@@ -37,7 +37,7 @@ class EndpointSliceMirroringController:
         self.queue.add((obj.namespace, obj.name))
 
     def sync(self, key: Key) -> Steps:
-        """Bring the copies up to date; they go when there is nothing to copy any more."""
+        """Update the mirrored slices and delete obsolete ones."""
         slices = self._slices.of(key)
         endpoints = self._endpoints.get(*key)
         service = self._services.get(*key)
@@ -66,7 +66,7 @@ def _is_copied(endpoints: Endpoints) -> bool:
 
 
 def _copies(endpoints: Endpoints, subset: EndpointSubset) -> list[EndpointSlice]:
-    """A slice for each address family of a subset."""
+    """Return a slice for each address family of a subset."""
     addresses = [(address, True) for address in subset.addresses] + [(a, False) for a in subset.not_ready_addresses]
     meta = endpoints.metadata
     metadata = ObjectMeta(

@@ -1,4 +1,4 @@
-"""The pods behind services, for the controllers that write down their addresses (k8s.io/endpointslice/util)."""
+"""Track the pods and EndpointSlices of services (k8s.io/endpointslice/util)."""
 
 from __future__ import annotations
 
@@ -56,11 +56,11 @@ class ServicePods:
             self._changed((pod.namespace, name))
 
     def of(self, service: Service) -> list[Pod]:
-        """The pods a service selects."""
+        """Return the pods a service selects."""
         return self._pods.of(service.namespace, service.name)
 
     def trigger_time(self, service: Service, pods: Sequence[Pod]) -> str | None:
-        """When the first change since the last call happened; None if there was none that has a time."""
+        """Return when the first change since the last call happened; None if there was none that has a time."""
         key = (service.namespace, service.name)
         before = self._seen.get(key)
         now = {
@@ -75,7 +75,7 @@ class ServicePods:
 
 
 def _matters(old: Pod, new: Pod) -> bool:
-    """Whether a change of a pod may change an endpoint."""
+    """Return whether a change of a pod may change an endpoint."""
     return (
         old.metadata.deletion_timestamp is not None
         or new.metadata.deletion_timestamp is not None
@@ -86,40 +86,40 @@ def _matters(old: Pod, new: Pod) -> bool:
 
 
 def has_endpoint(pod: Pod, *, also_terminating: bool) -> bool:
-    """Whether a pod can be reached, or could be if it were ready."""
+    """Return whether a pod can be reached, or could be if it were ready."""
     if is_finished(pod) or not (pod.status.pod_ip or pod.status.pod_ips):
         return False
     return also_terminating or pod.metadata.deletion_timestamp is None
 
 
 def addresses_of(pod: Pod, *, v6: bool) -> tuple[str, ...]:
-    """The pod's addresses of one family."""
+    """Return the pod's addresses of one family."""
     found = [entry["ip"] for entry in pod.status.pod_ips or ()] or [pod.status.pod_ip or ""]
     return tuple(address for address in found if address and (":" in address) == v6)
 
 
 def has_name_of_its_own(pod: Pod, service: Service) -> bool:
-    """Whether the pod is known by its host name within the service, as those of a StatefulSet are."""
+    """Return whether the pod has a hostname within the service, as StatefulSet pods do."""
     return bool(pod.spec.hostname) and pod.spec.subdomain == service.name
 
 
 def is_headless(service: Service) -> bool:
-    """Whether the service has no address of its own."""
+    """Return whether the service has no address of its own."""
     return service.spec.cluster_ip in (None, "", "None")
 
 
 def target_of(pod: Pod) -> ObjectReference:
-    """How an endpoint names its pod."""
+    """Build an endpoint's reference to its pod."""
     return ObjectReference(kind="Pod", namespace=pod.namespace, name=pod.name, uid=pod.metadata.uid)
 
 
 def given(**fields: Any) -> dict[str, Any]:
-    """The fields that are set: the api-server stores neither nulls nor empty lists of an endpoint."""
+    """Return the fields that are set: the api-server stores neither nulls nor empty lists of an endpoint."""
     return {name: value for name, value in fields.items() if value not in (None, ())}
 
 
 def port_of(pod: Pod, port: ServicePort) -> int | None:
-    """The number of the pod's port that a service's port leads to; None if no container has one of that name."""
+    """Return the number of the pod's port that a service's port leads to; None if no container has one of that name."""
     target = port.target_port
     if isinstance(target, int):
         return target
@@ -130,7 +130,6 @@ def port_of(pod: Pod, port: ServicePort) -> int | None:
     return None
 
 
-# The EndpointSlices a controller has written, as far as its informer shows them (k8s.io/endpointslice/util).
 MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"
 
 
@@ -172,14 +171,14 @@ class OwnedSlices:
             self._changed(key)
 
     def of(self, key: Key) -> list[EndpointSlice] | None:
-        """The slices of a service; None while not all that was written to them can be seen."""
+        """Return the slices of a service; None while not all that was written to them can be seen."""
         found = self._slices.get(key, {})
         if any(uid in self._written for uid in found):
             return None
         return [one for one in found.values() if one.metadata.deletion_timestamp is None]
 
     def write(self, key: Key, wanted: Iterable[EndpointSlice], unwanted: Iterable[EndpointSlice]) -> Any:
-        """Steps: create those without a name, update the others, delete the unwanted."""
+        """Create unnamed slices, update the others and delete obsolete ones, as sync steps."""
         for one in wanted:
             written, error = yield call(self._client.update if one.name else self._client.create, one)
             if error is not None:

@@ -20,19 +20,19 @@ from ksched.objects.wellknown import ZONE_LABEL
 ANNOTATIONS = ("service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode")
 """The older one decides where both are there."""
 MOST_OVERLOAD = 0.2
-"""By how much more than its share of all requests an endpoint may get."""
+"""Maximum relative overload of an endpoint."""
 _CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
 
 class Allocation(NamedTuple):
-    """How many endpoints a zone should have, and how many it may have at most."""
+    """A zone's desired and maximum endpoint counts."""
 
     desired: float
     most: int
 
 
 def is_auto(service: Service) -> bool:
-    """Whether endpoints are divided by zone."""
+    """Return whether endpoints are divided by zone."""
     annotations = service.metadata.annotations
     chosen = next((annotations[name] for name in ANNOTATIONS if name in annotations), "")
     return chosen in ("Auto", "auto")
@@ -50,7 +50,7 @@ class TopologyHints:
         """By service and address family, how many endpoints each zone got; or of how many none got any."""
 
     def node_changed(self) -> list[Key]:
-        """Nodes have changed: the services whose endpoints are now to be divided anew."""
+        """Return the services whose hints must be recomputed after a node change."""
         self._is_stale = True
         if not self._given:
             return []
@@ -58,12 +58,12 @@ class TopologyHints:
         return [key for (key, _), given in self._given.items() if _is_outdated(given, shares)]
 
     def forget(self, key: Key) -> None:
-        """The service is gone, or its endpoints are no longer divided."""
+        """Drop a service's allocations."""
         for known in [known for known in self._given if known[0] == key]:
             del self._given[known]
 
     def shares(self) -> dict[str, float]:
-        """The part of all processors that each zone has; {} if that is unknown for a node, or there is one zone."""
+        """Return each zone's share of CPU; {} if it is unknown for a node or there is only one zone."""
         if self._is_stale or self._shares is None:
             self._is_stale, self._shares = False, _shares(filter(self._counts, self._nodes.list()))
         return self._shares
@@ -76,7 +76,7 @@ class TopologyHints:
     def divide(
         self, key: Key, family: str, changing: Sequence[EndpointSlice], unchanged: Sequence[EndpointSlice]
     ) -> list[EndpointSlice]:
-        """The slices to write, with hints: those that change anyway, and others whose hints are wrong."""
+        """Return the slices to write, with hints: those that change anyway, and others whose hints are wrong."""
         total = sum(1 for one in (*changing, *unchanged) for _ in _ready(one))
         allocations = allocate(self.shares(), total)
         if allocations is None or any(not end.zone for one in changing for end in _ready(one)):
@@ -100,7 +100,7 @@ class TopologyHints:
 
 
 def allocate(shares: Mapping[str, float], endpoints: int) -> dict[str, Allocation] | None:
-    """What each zone should have of so many endpoints; None if some endpoint would get too much to do."""
+    """Allocate endpoints to zones; return None if one would be overloaded."""
     if not shares or len(shares) > endpoints:
         return None
     least = {zone: ceil(share * endpoints / (1 + MOST_OVERLOAD)) for zone, share in shares.items()}
@@ -129,7 +129,7 @@ def _is_outdated(given: Mapping[str, int] | int, shares: Mapping[str, float]) ->
 
 
 def _moves(allocations: Mapping[str, Allocation], have: Mapping[str, int]) -> dict[str, list[str]]:
-    """By zone that has too many endpoints, the zones that get them."""
+    """Map each zone with surplus endpoints to the zones that receive them."""
     over = {zone: have[zone] - want.desired for zone, want in allocations.items() if have[zone] > want.desired}
     short = {zone: want.desired - have[zone] for zone, want in allocations.items() if have[zone] < want.desired}
     moves: dict[str, list[str]] = {}
@@ -144,7 +144,7 @@ def _moves(allocations: Mapping[str, Allocation], have: Mapping[str, int]) -> di
 
 
 def _hinted(one: EndpointSlice, moves: dict[str, list[str]]) -> Iterator[Endpoint]:
-    """The endpoints with a hint for their own zone, or for one that needs them more; takes these from ``moves``."""
+    """Hint each endpoint for its own zone or for one consumed from ``moves``."""
     for end in one.endpoints:
         if not _is_ready(end):
             yield _unhinted(end)
@@ -157,7 +157,7 @@ def _hinted(one: EndpointSlice, moves: dict[str, list[str]]) -> Iterator[Endpoin
 def _hints_of(
     one: EndpointSlice, held: Mapping[str, int], allocations: Mapping[str, Allocation]
 ) -> Counter[str] | None:
-    """How many endpoints of a slice are for each zone; None if it has to be written anew."""
+    """Return how many endpoints of a slice are for each zone; None if it has to be written anew."""
     found: Counter[str] = Counter()
     for end in _ready(one):
         zones = [zone.name or "" for zone in end.hints.for_zones] if end.hints is not None else []
@@ -184,5 +184,5 @@ def _without_hints(one: EndpointSlice) -> EndpointSlice:
 
 
 def _unhinted(end: Endpoint) -> Endpoint:
-    """The endpoint with no field ``hints``, rather than an empty one."""
+    """Return the endpoint with no field ``hints``, rather than an empty one."""
     return Endpoint(**{name: getattr(end, name) for name in end.model_fields_set if name != "hints"})

@@ -14,15 +14,12 @@ from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
 from ksched.objects.core.volumes import Volume
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta
 
-# Lets claims and volumes go that were deleted while in use, once they are not (pkg/controller/volume/*protection).
-#
-# Admission gives each a finalizer when it is created, and these controllers take it off.
 OF_CLAIMS = "kubernetes.io/pvc-protection"
 OF_VOLUMES = "kubernetes.io/pv-protection"
 
 
 class VolumeProtectionController:
-    """Keys are (model, namespace, name) of claims and volumes that are being deleted and have their finalizer."""
+    """Removal of protection finalizers (pkg/controller/volume/*protection). Keys are (model, namespace, name)."""
 
     def __init__(self, context: Context) -> None:
         self._client = context.client
@@ -50,7 +47,7 @@ class VolumeProtectionController:
                 self._changed(claim)
 
     def sync(self, key: tuple[type[KubeObject], str, str]) -> Steps:
-        """Take the finalizer off what is not in use."""
+        """Remove the finalizer from an unused claim or volume."""
         model, namespace, name = key
         if model is PersistentVolumeClaim:
             claim = self._claims.get(namespace, name)
@@ -62,7 +59,7 @@ class VolumeProtectionController:
                 yield from self._release(volume, OF_VOLUMES)
 
     def _is_used(self, claim: PersistentVolumeClaim) -> bool:
-        """Whether a pod on a node mounts the claim; other pods are not scheduled while the claim is being deleted."""
+        """Return whether a pod on a node mounts the claim; other pods are not scheduled while the claim is being deleted."""
         return any(
             pod.spec.node_name and pod.namespace == claim.namespace and claim.name in claims_of(pod)
             for pod in self._pods.store.values()
@@ -75,7 +72,7 @@ class VolumeProtectionController:
 
 
 def claims_of(pod: Pod) -> Iterator[str]:
-    """Names of the claims behind a pod's volumes; one that has ended does without its ephemeral ones."""
+    """Return the names of a pod's claims, excluding ephemeral ones if it has finished."""
     for volume in pod.spec.volumes:
         if volume.persistent_volume_claim is not None:
             yield volume.persistent_volume_claim.claim_name or ""
@@ -83,9 +80,8 @@ def claims_of(pod: Pod) -> Iterator[str]:
             yield f"{pod.name}-{volume.name}"
 
 
-# Makes the claims of generic ephemeral volumes (pkg/controller/volume/ephemeral/controller.go).
 class EphemeralVolumeController:
-    """Keys are (namespace, name) of pods with ephemeral volumes. The claims go with the pod that owns them."""
+    """Creator of pod-owned claims (pkg/controller/volume/ephemeral). Keys are (namespace, name) of pods."""
 
     def __init__(self, context: Context) -> None:
         self._client = context.client
@@ -119,7 +115,7 @@ class EphemeralVolumeController:
 
 
 def ephemeral_claim(pod: Pod, volume: Volume) -> Any:
-    """The claim of one volume, None if it is not ephemeral."""
+    """Return the claim of one volume, None if it is not ephemeral."""
     template = volume.ephemeral.volume_claim_template if volume.ephemeral is not None else None
     if template is None or template.spec is None:
         return None

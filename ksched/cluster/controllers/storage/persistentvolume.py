@@ -1,8 +1,7 @@
-"""Binds claims and volumes to each other, makes volumes for claims, and takes them back.
+"""Bind, provision and reclaim persistent volumes.
 
-Upstream: pkg/controller/volume/persistentvolume/pv_controller.go, v1.36, and in one with it what provisioners do that
-run beside it (kubernetes-csi/external-provisioner). Left out: recycling, and checks whether a wish for a certain volume
-makes sense. What a provisioner makes does not lessen any CSIStorageCapacity.
+Upstream: pkg/controller/volume/persistentvolume/pv_controller.go (v1.36) and kubernetes-csi/external-provisioner. Not
+modelled: recycling, validation of pre-bound claims, and reduction of CSIStorageCapacity.
 """
 
 from __future__ import annotations
@@ -49,15 +48,13 @@ from ksched.objects.machinery.selectors import IN, NodeSelector, NodeSelectorReq
 from ksched.sim.kernel import SECOND
 
 
-# The volume a CSI driver's provisioner makes for a claim (kubernetes-csi/external-provisioner, pkg/controller).
 def provisioned_volume(
     claim: PersistentVolumeClaim, storage_class: StorageClass, node: Node | None, csi_node: CSINode | None
 ) -> PersistentVolume:
-    """A volume of exactly the size asked for, reserved for the claim.
+    """Build a volume of the requested size, reserved for the claim.
 
-    It can be reached from where the driver says the selected ``node`` is (the topology keys in its CSINode); a driver
-    without topology makes volumes that can be reached from everywhere. Without a selected node it can be reached from
-    all that the class allows.
+    Its node affinity follows the CSINode topology of the selected ``node``, if the driver has any. Without a selected
+    node it follows the class's allowed topologies.
     """
     name = f"pvc-{claim.metadata.uid}"
     terms = _terms_of_node(storage_class, node, csi_node) if node is not None else _terms_of_class(storage_class)
@@ -156,7 +153,7 @@ class PersistentVolumeController:
                 self._claim_changed(claim)
 
     def _look_again(self) -> None:
-        """Come back to the claims that wait: each time an event says why."""
+        """Resync pending claims, each of which records an event."""
         if self._is_whole and not self._looks_again:
             self._looks_again = True
             now = self._kernel.now
@@ -234,11 +231,11 @@ class PersistentVolumeController:
         return found is not None and found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
 
     def _waits(self, claim: PersistentVolumeClaim) -> bool:
-        """Whether nothing is to be done before the scheduler has chosen a node for a pod with this claim."""
+        """Return whether the claim waits for the scheduler to select a node."""
         return self._class_waits(claim) and SELECTED_NODE not in claim.metadata.annotations
 
     def _take_default_class(self, claim: PersistentVolumeClaim) -> Any:
-        """Whether the claim was without a class, and now has the one that became the default since."""
+        """Assign the default class retroactively; return whether the claim changed."""
         if claim.spec.storage_class_name is not None or BETA_CLASS in claim.metadata.annotations:
             return False
         marked = [found for found in self._classes.store.values() if _is_default(found)]
@@ -275,7 +272,7 @@ class PersistentVolumeController:
             raise error
 
     def _ask(self, provisioner: str, claim: PersistentVolumeClaim) -> Any:
-        """Name the provisioner in the claim, as provisioners look only for that; the claim as it is then."""
+        """Annotate the claim with its provisioner and return the updated claim."""
         if claim.metadata.annotations.get(STORAGE_PROVISIONER) != provisioner:
             asked = dict.fromkeys((BETA_STORAGE_PROVISIONER, STORAGE_PROVISIONER), provisioner)
             metadata = claim.metadata.replaced(annotations={**claim.metadata.annotations, **asked})
@@ -284,7 +281,7 @@ class PersistentVolumeController:
         return claim
 
     def _reclaim(self, volume: PersistentVolume) -> Any:
-        """The claim is gone for good: with reclaim policy Delete the volume goes too."""
+        """Apply the reclaim policy to a volume whose claim was deleted."""
         ref = volume.spec.claim_ref
         assert ref is not None
         # The informer may be behind: ask again before doing what cannot be undone.
@@ -310,7 +307,7 @@ class PersistentVolumeController:
     # -- writing ----------------------------------------------------------------------------------------------
 
     def _bind(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> Any:
-        """Volume first, then claim; a step already done is skipped, so a lost race is made good the next time."""
+        """Bind the volume, then the claim. Completed steps are skipped, so retries are safe."""
         for_claim = bound_to(volume, claim)
         if for_claim is not volume:
             for_claim = yield from self._update(for_claim)
@@ -326,7 +323,7 @@ class PersistentVolumeController:
         self._provisioning.pop(claim.metadata.uid or "", None)
 
     def _set_volume_phase(self, volume: PersistentVolume, phase: str, message: str | None = None) -> Any:
-        """The volume as it is then."""
+        """Set the phase and return the updated volume."""
         if volume.status.phase == phase:
             return volume
         changes = {"phase": phase} if message is None else {"phase": phase, "message": message}
@@ -359,7 +356,7 @@ def _is_default(storage_class: StorageClass) -> bool:
 
 
 def _why_not_deleted(volume: PersistentVolume) -> str | None:
-    """Why a volume that is not needed any more stays; None: its driver deletes it."""
+    """Return why a volume that is not needed any more stays; None: its driver deletes it."""
     if volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations:
         return None
     if volume.spec.host_path is None:

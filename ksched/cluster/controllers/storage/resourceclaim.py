@@ -1,7 +1,4 @@
-"""Makes the ResourceClaims that pods ask for by template, and takes claims back when no pod uses them any more.
-
-Upstream: pkg/controller/resourceclaim/controller.go.
-"""
+"""Create ResourceClaims from templates and release unused claims (pkg/controller/resourceclaim)."""
 
 from __future__ import annotations
 
@@ -17,9 +14,9 @@ from ksched.objects.machinery.meta import ObjectMeta
 from ksched.objects.wellknown import FINISHED
 
 POD_CLAIM_ANNOTATION = "resource.kubernetes.io/pod-claim-name"
-"""Which of its pod's claims a claim is."""
+"""Annotation with the claim's name in the pod spec."""
 _LONGEST_BASE = 57
-"""Room for a hyphen and five random characters in a name of 63."""
+"""Leaves space for a hyphen and five random characters in a name of 63."""
 
 
 class ResourceClaimController:
@@ -42,7 +39,7 @@ class ResourceClaimController:
             self._release(new)
 
     def _release(self, pod: Pod) -> None:
-        """The pod is gone or will not run any more."""
+        """Enqueue the claims of a deleted or finished pod."""
         for name in _claims_of(pod):
             self.queue.add((ResourceClaim.KIND, pod.namespace, name))
 
@@ -81,12 +78,12 @@ class ResourceClaimController:
             )
 
     def _claim_for(self, pod: Pod, name: str) -> ResourceClaim | None:
-        """A claim that was made before, although the pod's status does not say so yet."""
+        """Find a claim that was created but is not in the pod's status yet."""
         own = self._owned.of(pod.metadata.uid or "")
         return next((claim for claim in own if claim.metadata.annotations.get(POD_CLAIM_ANNOTATION) == name), None)
 
     def _take_back(self, claim: ResourceClaim) -> Steps:
-        """Pods that are done lose their reservation; with the last of them goes the allocation."""
+        """Remove the reservations of finished pods, and deallocate after the last."""
         gone = set()
         for consumer in claim.status.reserved_for:
             pod = self._pods.get(claim.namespace, consumer.name or "")
@@ -108,13 +105,13 @@ class ResourceClaimController:
 
 
 def _is_done(pod: Pod) -> bool:
-    """No container of the pod runs, and none ever will."""
+    """Return whether the pod will never run again."""
     unplaced = pod.metadata.deletion_timestamp is not None and not pod.spec.node_name
     return pod.status.phase in FINISHED or unplaced
 
 
 def _claims_of(pod: Pod) -> Iterator[str]:
-    """Names of the claims a pod uses."""
+    """Return the names of the pod's claims."""
     made = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     for wanted in pod.spec.resource_claims:
         name = wanted.resource_claim_name or made.get(wanted.name)
@@ -138,7 +135,7 @@ def _from_template(template: ResourceClaimTemplate, pod: Pod, name: str) -> Reso
 
 
 def _base(pod: str, claim: str) -> str:
-    """What the claim's name begins with; of long names both keep their share."""
+    """Return the claim's name prefix, truncating both parts proportionally."""
     length = len(pod) + len(claim) + 2
     if length <= _LONGEST_BASE:
         return f"{pod}-{claim}-"

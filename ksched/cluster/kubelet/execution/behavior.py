@@ -23,7 +23,6 @@ from ksched.objects.machinery.quantity import Quantity
 from ksched.sim.delays import Duration
 
 
-# What containers use: how their runtime learns of it, and who else wants to know.
 class Used(NamedTuple):
     """``cpu`` in millicores, ``memory`` and ``disk`` in bytes."""
 
@@ -33,30 +32,30 @@ class Used(NamedTuple):
 
 
 class Use(Protocol):
-    """The course of one container's use."""
+    """The usage time series of one container."""
 
     def at(self, since: int) -> tuple[Used, int | None]:
-        """What it uses ``since`` ns after its start, and when that changes next (ns after its start; None: never)."""
+        """Return the usage at ``since`` and the time of its next change (or None), in ns from container start."""
 
 
 class Usage(Protocol):
-    """The cluster's source of what containers use, where their pods do not say it themselves."""
+    """The usage source for containers whose pods declare none."""
 
     def of(self, pod: Pod, container: Container) -> Use:
-        """What a container uses that starts now."""
+        """Return the usage series of a container that starts now."""
 
     def changed(self, node: str, cpu: int, memory: int) -> None:
-        """Containers on ``node`` use so much more than before (millicores and bytes; less: negative)."""
+        """Add a usage delta to ``node``, in millicores and bytes."""
 
 
 CONTAINERS: Final = "ksched.dev/containers"
 
 Span = tuple[int, int | None]
-"""From when to when (ns, None: for ever), counted from the start of the container."""
+"""An interval in ns since container start; an end of None is open."""
 
 
 def _spans(value: Any) -> tuple[Span, ...]:
-    """``always``, ``10s..40s``, ``60s..`` or a list of such."""
+    """Parse ``always``, ``10s..40s``, ``60s..`` or a list of these."""
     found: list[Span] = []
     for text in value if isinstance(value, list | tuple) else [value]:
         if isinstance(text, tuple):
@@ -75,7 +74,7 @@ def _spans(value: Any) -> tuple[Span, ...]:
 
 
 def _amounts(value: Any, number: Callable[[Quantity], int] = Quantity.value) -> tuple[tuple[int, int], ...]:
-    """``200Mi``, or how much from when on: ``{0s: 100Mi, 60s: 1Gi}``."""
+    """Parse a constant (``200Mi``) or a step function (``{0s: 100Mi, 60s: 1Gi}``)."""
     if isinstance(value, tuple):
         return value
     steps = value.items() if isinstance(value, Mapping) else [("0", value)]
@@ -110,11 +109,10 @@ class Behavior(Options):
     pre_stop: Duration = Field(0, description="how long its preStop hook takes")
 
     def process(self, attempt: int) -> tuple[int | None, int]:
-        """(how long it runs, how it ends) on the start after ``attempt`` others."""
+        """Return the run time and exit code of a zero-based ``attempt``."""
         return self.run, self.exit if isinstance(self.exit, int) else self.exit[min(attempt, len(self.exit) - 1)]
 
     def at(self, since: int) -> tuple[Used, int | None]:
-        """See :class:`ksched.cluster.kubelet.execution.behavior.Use`."""
         now = [
             max(((when, amount) for when, amount in steps if when <= since), default=(0, 0))[1] for steps in self._use
         ]
@@ -127,12 +125,12 @@ class Behavior(Options):
 
     @property
     def says_use(self) -> bool:
-        """Whether it says what the container uses of anything."""
+        """Whether any resource usage is declared."""
         return any(self._use)
 
 
 def behavior_of(pod: Pod, container: Container) -> Behavior | None:
-    """What the pod says of the container, if anything. InputError if that cannot be read."""
+    """Return the container's annotated behavior, if any. Raise InputError if the annotation is invalid."""
     text = pod.metadata.annotations.get(CONTAINERS)
     return _read(text).get(container.name or "") if text else None
 

@@ -1,4 +1,4 @@
-"""What all nodes of a cluster use: now, and summed over time."""
+"""Node usage accounting, and a model of metrics-server."""
 
 from __future__ import annotations
 
@@ -17,25 +17,23 @@ from ksched.tables.arrays import BoolArray, FloatArray, StrArray, grown, readonl
 
 RESOURCES: Final = (CPU, MEMORY)
 SUMS: Final = ("cpu used", "cpu there", "time overloaded", "time there")
-"""What is summed over time: cpu in millicore-seconds, time in seconds."""
+"""Time integrals: CPU in millicore-seconds, time in seconds."""
 
 
 class UsageMeter:
-    """Columns with a place for each node there ever was. ``source`` says what a container uses that starts.
+    """Usage arrays with a slot for every node ever seen. ``source`` supplies each container's usage series.
 
-    ``wanted`` float64[2, places]: millicores and bytes that containers want now; ``room``: what the node has of both, 0
-    without a node. Containers can want more cpu than there is, but use no more. ``on_change`` is called before anything
-    changes.
+    ``wanted`` (demand) and ``allocatable`` are float64[2, places], in millicores and bytes; an absent node has 0
+    allocatable. Usage is demand capped at allocatable. ``on_change`` is called before each change.
     """
 
     def __init__(self, kernel: Kernel, source: Callable[[Pod, Container], Use]) -> None:
         self.of = source
-        """See :class:`ksched.cluster.kubelet.execution.behavior.Usage`."""
         self.places: dict[str, int] = {}
         self.wanted: FloatArray = np.zeros((len(RESOURCES), 16))
         self.room: FloatArray = np.zeros((len(RESOURCES), 16))
         self.silent: BoolArray = np.zeros(16, dtype=np.bool_)
-        """Nodes that do not answer."""
+        """Unreachable nodes."""
         self.on_change: Callable[[], object] = lambda: None
         self._kernel = kernel
         self._sums: FloatArray = np.zeros((len(SUMS), 16))
@@ -44,36 +42,36 @@ class UsageMeter:
 
     @property
     def used(self) -> FloatArray:
-        """What is used now, float64[2, places]."""
+        """Current usage, float64[2, places]."""
         return np.minimum(self.wanted, self.room)
 
     @property
     def overloaded(self) -> BoolArray:
-        """Where containers want more cpu than the node has, bool[places]."""
+        """Nodes whose CPU demand exceeds allocatable, bool[places]."""
         overloaded: BoolArray = (self.wanted[0] > self.room[0]) & (self.room[0] > 0)
         return overloaded
 
     def sums(self, now: int | None = None) -> FloatArray:
-        """:data:`SUMS` since the beginning, float64[4, places]."""
+        """Return the cumulative :data:`SUMS`, float64[4, places]."""
         seconds = (self._kernel.now if now is None else now) / SECOND - self._since
         room = self.room[0]
         sums: FloatArray = self._sums + seconds * np.array([self.used[0], room, self.overloaded, room > 0])
         return sums
 
     def changed(self, node: str, cpu: int, memory: int) -> None:
-        """See :class:`ksched.cluster.kubelet.execution.behavior.Usage`."""
+        """Add a usage delta to ``node``, in millicores and bytes."""
         place = self._before_change(node)
         self.wanted[0, place] += cpu
         self.wanted[1, place] += memory
 
     def node_changed(self, node: Node, *, is_there: bool = True) -> None:
-        """A node has joined, changed or left."""
+        """Update the allocatable resources of an added, changed or deleted node."""
         place = self._before_change(node.name)
         amounts = allocatable_amounts(node.status) if is_there else {}
         self.room[:, place] = [amounts.get(resource, 0) for resource in RESOURCES]
 
     def answers(self, node: str, *, is_heard: bool) -> None:
-        """The node has stopped answering, or answers again."""
+        """Mark the node as reachable or unreachable."""
         self.silent[self._before_change(node)] = not is_heard
 
     def _before_change(self, node: str) -> int:
@@ -92,13 +90,12 @@ class UsageMeter:
         return place
 
 
-# What metrics-server says nodes use, as old as it would be in a real cluster (pkg/storage/node.go, types.go).
-#
-# Every node is asked at fixed intervals for the cpu time it has used so far and for the memory it uses. What is said of
-# cpu is the difference of the last two answers over the time between them, and nothing is said of a node that was silent
-# at either. Scrapes are made up for when something changes or is asked, and cost nothing before.
 class MetricsServer:
-    """``interval`` is the time between scrapes, ``window`` that of :meth:`mean` and :meth:`deviation` (ns)."""
+    """Node usage with the staleness of metrics-server (pkg/storage/node.go, types.go).
+
+    Nodes are scraped every ``interval`` ns, lazily. CPU is the rate between two scrapes; a node that missed either has
+    no value. :meth:`mean` and :meth:`deviation` cover ``window`` ns.
+    """
 
     def __init__(self, kernel: Kernel, meter: UsageMeter, interval: int, window: int) -> None:
         self._kernel = kernel
@@ -109,30 +106,30 @@ class MetricsServer:
         self._last = -1
         """Number of the last scrape; the first is that of time 0."""
         self._basis: tuple[int, int, StrArray | None] = (-1, 0, None)
-        """Number of the last scrape, number of places, and the names of the nodes: what ``_said`` holds for."""
+        """Cache key of the statistics: last scrape, slot count and node names."""
         self._said: dict[tuple[str, str], FloatArray] = {}
         meter.on_change = self._scrape
 
     @property
     def scraped_at(self) -> int:
-        """When nodes were asked last (ns)."""
+        """Time of the last scrape (ns)."""
         self._scrape()
         return self._last * self._interval
 
     def latest(self, resource: str, names: StrArray) -> FloatArray:
-        """By the last two scrapes."""
+        """Return the usage between the last two scrapes."""
         return self._told("latest", resource, names)
 
     def mean(self, resource: str, names: StrArray) -> FloatArray:
-        """Over the window, where there is any scrape in it."""
+        """Return the mean of the scrapes in the window."""
         return self._told("mean", resource, names)
 
     def deviation(self, resource: str, names: StrArray) -> FloatArray:
-        """Standard deviation over the window."""
+        """Return the standard deviation over the window."""
         return self._told("deviation", resource, names)
 
     def _told(self, what: str, resource: str, names: StrArray) -> FloatArray:
-        """Worked out once a scrape, for the nodes ``names``."""
+        """Return a statistic for the nodes ``names``, cached per scrape."""
         self._scrape()
         last, places, known = self._basis
         if last != self._last or places != len(self._meter.places) or known is not names:

@@ -1,8 +1,7 @@
-"""How long the containers of a workload run and how they exit.
+"""Run times and exit codes of workloads, visible to the runtime but never to a scheduler.
 
-Only the runtime reads this: no scheduler may know a run time. An experiment enters it under the workload's id, pods
-carry that id as an annotation, and the runtime looks it up when it starts a container. Manifests say it themselves
-(:mod:`ksched.cluster.kubelet.execution.behavior`).
+Entries are keyed by the workload ID that pods carry as an annotation. Manifests use
+:mod:`ksched.cluster.kubelet.execution.behavior` instead.
 """
 
 from __future__ import annotations
@@ -35,10 +34,10 @@ class _Workload:
 
 
 class Progress(Protocol):
-    """Knows what of a workload's work is done already."""
+    """A tracker of completed work."""
 
     def start(self, pod: Pod, work: tuple[str, int], run_ns: int | None) -> int | None:
-        """How long a pod has to run that starts now with the work (workload, index), which takes ``run_ns`` in all."""
+        """Return the remaining run time of the replica (workload, index), whose total is ``run_ns``."""
 
     def stop(self, uid: str) -> None:
         """Note that a pod's process has exited or received a signal."""
@@ -56,11 +55,11 @@ class Processes:
         self._workloads: dict[str, _Workload] = {}
         self._ordinals: dict[str, int] = {}  # by pod uid
         self.progress: Progress | None = None
-        """Without it a pod that takes another's place does all of its work again."""
+        """If None, a replacement pod repeats all work."""
         self.work: Work | None = None
-        """Without it every pod runs as fast as every other."""
+        """If None, all pods run at the same speed."""
         self.usage: Usage | None = None
-        """Without it containers use what their pods say, and nothing otherwise."""
+        """If None, containers use only what their pods declare."""
 
     def add(
         self,
@@ -68,9 +67,9 @@ class Processes:
         run_ns: Sequence[int | None],
         exit_codes: Sequence[int | Sequence[int]] = (),
     ) -> None:
-        """Say how long each pod of ``workload`` runs (ns, None: until deleted) and how it exits (default 0).
+        """Register each pod's run time (ns; None: until deleted) and exit code (default 0).
 
-        An exit code given as a sequence is per attempt, the last one standing for all further ones.
+        A sequence of exit codes is indexed by attempt, and its last entry repeats.
         """
         if not run_ns:
             raise ValueError(f"workload {workload!r}: at least one run time is required")
@@ -78,7 +77,7 @@ class Processes:
         self._workloads[workload] = _Workload(tuple(run_ns), codes)
 
     def add_pods(self, workload: str, run_ns: Mapping[int, int | None]) -> None:
-        """Say how long some more pods of ``workload`` run, by the completion index that each of them carries."""
+        """Register the run times of further pods of ``workload``, by completion index."""
         known = self._workloads.setdefault(workload, _Workload((None,), ()))
         if known.by_index is None:
             known.by_index = {}
@@ -89,7 +88,7 @@ class Processes:
         self._workloads.pop(workload, None)
 
     def run_ns(self, pod: Pod) -> int | None:
-        """How long the pod's process runs from each start; None: until it is deleted."""
+        """Return the pod's run time per attempt, or None if it runs until deleted."""
         workload = self._of(pod)
         if workload is None:
             return None
@@ -98,7 +97,7 @@ class Processes:
         return workload.run_ns[self._index(pod, workload) % len(workload.run_ns)]
 
     def start(self, pod: Pod, container: Container | None = None) -> Process:
-        """What happens on this start of a container; each call is one attempt of the workload's pod."""
+        """Return the run time and exit code of a container start. Each call counts as one attempt."""
         init = pod.spec.init_containers
         if init and container is not None and any(each is container for each in init):
             return _ENDLESS if container.restart_policy == "Always" else _DONE
@@ -128,7 +127,7 @@ class Processes:
         return self.progress.start(pod, (pod.metadata.annotations.get(WORKLOAD_ANNOTATION, pod.key), index), run_ns)
 
     def forget(self, pod: Pod) -> None:
-        """The pod is gone for good. If it succeeded, no other will do its work, and what was entered for it can go."""
+        """Drop a deleted pod, and its entry too if it succeeded."""
         meta = pod.metadata
         self._ordinals.pop(meta.uid or "", None)
         if self.work is not None:

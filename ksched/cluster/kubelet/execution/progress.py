@@ -19,7 +19,6 @@ from ksched.sim.delays import Duration
 from ksched.sim.kernel import Kernel
 
 
-# What a workload keeps of a run that is cut short: all up to its last checkpoint.
 class Checkpoints(Options):
     """Some workloads, and how often they write a checkpoint: those to which all that is given here applies."""
 
@@ -34,14 +33,14 @@ class Checkpoints(Options):
 
     @model_serializer(mode="wrap")
     def _as_before(self, dumped: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Without what is not set and came later: runs are known by this."""
+        """Omit unset fields of later releases, to keep run IDs stable."""
         said: dict[str, Any] = dumped(self)
         if not self.restart:
             del said["restart"]
         return said
 
     def apply_to(self, pod: Pod, seed: int) -> bool:
-        """Whether the pod's workload is one of them."""
+        """Return whether this rule matches the pod's workload."""
         meta = pod.metadata
         kind = "Pod" if meta.controller is None else meta.controller.kind
         wanted = self.labels if self.queue is None else {QUEUE_LABEL: self.queue, **self.labels}
@@ -67,7 +66,7 @@ class _Run:
     done: int
     """Work that had been saved when it started."""
     left: int | None
-    """How long it has to run, including ``restart``; None until it is deleted."""
+    """Remaining run time, including ``restart``; None if it runs until deleted."""
     restart: int
     was_current: bool
     until: int | None = None

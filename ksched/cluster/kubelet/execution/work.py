@@ -1,8 +1,7 @@
-"""How far the work of running pods has come, where their speed changes while they run.
+"""Track the work of pods whose speed varies, and define the interface of run-time models.
 
-A pod's clock counts the work it has done, in ns of run time at speed 1. A process ends when its pod's clock reaches the
-mark that was set at its start; when the speed changes, only the time at which that happens moves. Clocks are whole
-numbers, so a pod that was slowed down and is alone again ends when a calculation by hand says.
+A pod's clock counts work in ns at speed 1. A process exits when the clock reaches the mark set at its start, so a speed
+change only reschedules the exit. Clocks are integers, which keeps results exact.
 """
 
 from __future__ import annotations
@@ -23,23 +22,22 @@ from ksched.sim.kernel import Kernel, Timer
 from ksched.tables.pod_view import PodView
 
 
-# What a model of run times is told: the pods that run on a node, and the node.
 class RunningPod(PodView):
-    """A pod that runs, as policies see it, and what it uses now."""
+    """A running pod's policy view and current usage."""
 
     __slots__ = ("containers", "devices", "was_asked")
 
     def __init__(self, pod: Pod) -> None:
         super().__init__(pod)
         self.containers: list[RuntimeContainer] = []
-        """Those that run now."""
+        """The running containers."""
         self.devices = frozenset(self.device_indices)
         """The GPUs it holds, by their number on the node."""
         self.was_asked = False
         """Whether :meth:`usage` has ever been called."""
 
     def usage(self, resource: str) -> int:
-        """What its containers use now of ``cpu`` (millicores) or ``memory`` (bytes); of others, what it requests."""
+        """Return current ``cpu`` (millicores) or ``memory`` (bytes) usage; for other resources, the request."""
         self.was_asked = True
         if resource not in (CPU, MEMORY):
             return self.info.requests.get(resource, 0)
@@ -62,23 +60,23 @@ class Machine:
 
     @property
     def gpu_model(self) -> str:
-        """The model of its GPUs; "" where it has none or does not say."""
+        """The GPU model, or "" if absent or unknown."""
         found = _MODELS.get(self.node)
         return _MODELS.put(self.node, node_devices(self.node).model) if found is None else found
 
     def allocatable(self, resource: str) -> int:
-        """cpu in millicores, memory in bytes, else units; 0 where it has none."""
+        """Return the allocatable amount: millicores for cpu, bytes for memory, else units; 0 if absent."""
         amounts = _AMOUNTS.get(self.node)
         if amounts is None:
             amounts = _AMOUNTS.put(self.node, dict(allocatable_amounts(self.node.status)))
         return amounts.get(resource, 0)
 
     def usage(self, resource: str) -> int:
-        """What all pods that run on it use together (:meth:`RunningPod.usage`)."""
+        """Sum :meth:`RunningPod.usage` over the node's pods."""
         return self._total("usage", resource)
 
     def requested(self, resource: str) -> int:
-        """What all pods that run on it request together."""
+        """Sum the requests of the node's pods."""
         return self._total("requests", resource)
 
     def _total(self, what: str, resource: str) -> int:
@@ -90,18 +88,17 @@ class Machine:
 
 
 class RunTimeModel(Protocol):
-    """How fast pods run. 1 is as fast as the trace or the manifest says, 0.5 takes twice as long.
+    """A deterministic model of pod speed: 1 is nominal, 0.5 takes twice as long.
 
-    It is asked again when a pod starts or stops on the node, and when one uses more or less than before. Equal
-    questions must have equal answers.
+    It is evaluated whenever a pod on the node starts, stops or changes its usage.
     """
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """A number above 0. ``neighbours`` are the other pods that run on the node."""
+        """Return a positive speed. ``neighbours`` are the other pods running on the node."""
 
 
 def used(container: RuntimeContainer, resource: str) -> int:
-    """What a container uses of cpu or memory; what it requests where nothing says how much that is."""
+    """Return a container's CPU or memory usage, falling back to its request."""
     if container.use is not None:
         return container.cpu if resource == CPU else container.memory
     request: Any = container.spec.resources.requests.get(resource)
@@ -139,7 +136,7 @@ class _Process:
 
 
 class _Run:
-    """A pod that runs. ``clock`` is that of ``since``; ``own`` is its speed on its node, ``pace`` what counts."""
+    """A running pod: its ``clock`` as of ``since``, its ``own`` speed and its effective ``pace``."""
 
     __slots__ = ("began", "begin_clock", "clock", "node", "own", "pace", "processes", "since", "view")
 
@@ -158,9 +155,9 @@ class _Run:
 
 
 class Work:
-    """The work of all pods of a cluster. ``find_node`` gives the Node of a name, None if it has been deleted.
+    """The work of all pods. ``find_node`` returns a Node by name, or None if deleted.
 
-    ``lockstep``: pods of a gang run as fast as its slowest. Each callback in ``on_stop`` is told of a :class:`Ran`.
+    With ``lockstep``, a gang runs at the speed of its slowest pod. ``on_stop`` callbacks receive a :class:`Ran`.
     """
 
     def __init__(
@@ -184,12 +181,12 @@ class Work:
         self._stopped: dict[str, int] = {}
         """Clocks of pods that do not run now."""
         self._due: dict[str, Timer] = {}
-        """Nodes whose pods' speeds are to be looked at, at this instant."""
+        """Nodes whose pod speeds must be recomputed at this instant."""
         self._reads_use = False
-        """Whether the model has ever asked what a pod uses. Until then it makes no difference."""
+        """Whether the model has ever read usage. Until then, usage changes are ignored."""
 
     def begin(self, node: str, container: RuntimeContainer, run_ns: int | None, then: Callable[[], object]) -> None:
-        """A process starts that ends by ``then`` once its pod has done ``run_ns`` of work (None: never)."""
+        """Start a process that calls ``then`` after ``run_ns`` of work (None: never)."""
         pod, now = container.sandbox.pod, self._kernel.now
         uid = pod.metadata.uid or ""
         run = self._runs.get(uid)
@@ -204,7 +201,7 @@ class Work:
         self._look_soon(node)
 
     def stop(self, container: RuntimeContainer) -> None:
-        """The process does no more work; nothing happens if it did none."""
+        """Stop the process's work, if it is running."""
         uid = container.sandbox.pod.metadata.uid or ""
         run = self._runs.get(uid)
         if run is None or container not in run.processes:
@@ -225,12 +222,12 @@ class Work:
             self._keep_step(gang)
 
     def use_changed(self, node: str) -> None:
-        """Containers on the node use more or less than before."""
+        """Recompute speeds after a usage change on the node."""
         if self._reads_use and self._on_node.get(node):
             self._look_soon(node)
 
     def done(self, uid: str) -> int:
-        """How much work a pod has done since it first started (ns)."""
+        """Return the work a pod has done since its first start (ns)."""
         run = self._runs.get(uid)
         if run is None:
             return _ns(self._stopped.get(uid, 0))
@@ -238,13 +235,13 @@ class Work:
         return _ns(run.clock)
 
     def forget(self, uid: str) -> None:
-        """The pod is gone for good."""
+        """Drop a deleted pod."""
         self._stopped.pop(uid, None)
 
     # -- speeds -----------------------------------------------------------------------------------------------
 
     def _look_soon(self, node: str) -> None:
-        """At the end of this instant, once for all that happens in it."""
+        """Schedule one speed update at the end of this instant."""
         due = self._due.get(node)
         if due is None or not due.pending:
             self._due[node] = self._kernel.call_later(0, self._look, node, priority=PACE)

@@ -1,7 +1,6 @@
-"""Whether a node takes a pod that was bound to it: part of the scheduler's own rules, checked once more.
+"""Kubelet admission: recheck some scheduler predicates (pkg/kubelet/lifecycle/predicate.go).
 
-Upstream: pkg/kubelet/lifecycle/predicate.go. Two schedulers, or one with an outdated picture, can bind more to a node
-than it holds; the kubelet then fails the pod with reason ``OutOf<resource>``.
+Concurrent schedulers or a stale cache can overcommit a node. The kubelet then fails the pod with ``OutOf<resource>``.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ _RULES: Final = {
     "NodePorts": "node(s) didn't have free ports for the requested pod ports",
     "TaintToleration": "node(s) had taints that the pod didn't tolerate",
 }
-"""Reasons for which a pod is refused, beside a lack of resources, and what upstream says of them."""
+"""Rejection reasons other than insufficient resources, with upstream's messages."""
 
 Refusal = tuple[str, str]
 """Reason and message."""
@@ -33,30 +32,30 @@ Port = tuple[str, str, int]
 
 
 class Needs(NamedTuple):
-    """What a pod holds of its node while it is there."""
+    """The resources and host ports that a pod occupies."""
 
     requests: Mapping[str, int]
     ports: tuple[Port, ...]
 
 
 class Capacity:
-    """Resources, in the units of :func:`ksched.objects.resources.amount`, and ports of one node, and who has them."""
+    """A node's allocation of ports and resources, in the units of :func:`ksched.objects.resources.amount`."""
 
     def __init__(self, node: Node) -> None:
         self.used: dict[str, int] = {}
-        """What pods hold of each resource."""
+        """Allocated amount by resource."""
         self._pods = 0
         self._ports: Counter[Port] = Counter()
         self.update(node)
 
     def update(self, node: Node) -> None:
-        """The node has changed."""
+        """Apply a change of the Node object."""
         self.node = node
         self.allocatable: Mapping[str, int] = allocatable_amounts(node.status)
         self._repels = any(taint.effect == NO_EXECUTE for taint in node.spec.taints)
 
     def refusal(self, spec: PodSpec, needs: Needs, *, is_static: bool = False) -> Refusal | None:
-        """Why a pod cannot run here, or None if it can."""
+        """Return the reason to reject a pod, or None."""
         limit = self.allocatable.get(PODS)
         if limit is not None and self._pods + 1 > limit:
             return _out_of(PODS, 1, self._pods, limit)
@@ -75,7 +74,7 @@ class Capacity:
         return None
 
     def take(self, needs: Needs) -> None:
-        """A pod with these needs runs here."""
+        """Allocate a pod's resources and ports."""
         self._pods += 1
         for name, requested in needs.requests.items():
             self.used[name] = self.used.get(name, 0) + requested
@@ -83,7 +82,7 @@ class Capacity:
             self._ports.update(needs.ports)
 
     def give_back(self, needs: Needs) -> None:
-        """It does no longer."""
+        """Release a pod's resources and ports."""
         self._pods -= 1
         for name, requested in needs.requests.items():
             self.used[name] -= requested
@@ -92,7 +91,7 @@ class Capacity:
 
 
 def _is_served_by_devices(name: str, allocatable: Mapping[str, int]) -> bool:
-    """Extended resources the node does not know are for the scheduler to judge (removeMissingExtendedResources)."""
+    """Detect an extended resource that is left to the scheduler (removeMissingExtendedResources)."""
     return name not in allocatable and not is_native(name)
 
 
@@ -106,12 +105,12 @@ def _broken(rule: str) -> Refusal:
 
 
 def is_refusal(reason: str | None) -> bool:
-    """Whether a pod with this reason failed because its node would not take it."""
+    """Return whether a failure reason comes from kubelet admission."""
     return reason is not None and (reason.startswith(_OUT_OF) or reason in _RULES)
 
 
 def selects(spec: PodSpec, node: Node) -> bool:
-    """Whether the pod's node selector and required node affinity match the node."""
+    """Return whether the pod's node selector and required node affinity match the node."""
     labels = node.metadata.labels
     if any(labels.get(key) != value for key, value in spec.node_selector.items()):
         return False
@@ -132,7 +131,7 @@ _NEEDS: IdentityCache[tuple[Container, ...], tuple[PodSpec, Needs]] = IdentityCa
 
 
 def needs_of(spec: PodSpec) -> Needs:
-    """What pods with this spec need, computed once per template: binding changes the spec, but not its containers."""
+    """Return a spec's resources and ports, cached by its containers, which binding leaves unchanged."""
     known = _NEEDS.get(spec.containers)
     if known is not None:
         other, needs = known

@@ -1,6 +1,6 @@
-"""Pods that have to go because their node runs out of memory or disk (pkg/kubelet/eviction).
+"""Node-pressure eviction for memory and disk (pkg/kubelet/eviction).
 
-The kubelet looks every ten seconds, and does so here only while containers use so much that it changes something.
+Upstream checks every ten seconds. Checks that could have no effect are skipped here.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from ksched.sim.kernel import MINUTE, SECOND, Timer
 
 _INTERVAL: Final = 10 * SECOND
 _CLEANUP: Final = SECOND
-"""After an eviction it is looked every second whether the pod has gone."""
+"""Polling interval while an evicted pod terminates."""
 _TRANSITION: Final = 5 * MINUTE
-"""A pressure is reported so long after it was last seen."""
+"""Time for which a pressure condition outlasts its last observation."""
 _CRITICAL: Final = 2_000_000_000
 """Pods of this priority are neither evicted nor refused."""
 _MEMORY_TAINT: Final = Taint(key="node.kubernetes.io/memory-pressure", effect=NO_SCHEDULE)
@@ -35,7 +35,7 @@ _RESOURCES: Final = {MEMORY_PRESSURE: "memory", DISK_PRESSURE: "ephemeral-storag
 
 
 class Shortage(NamedTuple):
-    """Of what is less ``available`` than ``threshold``, both in bytes."""
+    """A crossed eviction threshold; amounts are in bytes."""
 
     pressure: str
     threshold: int
@@ -56,12 +56,12 @@ class EvictionManager:
     def __init__(self, kubelet: _Kubelet) -> None:
         self.kubelet = kubelet
         self._seen: dict[str, int] = {}
-        """When each pressure that is reported was last there."""
+        """Time of the last observation of each reported pressure."""
         self._evicted: PodWorker | None = None
         self._next_look: Timer | None = None
 
     def usage_changed(self) -> None:
-        """Containers use more or less than before."""
+        """Schedule a check if usage has crossed a threshold."""
         due = _INTERVAL - self.kubelet.kernel.now % _INTERVAL
         if self._next_look is not None and self._next_look.time <= self.kubelet.kernel.now + due:
             return
@@ -69,7 +69,7 @@ class EvictionManager:
             self._look_in(due)
 
     def refusal(self, pod: Pod) -> tuple[str, str] | None:
-        """Why the pod is not taken while the node is under pressure: (reason, message), or None."""
+        """Return the reason and message for rejecting a pod under node pressure, or None."""
         if not self._seen or (pod.spec.priority or 0) >= _CRITICAL:
             return None
         if list(self._seen) == [MEMORY_PRESSURE] and (
@@ -86,7 +86,7 @@ class EvictionManager:
 
     @deferred_while_stalled
     def _look(self) -> None:
-        """One round (synchronize): report pressures, and evict at most one pod."""
+        """Report pressure conditions and evict at most one pod (synchronize)."""
         self._next_look = None
         if self.kubelet.is_stopped:
             return
@@ -110,7 +110,7 @@ class EvictionManager:
             self._look_in(min(self._seen.values()) + _TRANSITION - now)
 
     def _shortages(self) -> list[Shortage]:
-        """What there is too little of, memory first."""
+        """Return the crossed thresholds, memory first."""
         kubelet = self.kubelet
         found = []
         capacity = resource(kubelet.capacity.node, "memory")
@@ -160,8 +160,7 @@ class EvictionManager:
 
 
 def ranked(workers: Iterable[PodWorker], pressure: str) -> list[PodWorker]:
-    """Running pods in the order of eviction: those that use more than they requested, then by priority, then by how
-    much more they use."""
+    """Sort running pods for eviction: those above their requests first, then by priority, then by excess."""
 
     def rank(worker: PodWorker) -> tuple[bool, int, int]:
         over = _usage(worker, pressure) - needs_of(worker.pod.spec).requests.get(_RESOURCES[pressure], 0)

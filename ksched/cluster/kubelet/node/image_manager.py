@@ -1,7 +1,4 @@
-"""The kubelet's images: pulled by policy, one after the other, with a back-off, and deleted when the disk fills.
-
-Upstream: pkg/kubelet/images (image_manager.go, puller.go, image_gc_manager.go).
-"""
+"""Image pulls, pull back-off and image garbage collection (pkg/kubelet/images)."""
 
 from __future__ import annotations
 
@@ -19,14 +16,11 @@ from ksched.sim.kernel import MINUTE, SECOND
 
 _COLLECTION: Final = 5 * MINUTE
 _LEAST_AGE: Final = 2 * MINUTE
-"""An image that has only just come is kept: a container may be about to use it."""
+"""Minimum age for garbage collection: a container may be about to use a new image."""
 
 
 class PullFailure(NamedTuple):
-    """Why a container has no image, and after how many ns to ask again (None: never).
-
-    One second after a failed pull the kubelet is asked again, and says that it waits with the next.
-    """
+    """A failed pull, with the retry delay in ns (None: never). The first retry reports ImagePullBackOff."""
 
     reason: str
     message: str
@@ -60,7 +54,7 @@ class _Kubelet(KubeletContext, Protocol):
 
 
 class ImageManager:
-    """The images of one node. Where images have no sizes each container pulls; how long that takes the runtime says."""
+    """The images of one node. Without image sizes, every container pulls, at the runtime's latency."""
 
     def __init__(self, kubelet: _Kubelet, *, have_sizes: bool) -> None:
         self.kubelet = kubelet
@@ -68,15 +62,15 @@ class ImageManager:
         self._queue: deque[_Wanted] = deque()
         self._is_pulling = self._is_choosing = False
         self._backoffs: dict[tuple[str, str], tuple[int, int]] = {}
-        """By pod and image: how long to wait, and since when."""
+        """Back-off duration and start, by pod and image."""
         self._present = dict.fromkeys((image.name for image in kubelet.runtime.list_images()), -_LEAST_AGE)
-        """When each image came."""
+        """Pull time by image."""
         self._used_at = dict.fromkeys(self._present, 0)
-        """When a container last began or ended with it."""
+        """Time of last use by image."""
         self._collecting = False
 
     def ensure(self, pod: Pod, container: Container, then: Then) -> None:
-        """See to it that the container's image is here (EnsureImageExists)."""
+        """Pull the container's image if its policy requires it (EnsureImageExists)."""
         image = container.image or ""
         if self._have_sizes and not self._must_pull(container):
             then(None)
@@ -94,7 +88,7 @@ class ImageManager:
             )
 
     def forget(self, pod: Pod) -> None:
-        """The pod is gone."""
+        """Drop a deleted pod's back-offs and record the last use of its images."""
         for key in [key for key in self._backoffs if key[0] == pod.metadata.uid]:
             del self._backoffs[key]
         if self._have_sizes:
@@ -112,7 +106,7 @@ class ImageManager:
         return max(since + wait - self.kubelet.kernel.now, 0)
 
     def _next(self) -> None:
-        """Pull what waits: one at a time, or all at once."""
+        """Start queued pulls, serially or in parallel."""
         if self._is_choosing:
             return
         self._is_choosing = True
@@ -145,7 +139,7 @@ class ImageManager:
         self._next()
 
     def _wake_others(self, wanted: _Wanted) -> None:
-        """Pods that could not get the image need not wait for their next attempt."""
+        """Sync the other pods that wait for this image."""
         for worker in self.kubelet.workers:
             if worker.pod.metadata.uid != wanted.pod.metadata.uid and any(
                 run.waiting is not None and run.spec.image == wanted.image for run in worker.runs
@@ -153,7 +147,7 @@ class ImageManager:
                 worker.sync()
 
     def _failed(self, pod: Pod, image: str, error: str) -> PullFailure:
-        """Wait twice as long as before until the next attempt."""
+        """Double the back-off and report the failure."""
         config, key = self.kubelet.config, (pod.metadata.uid or "", image)
         before, _ = self._backoffs.get(key, (0, 0))
         wait = min(max(2 * before, config.initial_backoff), config.max_backoff)
@@ -165,7 +159,7 @@ class ImageManager:
     # -- collection -------------------------------------------------------------------------------------------
 
     def _collect_later(self) -> None:
-        """The disk is looked at every five minutes; only when it is too full does that change anything."""
+        """Schedule garbage collection at the next five-minute tick if disk usage is too high."""
         if not self._collecting and self._excess(self.kubelet.config.image_gc_high) > 0:
             self._collecting = True
             kernel = self.kubelet.kernel
@@ -173,7 +167,7 @@ class ImageManager:
             kernel.call_background(due, self._collect, priority=KUBELET)
 
     def _excess(self, percent: int) -> int:
-        """Bytes on the disk beyond so many percent of it."""
+        """Return the bytes used above ``percent`` of the disk."""
         disk = self.kubelet.runtime.image_fs_info()
         return disk.used - disk.capacity * percent // 100
 
@@ -185,7 +179,7 @@ class ImageManager:
             self._collect_later()
 
     def free(self, wanted: int, workers: Iterable[_Worker]) -> None:
-        """Delete images that none of these pods use, the longest unused first, until so many bytes are free."""
+        """Delete unused images, least recently used first, until ``wanted`` bytes are freed."""
         runtime, now = self.kubelet.runtime, self.kubelet.kernel.now
         in_use = {with_tag(run.spec.image or "") for worker in workers for run in worker.runs}
         before = runtime.image_fs_info().used
@@ -199,5 +193,5 @@ class ImageManager:
 
 
 def with_tag(image: str) -> str:
-    """An image without a tag or digest is the latest one."""
+    """Append ``:latest`` to an image without a tag or digest."""
     return image if ":" in image.rpartition("/")[2] or "@" in image else f"{image}:latest"

@@ -1,6 +1,6 @@
-"""What a kubelet says of its node: how it is (pkg/kubelet/nodestatus).
+"""Node status and leases (pkg/kubelet/nodestatus, nodelease).
 
-Heartbeats are not simulated: while a machine runs they would change nothing.
+Periodic heartbeats are not simulated: a lease is written only when heartbeats stop or resume.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ _HEALTHY = (
 
 
 def is_given_up(node: Node) -> bool:
-    """Whether the node controller has set the node to Unknown because it did not hear of it."""
+    """Return whether the node controller has marked the node Unknown."""
     ready = condition_of(node.status.conditions, "Ready")
     return ready is not None and ready.reason == "NodeStatusUnknown"
 
 
 def report_ready(client: Client | PersistentClient, clock: Clock, name: str) -> None:
-    """Say that the node is ready, unless its status says so already."""
+    """Set the node's Ready condition unless it is already true."""
     now = clock.timestamp()
 
     def change(node: Node) -> Node:
@@ -78,7 +78,7 @@ class NodeStatusManager:
         self.set_pressures(())
 
     def images_changed(self) -> None:
-        """The node has another image, or one less."""
+        """Schedule a report of the image list."""
         if not self._is_waiting:
             self._is_waiting = True
             kernel = self.kubelet.kernel
@@ -92,7 +92,7 @@ class NodeStatusManager:
             self._patch(lambda node: node.replaced(status=node.status.replaced(images=images)))
 
     def set_pressures(self, pressures: Collection[str]) -> None:
-        """These are there now, no others."""
+        """Replace the set of active pressure conditions."""
         there = frozenset(pressures)
         if there == self._pressures:
             return
@@ -115,29 +115,25 @@ class NodeStatusManager:
         self._client.patch(Node, None, self.kubelet.node_name, change, subresource="status")
 
 
-# Leases of nodes (pkg/kubelet/nodelease), written only when a node is no longer heard of, and when it is again.
 _LEASE_SECONDS = 40
 _RETRY = SECOND
 
 
 class Heartbeats:
-    """A lease that is not renewed expires; a node without one counts as one that renews it.
-
-    What was said of a node last is written until the api-server has it.
-    """
+    """Node leases. A node without one counts as healthy. The latest write is retried until it succeeds."""
 
     def __init__(self, client: Client, clock: Clock) -> None:
         self._client = client
         self._clock = clock
         self._unsaid: dict[str, bool] = {}
-        """By node whose lease is being written: whether it is heard of."""
+        """Whether the node is reachable, for each pending lease write."""
 
     def stop(self, name: str) -> None:
-        """The node renews its lease for the last time."""
+        """Renew the node's lease for the last time."""
         self._say(name, is_heard=False)
 
     def go_on(self, name: str) -> None:
-        """The node renews its lease again."""
+        """Resume the node's heartbeats."""
         self._say(name, is_heard=True)
 
     def _say(self, name: str, *, is_heard: bool) -> None:

@@ -1,4 +1,8 @@
-"""What a kubelet remembers of one container of a pod over all its starts."""
+"""Container state across restarts, and a pod's next actions (computePodActions in pkg/kubelet/kuberuntime).
+
+Init containers run in sequence, then main containers start in order. A sidecar only has to start up before the next
+container begins, and its later restarts block no other container.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ SIDECAR: Final = 2
 
 
 class ContainerRun:
-    """``now``: its latest start, ``last``: the one before. ``waiting``: why it is not started, and more about that."""
+    """A container's latest attempt (``now``), previous attempt (``last``) and ``waiting`` reason and message."""
 
     __slots__ = ("backoff", "backoff_since", "last", "now", "prober", "restarts", "role", "spec", "waiting")
 
@@ -55,7 +59,7 @@ class ContainerRun:
         return self.is_running and (self.prober is None or (self.prober.started and self.prober.ready))
 
     def should_restart(self, policy: str | None) -> bool:
-        """Whether it is to be started again after it has ended (ShouldContainerBeRestarted)."""
+        """Return whether it is to be started again after it has ended (ShouldContainerBeRestarted)."""
         assert self.now is not None
         if self.role == SIDECAR:
             return True
@@ -69,10 +73,7 @@ class ContainerRun:
         return policy != "Never"
 
     def wait_ns(self, config: KubeletConfig, now: int) -> int:
-        """How long it has to wait before it is started once more (CrashLoopBackOff): 0 s, 10 s, 20 s ... 5 min.
-
-        The wait counts from its end, and begins anew when it had run long.
-        """
+        """Return the remaining CrashLoopBackOff delay: 0 s, 10 s, 20 s ... 5 min from exit, reset by a long run."""
         assert self.now is not None
         finished = self.now.finished_ns
         if self.backoff and finished - self.backoff_since >= config.backoff_reset:
@@ -80,21 +81,17 @@ class ContainerRun:
         return max(finished + self.backoff - now, 0)
 
     def restarted(self, config: KubeletConfig, now: int) -> None:
-        """It is started once more: next time it waits twice as long."""
+        """Record a restart and double the back-off."""
         self.backoff = min(max(2 * self.backoff, config.initial_backoff), config.max_backoff)
         self.backoff_since = now
 
 
 def go_duration(ns: int) -> str:
-    """As Go writes it: 10s, 1m20s."""
+    """Format a duration as Go does: 10s, 1m20s."""
     minutes, seconds = divmod(ns // SECOND, 60)
     return f"{minutes}m{seconds}s" if minutes else f"{seconds}s"
 
 
-# What is to be done next about a pod's containers (computePodActions in pkg/kubelet/kuberuntime).
-#
-# Init containers run one after the other; a sidecar only has to start up before the next one begins, and when it ends
-# later it is started again without holding up any other. Then all others are started, in order.
 class Actions(NamedTuple):
     """Containers to start and to stop. ``is_over``: nothing is left that should run, so the pod has ended."""
 
@@ -106,7 +103,7 @@ class Actions(NamedTuple):
 def next_actions(
     init: Sequence[ContainerRun], main: list[ContainerRun], policy: str | None, *, has_initialized: bool
 ) -> Actions:
-    """By the pod's restart ``policy``. ``has_initialized``: the main containers have been started before."""
+    """Choose actions under the restart ``policy``. ``has_initialized``: main containers have started before."""
     start: list[ContainerRun] = []
     stop: list[ContainerRun] = []
     latest = max((number for number, run in enumerate(init) if run.now is not None), default=0) if init else 0
@@ -137,5 +134,5 @@ def next_actions(
 
 
 def _has_failed(run: ContainerRun) -> bool:
-    """Whether a probe says that the container is to be killed."""
+    """Return whether a failed probe requires killing the container."""
     return run.prober is not None and run.prober.failed is not None

@@ -1,7 +1,7 @@
 """Startup, readiness and liveness probes (pkg/kubelet/prober).
 
-A probe is asked every period, and its result changes after as many equal answers as the threshold says. Since it is
-known when a container's probes fail, the next change is computed; what would answer as before is not run.
+A result changes after a threshold of consecutive equal outcomes. Failure intervals are known in advance, so the next
+change is computed instead of running every probe.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from ksched.objects.core.pod import Container, Probe
 from ksched.sim.kernel import SECOND, Kernel, Timer
 
 _AT_FIRST: Final[dict[Probed, bool | None]] = {"startup": None, "readiness": False, "liveness": True}
-"""What counts as the result of each probe before it has one."""
+"""Initial result of each probe."""
 
 
 class Answers(NamedTuple):
-    """Where a probe stands: when it is asked next (ns since the container's start), and the last answers alike."""
+    """A probe's next run (ns since container start) and its streak of equal outcomes."""
 
     next_ns: int
     last: bool | None = None
@@ -29,9 +29,9 @@ class Answers(NamedTuple):
 def next_result(
     fails: tuple[Span, ...], answers: Answers, period: int, thresholds: tuple[int, int], result: bool | None
 ) -> tuple[int, bool, Answers] | None:
-    """When a probe's ``result`` changes and to what, and where it stands then; None if it never does.
+    """Return the time, value and probe state of the next change of ``result``, or None.
 
-    ``thresholds``: how many answers in a row make a failure and a success.
+    ``thresholds`` are the failure and success thresholds.
     """
     at, last, alike = answers
     while True:
@@ -49,7 +49,7 @@ def next_result(
 
 
 def _answer_at(fails: tuple[Span, ...], at: int) -> tuple[bool, int | None]:
-    """What the probe answers at this time, and until when."""
+    """Return the probe's outcome at a time, and until when it holds."""
     for begin, end in fails:
         if at < begin:
             return True, begin
@@ -84,22 +84,22 @@ class Prober:
         self._timers: dict[Probed, Timer] = {}
 
     def begin(self) -> None:
-        """Ask for the first time; readiness and liveness only count once the container has started up."""
+        """Start probing. Readiness and liveness wait for the startup probe."""
         for kind, result in _AT_FIRST.items():
             probe: Probe | None = getattr(self.container, f"{kind}_probe")
             if probe is not None and (kind == "startup") is not self.started:
                 self._wait(kind, probe, Answers(self._first(kind, probe)), result)
 
     def stop(self) -> None:
-        """The container ends."""
+        """Stop probing."""
         for timer in self._timers.values():
             timer.cancel()
 
     def _first(self, kind: Probed, probe: Probe) -> int:
-        """When the probe is first asked (ns since the container's start).
+        """Return the time of the first probe, in ns since container start.
 
-        Readiness is asked as soon as the container has started up, and from then on every period. The others go by a
-        clock that began to tick when the pod came to the node. Ticks within the initial delay are skipped.
+        Readiness is probed right after startup. Other probes tick from the pod's arrival on the node. Ticks within the
+        initial delay are skipped.
         """
         period, now = _period(probe), self._kernel.now - self._begun
         earliest = max((probe.initial_delay_seconds or 0) * SECOND, now)

@@ -1,7 +1,6 @@
-"""Pods that a kubelet runs by itself, and the mirror of each by which the api-server knows it.
+"""Static pods and their mirror pods (pkg/kubelet/pod/mirror_client.go).
 
-A mirror pod (pkg/kubelet/pod/mirror_client.go) only shows the status: when it is deleted it comes back, and the pod
-runs on.
+A mirror pod only shows the status. If deleted, it is recreated and the static pod keeps running.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ class _Kubelet(KubeletContext, Protocol):
 
 
 class StaticPods:
-    """Those of one node."""
+    """The static pods of one node."""
 
     def __init__(self, kubelet: _Kubelet, client: PersistentClient) -> None:
         self._kubelet = kubelet
@@ -51,7 +50,7 @@ class StaticPods:
                 self._create_mirror(pod)
 
     def mirror_changed(self, mirror: Pod) -> None:
-        """The api-server has a mirror, or has changed it."""
+        """Track a new or updated mirror pod; delete it if orphaned or terminating."""
         worker = self._workers.get(mirror.metadata.annotations[MIRROR_POD])
         if worker is None or mirror.metadata.deletion_timestamp is not None:
             meta = mirror.metadata
@@ -63,7 +62,7 @@ class StaticPods:
             self._kubelet.statuses.report(worker)
 
     def mirror_deleted(self, mirror: Pod) -> None:
-        """A mirror was deleted."""
+        """Recreate a deleted mirror pod."""
         worker = self._workers.get(mirror.metadata.annotations[MIRROR_POD])
         if worker is not None:
             worker.mirror = None

@@ -31,7 +31,7 @@ READY: Final = "Ready"
 
 
 class _Said(NamedTuple):
-    """What a condition says."""
+    """The content of a pod condition."""
 
     status: str
     reason: str | None = None
@@ -43,9 +43,9 @@ _COMPLETED, _FAILED = _Said("False", "PodCompleted"), _Said("False", "PodFailed"
 
 
 def status_writer(worker: PodWorker, clock: Clock, runtime: str | None = None) -> Callable[[PodStatus], PodStatus]:
-    """A function that replaces what the kubelet owns of a status by what is true of the pod now.
+    """Return a function that updates the kubelet's fields of a pod status.
 
-    With the name of the container ``runtime`` containers and images have ids, which only clients miss.
+    Container and image IDs are set only if the ``runtime`` name is given.
     """
     phase, now, start_time = worker.phase, clock.timestamp(), worker.start_time
     init, main = worker.init, worker.main
@@ -91,7 +91,7 @@ def status_writer(worker: PodWorker, clock: Clock, runtime: str | None = None) -
 
 
 def rejected(current: PodStatus, reason: str, message: str, now: str) -> PodStatus:
-    """The status of a pod the kubelet will not run."""
+    """Return the status of a pod the kubelet will not run."""
     return current.replaced(
         phase=FAILED, reason=reason, message=f"Pod was rejected: {message}", start_time=current.start_time or now
     )
@@ -125,7 +125,7 @@ def _initialization(phase: str, worker: PodWorker) -> _Said:
 
 
 def _gates(kinds: Iterable[str], conditions: tuple[Condition, ...]) -> _Said:
-    """Whether the conditions that the pod's readiness gates name are true."""
+    """Return whether the conditions that the pod's readiness gates name are true."""
     missing = []
     for kind in kinds:
         condition = condition_of(conditions, kind)
@@ -141,7 +141,7 @@ _MOST_SHARED = 256
 
 
 def _condition(old: Condition | None, kind: str, said: _Said, now: str) -> Condition:
-    """The condition, the same object for all pods that turned so at the same second."""
+    """Return a condition, shared by all pods with the same transition in the same second."""
     if old is not None and old.status == said.status:
         if old.reason == said.reason and old.message == said.message:
             return old
@@ -232,7 +232,7 @@ def _digest(*what: object) -> str:
 
 @lru_cache(256)
 def _running(since: str) -> ContainerState:
-    """The same object for all containers that started at the same second."""
+    """Return a running state, shared by all containers that started in the same second."""
     return _IS_RUNNING.replaced(running=_RUNNING.replaced(started_at=since))
 
 

@@ -1,4 +1,4 @@
-"""Writes the statuses of a node's pods (pkg/kubelet/status/status_manager.go)."""
+"""Write the statuses of a node's pods (pkg/kubelet/status/status_manager.go)."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from ksched.objects.wellknown import FINISHED, RUNNING
 from ksched.sim.kernel import SECOND
 
 _SYNC_PERIOD: Final = 10 * SECOND
-"""How long a status that could not be written waits."""
+"""Retry delay after a failed write."""
 
 
 class StatusManager:
-    """One write at a time for each pod. ``addresses``: where those of new pods come from; None: they have none."""
+    """Status writer with one write in flight per pod. ``addresses`` supplies pod IPs, if any."""
 
     def __init__(self, kubelet: KubeletContext, client: Client, addresses: Iterator[str] | None) -> None:
         self.kubelet = kubelet
@@ -29,7 +29,7 @@ class StatusManager:
         self._addresses = addresses
 
     def report(self, worker: PodWorker) -> None:
-        """Have the status written. Changes of one instant, or made while a write is under way, go as one."""
+        """Schedule a status write, coalescing changes at the same instant or during a write."""
         if worker.dirty:
             return
         worker.dirty = True
@@ -58,7 +58,7 @@ class StatusManager:
         )
 
     def _status_of(self, worker: PodWorker) -> Callable[[PodStatus], PodStatus]:
-        """A function that writes the worker's present state into a status."""
+        """Return a function that writes the worker's present state into a status."""
         clock = self.kubelet.clock
         if worker.is_refused:
             assert worker.reason is not None
@@ -95,8 +95,7 @@ class StatusManager:
             self.contradict(worker)
 
     def contradict(self, worker: PodWorker) -> None:
-        """Report again if another client has written that the pod is not ready, as the node controller does once a
-        node is silent."""
+        """Report again if another client, such as the node controller, wrongly marked the pod unready."""
         status, version = worker.pod.status, worker.pod.metadata.resource_version
         if status.phase != RUNNING or worker.in_flight or worker.dirty or int(version or 0) <= worker.written:
             return
@@ -105,7 +104,7 @@ class StatusManager:
             self.report(worker)
 
     def remove(self, pod: Pod) -> None:
-        """Everything has stopped and is on record: the object can go."""
+        """Delete a pod whose final status has been written."""
         if self.kubelet.is_stopped:
             return
 

@@ -1,4 +1,9 @@
-"""Start and stop the containers of a pod."""
+"""Graceful termination (killContainer in pkg/kubelet/kuberuntime).
+
+Each container gets its preStop hook, then SIGTERM, then SIGKILL when the grace period (which includes the hook)
+expires, at least two seconds after SIGTERM. Sidecars stop in reverse order after the main containers, or when it
+expires.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +18,11 @@ from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.pod import Container
 from ksched.sim.kernel import SECOND, Timer
 
-# Graceful termination (killContainer in pkg/kubelet/kuberuntime).
-#
-# Each container gets its preStop hook, then SIGTERM, and SIGKILL once the grace period is over, in which the hook counts;
-# from SIGTERM on it has two seconds at least. Sidecars have their turn after the main containers, the last of them first,
-# or when the grace period is over.
 _LEAST: Final = 2 * SECOND
 
 
 class Stopping:
-    """Ends the containers ``runs``, all of which run, and then calls ``over()``."""
+    """Termination of the running containers ``runs``; calls ``over()`` when all have exited."""
 
     def __init__(
         self, kubelet: KubeletContext, runs: Sequence[ContainerRun], grace_seconds: int, over: Callable[[], object]
@@ -36,7 +36,7 @@ class Stopping:
         self._next_turn: Timer | None = None
 
     def shorten(self, grace_seconds: int) -> None:
-        """Less time is left than was said."""
+        """Shorten the grace period."""
         self._ends = min(self._ends, self.kubelet.kernel.now + grace_seconds * SECOND)
         for run in tuple(self._signalled):
             self._signal(run)
@@ -44,7 +44,7 @@ class Stopping:
 
     @deferred_while_stalled
     def go_on(self) -> None:
-        """Send SIGTERM to all whose turn it is."""
+        """Send SIGTERM to the containers that are due."""
         kernel = self.kubelet.kernel
         for run in tuple(self._left):
             if run in self._left and run not in self._signalled and self._turn(run) <= kernel.now:
@@ -55,7 +55,7 @@ class Stopping:
         self._next_turn = kernel.call_at(min(turns), self.go_on, priority=KUBELET) if turns else None
 
     def _turn(self, run: ContainerRun) -> int:
-        """When a container gets SIGTERM if no other ends before. The preStop hooks of all begin at once."""
+        """Return when SIGTERM is due if no other container exits first. All preStop hooks start together."""
         assert run.now is not None
         following = self._left[self._left.index(run) + 1 :]
         if run.role == SIDECAR and any(other.role != INIT for other in following):
@@ -82,7 +82,7 @@ class Stopping:
 
 
 def hook_ns(container: Container, hook: str, behavior: Behavior | None) -> int:
-    """How long a container's ``postStart`` or ``preStop`` hook takes."""
+    """Return the duration of a ``postStart`` or ``preStop`` hook."""
     action: Any = (container.lifecycle or {}).get(hook)
     if not action:
         return 0

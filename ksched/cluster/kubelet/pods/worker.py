@@ -1,7 +1,6 @@
-"""One pod on its node: what runs is brought, step by step, to what its spec wants (pkg/kubelet/pod_workers.go).
+"""Reconcile a pod's containers with its spec (pkg/kubelet/pod_workers.go).
 
-A round (:meth:`PodWorker.sync`) looks at all containers, decides what is to be done next (:mod:`pod_actions`) and does
-it in order. What happens during a round leads to another one.
+Each round (:meth:`PodWorker.sync`) computes and runs the next actions. Events during a round trigger another.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from ksched.sim.kernel import Timer
 
 
 class StartUp(NamedTuple):
-    """When a pod got how far on its node, in virtual ns: it came, had its sandbox, had all its images, ran."""
+    """Virtual times (ns) of a pod's startup stages."""
 
     bound_ns: int
     sandbox_ns: int
@@ -46,9 +45,9 @@ class _Kubelet(KubeletContext, Protocol):
 
 
 class PodWorker:
-    """``reason``: why the kubelet refused or ended the pod, with a text.
+    """The state of one pod on its node.
 
-    ``is_over``: nothing runs or ever will; ``is_gone``: the node has forgotten the pod.
+    ``reason``: reason and message of a rejection or kill. ``is_over``: terminal. ``is_gone``: removed from the node.
     """
 
     __slots__ = (
@@ -94,20 +93,20 @@ class PodWorker:
         ]
         self.sandbox: PodSandbox | None = None
         self.needs: Needs | None = None
-        """What it holds of the node's capacity, None once given back."""
+        """Allocated resources; None once released."""
         self.reason: tuple[str, str] | None = None
         self.condition: Condition | None = None
-        """One to report beside the usual ones: DisruptionTarget."""
+        """An additional condition to report: DisruptionTarget."""
         self.is_static = self.is_refused = self.is_terminating = self.is_over = self.is_gone = False
         self.started_up = False
         self.mirror: Pod | None = None
-        """Of a static pod: what the api-server knows it by."""
+        """The mirror of a static pod."""
         self.stopping: Stopping | None = None
         self.busy = self.sync_again = False
         """A round is under way, and another is to follow."""
         self.round: StartRound | None = None
         self.wake: Timer | None = None
-        """For the next round that no event brings."""
+        """Timer of the next sync."""
         self.deadline: Timer | None = None
         """activeDeadlineSeconds."""
         # The status manager's: there is something to write, and a write is under way.
@@ -140,7 +139,7 @@ class PodWorker:
     # -- a round ----------------------------------------------------------------------------------------------
 
     def sync(self) -> None:
-        """Begin a round (SyncPod), or have another one follow that which is under way."""
+        """Start a round (SyncPod), or queue one if a round is in progress."""
         if self.is_terminating:
             return
         if self.busy:
@@ -160,7 +159,7 @@ class PodWorker:
             self.round.begin()
 
     def _kill(self, run: ContainerRun) -> None:
-        """End a container for its failed probe; whether it starts again is for the next round to say."""
+        """Stop a container after a failed probe. The next round decides whether to restart it."""
         prober, grace = run.prober, self.pod.spec.termination_grace_period_seconds
         assert prober is not None and prober.failed is not None
         probe = getattr(run.spec, f"{prober.failed}_probe")
@@ -173,7 +172,7 @@ class PodWorker:
 
     @deferred_while_stalled
     def end_round(self) -> None:
-        """Report what has come of it."""
+        """Report the status and start a queued round."""
         if self.is_terminating:
             return
         self.busy = False
@@ -204,7 +203,7 @@ class PodWorker:
         self.sync()
 
     def container_exited(self, container: RuntimeContainer) -> None:
-        """A container has ended, by itself or because it was stopped."""
+        """Stop an exited container's probes and sync the pod."""
         for run in self.runs:
             if run.prober is not None and run.now is container:
                 run.prober.stop()
@@ -216,7 +215,7 @@ class PodWorker:
 
     @deferred_while_stalled
     def probed(self, prober: Prober) -> None:
-        """A probe has another result than before."""
+        """Handle a changed probe result."""
         if prober.failed is not None and self.kubelet.on_event:
             self.kubelet.record_event(self.pod, "Warning", "Unhealthy", f"{prober.failed.capitalize()} probe failed")
         if not self.busy:
@@ -227,7 +226,7 @@ class PodWorker:
     # -- the end ----------------------------------------------------------------------------------------------
 
     def terminate(self, grace_seconds: int) -> None:
-        """Stop what runs within the grace period and start nothing any more; said again, it can only be shorter."""
+        """Stop the pod within the grace period. Further calls can only shorten the period."""
         if self.stopping is not None:
             self.stopping.shorten(grace_seconds)
         if self.is_terminating:
@@ -250,12 +249,12 @@ class PodWorker:
             self._all_stopped()
 
     def end_for(self, reason: str, message: str, grace_seconds: int, condition: Condition | None = None) -> None:
-        """The kubelet ends the pod, which fails with this reason."""
+        """Terminate the pod and fail it with this reason."""
         self.reason, self.condition = (reason, message), condition
         self.terminate(grace_seconds)
 
     def cancel_timers(self) -> None:
-        """Nothing is to happen by itself any more."""
+        """Cancel the sync timer, the deadline and all probes."""
         if self.wake is not None:
             self.wake.cancel()
         if self.deadline is not None:
@@ -265,7 +264,7 @@ class PodWorker:
                 run.prober.stop()
 
     def remove_containers(self) -> None:
-        """Leave nothing of them on the disk; those that run are killed."""
+        """Remove all containers from the disk, killing those that run."""
         for run in self.runs:
             for container in (run.now, run.last):
                 if container is not None:
@@ -285,12 +284,11 @@ class PodWorker:
         self.kubelet.statuses.report(self)
 
 
-# Starts the containers of a pod that a round of its worker is about, one after the other.
-#
-# Each gets its image, is created and started, and has its postStart hook run before the next one has its turn. What has
-# to wait, for its back-off or its image, is left to a later round.
 class StartRound:
-    """``to_start``: the containers, in order. ``is_cancelled``: the pod ends, and nothing more is to start."""
+    """Sequential start of containers: pull, create, start and postStart hook for each.
+
+    Containers in back-off or without an image are left to a later round. ``is_cancelled`` is set on pod termination.
+    """
 
     __slots__ = ("_run", "_to_start", "is_cancelled", "kubelet", "worker")
 
@@ -303,7 +301,7 @@ class StartRound:
         self._to_start = to_start
 
     def begin(self) -> None:
-        """Start them, in a new sandbox if the pod has none."""
+        """Start the containers, creating the sandbox if needed."""
         if self.worker.sandbox is None:
             self.kubelet.runtime.run_pod_sandbox(self.worker.pod, self._has_sandbox)
         else:

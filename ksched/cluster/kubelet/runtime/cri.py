@@ -21,14 +21,11 @@ CREATED: Final = "created"
 RUNNING: Final = "running"
 EXITED: Final = "exited"
 START_ERROR: Final = "StartError"
-"""The reason of a container whose process could not be started; its message says more."""
+"""Reason for a container whose process failed to start."""
 
 
 class PodSandbox:
-    """What the containers of a pod share, above all their network.
-
-    ``pod`` is the pod as the kubelet knows it now; ``address`` its IP, once it has one.
-    """
+    """The environment that a pod's containers share, with the latest ``pod`` and its IP ``address``, if any."""
 
     __slots__ = ("address", "pod")
 
@@ -38,10 +35,10 @@ class PodSandbox:
 
 
 class RuntimeContainer:
-    """One start of a container as the runtime reports it (ContainerStatus). The runtime keeps it current.
+    """One attempt of a container (ContainerStatus), kept current by the runtime.
 
-    ``attempt``: how many starts there were before. Times are virtual ns. ``cpu``: millicores it wants now; ``memory``
-    and ``disk``: bytes it uses now. All three are 0 where nothing says what it uses (``use``).
+    ``attempt`` counts earlier starts. Times are virtual ns. ``cpu`` is demand in millicores, ``memory`` and ``disk``
+    are usage in bytes; all are 0 without a usage series (``use``).
     """
 
     __slots__ = (
@@ -78,15 +75,15 @@ class RuntimeContainer:
         self.behavior: Behavior | None = None
         self.use: Use | None = None
         self.process: Timer | None = None
-        """The low-level runtime's: when its process ends by itself."""
+        """The low-level runtime's exit timer."""
         self.change: Timer | None = None
-        """The low-level runtime's: when it uses more or less than now."""
+        """The low-level runtime's timer for the next usage change."""
         self.stopping: tuple[Timer | None, tuple[Callable[[], object], ...]] | None = None
-        """The high-level runtime's: when it is killed, and who waits for its end."""
+        """The high-level runtime's kill timer and exit callbacks."""
 
 
 class Layer(NamedTuple):
-    """A part of images; those that are built alike share it."""
+    """An image layer, possibly shared between images."""
 
     digest: str
     size: int
@@ -123,47 +120,44 @@ class RuntimeService(Protocol):
     """ContainerStats: called when containers use more or less memory or disk than before."""
 
     def run_pod_sandbox(self, pod: Pod, then: Callable[[PodSandbox], object]) -> None:
-        """Make the sandbox that the pod's containers will run in."""
+        """Create the pod's sandbox."""
 
     def stop_pod_sandbox(self, sandbox: PodSandbox, then: Callable[[], object]) -> None:
-        """Take its network away; all containers have ended."""
+        """Tear down the sandbox's network after all containers have exited."""
 
     def remove_pod_sandbox(self, sandbox: PodSandbox) -> None:
-        """Forget it."""
+        """Remove the sandbox."""
 
     def create_container(
         self, sandbox: PodSandbox, spec: Container, attempt: int, then: Callable[[RuntimeContainer], object]
     ) -> None:
-        """Make a container that does not run yet."""
+        """Create a container without starting it."""
 
     def start_container(self, container: RuntimeContainer, then: Callable[[], object]) -> None:
-        """Let it run."""
+        """Start a created container."""
 
     def stop_container(self, container: RuntimeContainer, timeout_ns: int, then: Callable[[], object]) -> None:
-        """Ask it to end (SIGTERM) and kill it (SIGKILL) after the timeout; ``then`` follows its end.
-
-        A second call can only shorten the first one's timeout.
-        """
+        """Send SIGTERM, and SIGKILL after the timeout; call ``then`` on exit. Repeating can shorten the timeout."""
 
     def remove_container(self, container: RuntimeContainer) -> None:
-        """Forget it, whatever its state: it is killed if it runs."""
+        """Remove a container, killing it if it runs."""
 
 
 class ImageService(Protocol):
     """CRI's ImageService."""
 
     def pull_image(self, name: str, then: Callable[[str | None], object]) -> None:
-        """Get what is missing of an image; ``then`` is told what went wrong, or None."""
+        """Pull an image's missing layers, then call ``then`` with an error message or None."""
 
     def list_images(self) -> Sequence[Image]:
-        """The images on this node, in the order they were pulled."""
+        """Return the images on this node, in the order they were pulled."""
 
     def remove_image(self, name: str) -> None:
         """Delete an image, and those of its layers that no other has."""
 
     def image_fs_info(self) -> FilesystemUsage:
-        """How full the disk is."""
+        """Return the disk's capacity and usage."""
 
 
 class ContainerRuntime(RuntimeService, ImageService, Protocol):
-    """Both services, as one program offers them."""
+    """A runtime that implements both CRI services."""

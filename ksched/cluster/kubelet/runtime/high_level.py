@@ -1,4 +1,4 @@
-"""What containerd and CRI-O have in common: sandboxes, containers and images, each call with its latency."""
+"""High-level container runtimes (containerd, CRI-O), and loading of custom ones."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class HighLevelRuntime:
     name = ""
     version = ""
     parallel_layers = 1
-    """How many layers of an image are downloaded at a time."""
+    """Maximum concurrent layer downloads per image."""
 
     def __init__(self, host: Host) -> None:
         config = host.config
@@ -51,7 +51,6 @@ class HighLevelRuntime:
     # -- RuntimeService ---------------------------------------------------------------------------------------
 
     def run_pod_sandbox(self, pod: Pod, then: Callable[[PodSandbox], object]) -> None:
-        """See :class:`RuntimeService`, here and below."""
         self.after(self._sandbox_delay(), then, PodSandbox(pod))
 
     def stop_pod_sandbox(self, sandbox: PodSandbox, then: Callable[[], object]) -> None:
@@ -113,7 +112,7 @@ class HighLevelRuntime:
     # ---------------------------------------------------------------------------------------------------------
 
     def after(self, delay: int, then: Callable[..., object], *args: Any) -> None:
-        """Answer with ``then(*args)`` after ``delay`` ns, at once if that is 0."""
+        """Call ``then(*args)`` after ``delay`` ns, synchronously if that is 0."""
         if delay:
             self._kernel.call_later(delay, then, *args, priority=KUBELET)
         else:
@@ -136,10 +135,9 @@ class HighLevelRuntime:
 
 
 def _ignore(*args: object) -> None:
-    """Stands in until a kubelet listens."""
+    """Discard a notification until a kubelet subscribes."""
 
 
-# containerd, the high-level runtime of most clusters.
 class Containerd(HighLevelRuntime):
     """Downloads three layers of an image at a time (``max_concurrent_downloads``)."""
 
@@ -148,7 +146,6 @@ class Containerd(HighLevelRuntime):
     parallel_layers = 3
 
 
-# CRI-O, the high-level runtime that is made for Kubernetes alone, and OpenShift's.
 class Crio(HighLevelRuntime):
     """Downloads six layers of an image at a time (containers/image)."""
 
@@ -157,14 +154,13 @@ class Crio(HighLevelRuntime):
     parallel_layers = 6
 
 
-# Container runtimes by name: those that ship, and a class of the user's own.
 RUNTIMES: Final = {runtime.name: runtime for runtime in (Containerd, Crio)}
 _OPERATIONS: Final = [name for name in dir(ContainerRuntime) if not name.startswith("_")]
 _WHERE: Final = "runtime.name"
 
 
 def runtime_factory(name: str) -> Callable[[Host], ContainerRuntime]:
-    """What makes the runtime called ``name`` on a node. InputError if there is none, or it cannot do what CRI asks."""
+    """Return the factory of a runtime. Raise InputError if it is unknown or does not implement the CRI."""
     cls = _class(name)
     missing = [operation for operation in _OPERATIONS if not callable(getattr(cls, operation, None))]
     if missing:
@@ -191,7 +187,7 @@ def runtime_factory(name: str) -> Callable[[Host], ContainerRuntime]:
 
 
 def runtime_source(name: str, where: str = _WHERE) -> dict[str, str]:
-    """The hash of the source of a user's own runtime, by name: a run with another one is another run."""
+    """Return the source hash of a custom runtime by name, which is part of a run's identity."""
     if name in RUNTIMES:
         return {}
     return {f"runtime {name.rpartition('/')[2]}": source_hash(_class(name, where), name, where=where)}

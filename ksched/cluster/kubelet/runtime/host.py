@@ -1,4 +1,4 @@
-"""What a container runtime finds on its node."""
+"""The environment of a container runtime."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ksched.sim.streams import Streams
 
 
 class Host(NamedTuple):
-    """``node`` is its name, ``disk`` the bytes of its disk, ``images`` what is on it already."""
+    """A machine: its ``node`` name, ``disk`` size in bytes and preloaded ``images``."""
 
     node: str
     disk: int
@@ -36,7 +36,7 @@ class Host(NamedTuple):
         processes: Processes,
         registry: Registry,
     ) -> Self:
-        """By what the Node object says."""
+        """Build a host from a Node object."""
         disk = resource(node, "ephemeral-storage")
         images = tuple(
             Image(name, (Layer(image.names[0], image.size_bytes or 0),))
@@ -48,11 +48,11 @@ class Host(NamedTuple):
         )
 
     def sampler(self, delay: Delay, call: str) -> Sampler:
-        """How long each ``call`` of this node's runtime takes."""
+        """Return a latency sampler for a runtime ``call`` on this node."""
         return Sampler(delay, self.streams, f"runtime/{self.node}/{call}")
 
 
 def resource(node: Node, name: str) -> int | None:
-    """How much of it the machine has; None if the node does not say."""
+    """Return the node's capacity of a resource, or None if it reports none."""
     amount = node.status.capacity.get(name) or node.status.allocatable.get(name)
     return None if amount is None else amount.value()

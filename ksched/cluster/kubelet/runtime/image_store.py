@@ -21,18 +21,18 @@ class ImageStore:
         self._parallel = parallel_layers
         self._images: dict[str, Image] = {}
         self._layers: Counter[Layer] = Counter()
-        """How many images have each."""
+        """Reference count by layer."""
         self._arriving: dict[Layer, list[tuple[Callable[[], object], Callable[[str], object]]]] = {}
-        """By layer on its way, whom to tell that it is here, or why not."""
+        """Completion callbacks by layer being downloaded."""
         for image in host.images:
             self.add(image)
 
     def list(self) -> Sequence[Image]:
-        """In the order they were pulled."""
+        """Return the images in pull order."""
         return tuple(self._images.values())
 
     def pull(self, name: str, then: Callable[[str | None], object]) -> None:
-        """Download the layers that are missing, unpack them, and tell what went wrong, or None."""
+        """Download and unpack missing layers, then report an error message or None."""
         registry = self._host.registry
         if registry.is_out:
             then(f'failed to resolve reference "{name}": connection refused')
@@ -44,7 +44,7 @@ class ImageStore:
             _Pull(self, self._host, image, missing, then).begin(self._parallel)
 
     def add(self, image: Image) -> None:
-        """The image is here, whole."""
+        """Register a complete image."""
         if image.name not in self._images:
             self._images[image.name] = image
             self.used += sum(layer.size for layer in image.layers if layer not in self._layers)
@@ -76,7 +76,7 @@ class ImageStore:
 
 
 class _Pull:
-    """One image on its way."""
+    """An image pull in progress."""
 
     def __init__(
         self,
@@ -95,7 +95,7 @@ class _Pull:
         self._left = len(missing)
 
     def begin(self, parallel: int) -> None:
-        """Download so many layers at a time."""
+        """Start the concurrent layer downloads."""
         if not self._missing:
             self._unpacked()
         for _ in range(parallel):

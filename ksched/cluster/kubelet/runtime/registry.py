@@ -1,4 +1,4 @@
-"""The image registry: where all nodes pull from, over a bandwidth they share."""
+"""The image registry, whose bandwidth all nodes share. Image sizes are drawn by name and seed."""
 
 from __future__ import annotations
 
@@ -20,7 +20,6 @@ from ksched.common.randomness import keyed_uniform
 from ksched.sim.fair_share import UNLIMITED, FairShare, Transfer
 from ksched.sim.kernel import Kernel
 
-# Which images there are and how large: drawn by name and seed, since neither traces nor manifests say.
 _STANDARD: Final = NormalDist()
 _OWN_LAYERS: Final = (0.6, 0.3, 0.1)
 """Parts of an image's own bytes: one large layer, as the dependencies of a program are, and smaller ones."""
@@ -69,7 +68,7 @@ class Catalog:
         self._until = [weight / total for weight in accumulate(weights)]
 
     def name_for(self, workload: str) -> str:
-        """The image of a trace's workload."""
+        """Return the image of a trace's workload."""
         number = bisect_right(self._until, keyed_uniform(self._seed, "workload", workload))
         return f"registry.local/image-{min(number, len(self._until) - 1):04}:v1"
 
@@ -92,14 +91,14 @@ class Registry:
     """
 
     def __init__(self, kernel: Kernel, config: ImagesConfig | None = None, seed: int = 0) -> None:
-        """Without ``config`` images have no size, and what a pull takes is for the container runtime to say."""
+        """Create the registry. Without ``config``, images have no size and the runtime sets the pull latency."""
         self.catalog = None if config is None else Catalog(config, seed)
         self.unpack = None if config is None else config.unpack
         """Bytes/s that a node unpacks."""
         self.disk = (config or ImagesConfig()).disk
-        """Bytes for images and containers on nodes that do not say."""
+        """Disk size in bytes for nodes that report none."""
         self.bandwidth: float = (config and config.registry_bandwidth) or UNLIMITED
-        """Bytes/s it sends in all when nothing is wrong."""
+        """Nominal total bandwidth in bytes/s."""
         self._node_bandwidth: float = (config and config.node_bandwidth) or UNLIMITED
         self._factor = 1.0
         self._is_out = False
@@ -108,7 +107,7 @@ class Registry:
 
     @property
     def bandwidth_factor(self) -> float:
-        """What part of its bandwidth the registry has left: 1 is all, 0.1 a tenth."""
+        """The available fraction of the nominal bandwidth."""
         return self._factor
 
     @bandwidth_factor.setter
@@ -132,7 +131,7 @@ class Registry:
             failed("connection reset by peer")
 
     def image_of(self, workload: str) -> str:
-        """The image that a workload of a trace has."""
+        """Return the image that a workload of a trace has."""
         assert self.catalog is not None
         return self.catalog.name_for(workload)
 

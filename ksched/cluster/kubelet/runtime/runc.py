@@ -21,8 +21,7 @@ _NOT_STARTED: Final = 128
 
 
 class Runc:
-    """Runs the processes of one node. ``exited`` is called when one has ended, ``used`` when one uses more or less
-    memory or disk."""
+    """The processes of one node. Calls ``exited`` on process exit and ``used`` on a usage change."""
 
     def __init__(
         self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object] = lambda: None
@@ -43,7 +42,7 @@ class Runc:
         container.state = CREATED
 
     def start(self, container: RuntimeContainer) -> None:
-        """Start the process, which ends by itself if that is what it does."""
+        """Start the process and schedule its exit, if it has one."""
         container.state = RUNNING
         container.started_ns = self._kernel.now
         pod, spec = container.sandbox.pod, container.spec
@@ -66,7 +65,7 @@ class Runc:
             self._use(container)
 
     def kill(self, container: RuntimeContainer, signal: int) -> None:
-        """Send a signal. On SIGTERM a process stops what it does and ends after a while, on SIGKILL at once."""
+        """Send a signal. SIGTERM stops work and exits after a delay; SIGKILL exits immediately."""
         if container.state != RUNNING:
             return
         _cancel(container)
@@ -84,7 +83,7 @@ class Runc:
             self._end(container, self._sigterm_exit_code)
 
     def delete(self, container: RuntimeContainer) -> None:
-        """Remove what is left of it; the process has ended or ends now, and no exit is reported."""
+        """Remove the container, killing its process without reporting an exit."""
         _cancel(container)
         if container.state == RUNNING:
             self._processes.stop(container.sandbox.pod)
@@ -93,7 +92,7 @@ class Runc:
             self._now_uses(container, _NOTHING)
 
     def _let_run(self, container: RuntimeContainer, run_ns: int | None, exit_code: int) -> None:
-        """Its process ends by itself after ``run_ns`` (None: never)."""
+        """Schedule the exit after ``run_ns`` (None: never)."""
         if run_ns is not None:
             container.process = self._kernel.call_later(run_ns, self._end, container, exit_code, priority=END)
 
@@ -110,7 +109,7 @@ class Runc:
         self._exited(container)
 
     def _use(self, container: RuntimeContainer) -> None:
-        """Take what the container uses from now on, until that changes. Beyond its memory limit it is killed."""
+        """Apply the current usage and schedule its next change. OOM-kill a container above its memory limit."""
         assert container.use is not None
         since = self._kernel.now - container.started_ns
         now, change = container.use.at(since)
@@ -135,7 +134,7 @@ class Runc:
 
 
 def _cancel(container: RuntimeContainer) -> None:
-    """Cancel what its process would do by itself."""
+    """Cancel the exit and usage timers."""
     if container.process is not None:
         container.process.cancel()
         container.process = None
@@ -147,9 +146,8 @@ def _cancel(container: RuntimeContainer) -> None:
 _NOTHING: Final = Used(0, 0, 0)
 
 
-# runc on a node where a pod's speed depends on the node and on what else runs there.
 class PacedRunc(Runc):
-    """Processes end once their work is done, not after a fixed time (:class:`ksched.cluster.kubelet.execution.work.Work`)."""
+    """runc for pods of varying speed: processes exit when their work is done, not after a fixed time."""
 
     def __init__(
         self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object] = lambda: None
@@ -166,13 +164,12 @@ class PacedRunc(Runc):
         self._work.begin(self.node, container, run_ns, partial(self._end, container, exit_code))
 
     def kill(self, container: RuntimeContainer, signal: int) -> None:
-        """See :class:`Runc`: from SIGTERM on it works no more."""
+        """Stop the process's work and send the signal."""
         if container.state == RUNNING:
             self._work.stop(container)
         super().kill(container, signal)
 
     def delete(self, container: RuntimeContainer) -> None:
-        """See :class:`Runc`."""
         self._work.stop(container)
         super().delete(container)
 
