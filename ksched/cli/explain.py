@@ -81,7 +81,7 @@ def explain(
                 raise InputError(
                     f"a recorded run has its own {option}", where=f"--{option}", hint="it goes with -f only"
                 )
-        said = explain_run(
+        explanation = explain_run(
             results,
             pod,
             run,
@@ -92,14 +92,14 @@ def explain(
             fit_on=node or (),
         )
     else:
-        said = _of_manifests(manifests or [], pod, profile, kubernetes, seed, node or [])
-    wanted = frozenset(node or said.nodes)
+        explanation = _of_manifests(manifests or [], pod, profile, kubernetes, seed, node or [])
+    wanted = frozenset(node or explanation.nodes)
     if output == "json":
-        typer.echo(json.dumps(as_json(said, wanted), indent=2))
+        typer.echo(json.dumps(as_json(explanation, wanted), indent=2))
         return
     from ksched.cli.explain_text import print_explanation
 
-    print_explanation(said, wanted, limit=limit, seed=seed if results is None else None)
+    print_explanation(explanation, wanted, limit=limit, seed=seed if results is None else None)
 
 
 def _of_manifests(
@@ -133,56 +133,58 @@ def _read(path: Path) -> list[KubeObject]:
     return read_manifests(text, where=where, brief=True, also=OF_ADMISSION)
 
 
-def _message(said: Explanation) -> str | None:
+def _message(explanation: Explanation) -> str | None:
     """Return the scheduling failure message, as in the pod's events."""
-    if said.refused is not None:
-        return said.refused
-    if said.gated is not None:
-        return "; ".join(said.gated.reasons)
-    return said.decision.message() if said.decision.node is None else None
+    if explanation.refused is not None:
+        return explanation.refused
+    if explanation.gated is not None:
+        return "; ".join(explanation.gated.reasons)
+    return explanation.decision.message() if explanation.decision.node is None else None
 
 
-def as_json(said: Explanation, wanted: frozenset[str]) -> dict[str, Any]:
+def as_json(explanation: Explanation, wanted: frozenset[str]) -> dict[str, Any]:
     """Return an explanation as plain data, with the rejections and scores of the ``wanted`` nodes."""
     from ksched.inspection.stored_explanation import StoredExplanation
 
-    decision = said.decision
-    rejections = said.rejections().to_dict("records")
+    decision = explanation.decision
+    rejections = explanation.rejections().to_dict("records")
     scores: dict[str, dict[str, Any]] = {}
-    for row in said.score_table().to_dict("records"):
+    for row in explanation.score_table().to_dict("records"):
         cell = {key: row[key] for key in ("raw", "normalized", "weight", "points")}
         cell["raw"] = cell["raw"] if math.isfinite(cell["raw"]) else None
         scores.setdefault(row["node"], {})[row["plugin"]] = cell
-    ranking = said.ranking()
-    tried = said.gated is None and said.refused is None
+    ranking = explanation.ranking()
+    tried = explanation.gated is None and explanation.refused is None
     return {
-        "pod": said.pod.key,
-        "nodes": len(said.nodes),
+        "pod": explanation.pod.key,
+        "nodes": len(explanation.nodes),
         "feasible": decision.feasible,
         "node": decision.node if tried else None,
         "total": decision.score if tried else None,
         "tied": decision.tied,
-        "message": _message(said),
+        "message": _message(explanation),
         "rejections": [row for row in rejections if row["node"] is None or row["node"] in wanted],
         "scores": [
             {"node": name, "total": total, "plugins": scores.get(name, {})}
             for name, total in zip(ranking["node"].tolist(), ranking["total"].tolist(), strict=True)
             if name in wanted
         ],
-        "obstacles": {name: [asdict(each) for each in found] for name, found in said.obstacles.items()},
-        "lookedAt": decision.evaluated if isinstance(said, StoredExplanation) else int(said.looked_at.sum()),
-        "skippedFilters": sorted(said.pre_filter.skipped),
-        "skippedScores": sorted(said.skipped_scores),
-        "notes": list(said.notes),
-        "answer": said.answer,
-        "state": said.state,
-        "boundTo": said.bound_to,
-        "notStarted": said.not_started,
-        "refused": said.refused,
+        "obstacles": {name: [asdict(each) for each in found] for name, found in explanation.obstacles.items()},
+        "lookedAt": decision.evaluated
+        if isinstance(explanation, StoredExplanation)
+        else int(explanation.looked_at.sum()),
+        "skippedFilters": sorted(explanation.pre_filter.skipped),
+        "skippedScores": sorted(explanation.skipped_scores),
+        "notes": list(explanation.notes),
+        "answer": explanation.answer,
+        "state": explanation.state,
+        "boundTo": explanation.bound_to,
+        "notStarted": explanation.not_started,
+        "refused": explanation.refused,
         "nominatedNode": decision.nominated_node,
         "victims": list(decision.victims),
-        "nearest": {name: [asdict(each) for each in found] for name, found in said.nearest.items()},
-        "anotherNode": {name: [asdict(each) for each in found] for name, found in said.another_node.items()},
-        "remarks": list(said.remarks),
-        "missing": [asdict(one) for one in said.missing],
+        "nearest": {name: [asdict(each) for each in found] for name, found in explanation.nearest.items()},
+        "anotherNode": {name: [asdict(each) for each in found] for name, found in explanation.another_node.items()},
+        "remarks": list(explanation.remarks),
+        "missing": [asdict(one) for one in explanation.missing],
     }

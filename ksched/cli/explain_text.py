@@ -32,29 +32,29 @@ _TITLE = "bold"
 _NUMBER_COLUMNS = ("raw", "normalised", "weight", "points")
 
 
-def print_explanation(said: Explanation, wanted: frozenset[str], *, limit: int, seed: int | None) -> None:
+def print_explanation(explanation: Explanation, wanted: frozenset[str], *, limit: int, seed: int | None) -> None:
     """Print an explanation for the ``wanted`` nodes, with at most ``limit`` nodes per list.
 
     A user-supplied ``seed`` is shown if it broke a tie.
     """
     console = Console(highlight=False, soft_wrap=False)
-    if isinstance(said, StoredExplanation):
-        _print_stored(console, said, wanted, limit)
+    if isinstance(explanation, StoredExplanation):
+        _print_stored(console, explanation, wanted, limit)
         return
-    feasible = int(said.feasible.sum())
-    console.print(Text(said.answer, style=_TITLE))
-    for remark in said.remarks:
-        console.print(Text(f"- {remark}"))
-    _print_missing(console, said)
+    feasible = int(explanation.feasible.sum())
+    console.print(Text(explanation.answer, style=_TITLE))
+    for warning in explanation.remarks:
+        console.print(Text(f"- {warning}"))
+    _print_missing(console, explanation)
     console.print()
-    console.print(Text(f"{said.pod.key}: {_nodes(len(said.nodes))}, {feasible} feasible", style=_TITLE))
-    for note in (*said.notes, *_left_out(said)):
+    console.print(Text(f"{explanation.pod.key}: {_nodes(len(explanation.nodes))}, {feasible} feasible", style=_TITLE))
+    for note in (*explanation.notes, *_left_out(explanation)):
         console.print(Text(note, style="dim"))
-    _print_rejections(console, said, wanted, limit)
-    _print_obstacles(console, said)
-    _print_scores(console, said, wanted, limit)
+    _print_rejections(console, explanation, wanted, limit)
+    _print_obstacles(console, explanation)
+    _print_scores(console, explanation, wanted, limit)
     console.print()
-    console.print(_choice(said, seed))
+    console.print(_choice(explanation, seed))
 
 
 def _print_stored(console: Console, explanation: StoredExplanation, wanted: frozenset[str], limit: int) -> None:
@@ -80,24 +80,24 @@ def _nodes(count: int) -> str:
     return f"{count} node" if count == 1 else f"{count} nodes"
 
 
-def _left_out(said: Explanation) -> Iterator[str]:
-    count = int((~said.looked_at).sum())
-    if said.via_nominated:
+def _left_out(explanation: Explanation) -> Iterator[str]:
+    count = int((~explanation.looked_at).sum())
+    if explanation.via_nominated:
         yield "the pod is nominated to a node that fits; no other was looked at"
     elif count:
         yield f"{_nodes(count)} not looked at, because percentageOfNodesToScore found enough before; they have no score"
 
 
-def _print_missing(console: Console, said: Explanation) -> None:
-    if not said.missing:
+def _print_missing(console: Console, explanation: Explanation) -> None:
+    if not explanation.missing:
         return
-    for one in said.missing:
+    for one in explanation.missing:
         console.print(Text(f"- {one}", style="yellow"))
-    console.print(Text(f"  {command(said.missing)}, then add -f more.json"), soft_wrap=True)
+    console.print(Text(f"  {command(explanation.missing)}, then add -f more.json"), soft_wrap=True)
 
 
-def _print_obstacles(console: Console, said: Explanation) -> None:
-    for node, obstacles in (said.obstacles or said.nearest).items():
+def _print_obstacles(console: Console, explanation: Explanation) -> None:
+    for node, obstacles in (explanation.obstacles or explanation.nearest).items():
         _title(console, f"To fit on {node}")
         if not obstacles:
             console.print(Padding("nothing has to change: no filter rejects the pod there", (0, 0, 0, 2)))
@@ -105,8 +105,8 @@ def _print_obstacles(console: Console, said: Explanation) -> None:
             for remedy in obstacle.remedies:
                 line = Text.assemble((obstacle.plugin, "yellow"), f": {remedy}")
                 console.print(Padding(line, (0, 0, 0, 2), expand=False))
-        if node in said.another_node:
-            console.print(Padding(_another(obstacles, said.another_node[node]), (0, 0, 0, 2), expand=False))
+        if node in explanation.another_node:
+            console.print(Padding(_another(obstacles, explanation.another_node[node]), (0, 0, 0, 2), expand=False))
 
 
 def _another(here: Iterable[Obstacle], there: Iterable[Obstacle]) -> Text:
@@ -118,8 +118,8 @@ def _another(here: Iterable[Obstacle], there: Iterable[Obstacle]) -> Text:
     return Text("One more node like it would not help" + (f": {new}" if new else "."))
 
 
-def _print_rejections(console: Console, said: Explanation, wanted: frozenset[str], limit: int) -> None:
-    rejections = said.rejections()
+def _print_rejections(console: Console, explanation: Explanation, wanted: frozenset[str], limit: int) -> None:
+    rejections = explanation.rejections()
     rejections = rejections[rejections["node"].isin(wanted)]
     if rejections.empty:
         return
@@ -138,26 +138,26 @@ def _print_rejections(console: Console, said: Explanation, wanted: frozenset[str
         console.print(Padding(listed, (0, 0, 0, 6), expand=False))
 
 
-def _print_scores(console: Console, said: Explanation, wanted: frozenset[str], limit: int) -> None:
-    ranking = said.ranking()
+def _print_scores(console: Console, explanation: Explanation, wanted: frozenset[str], limit: int) -> None:
+    ranking = explanation.ranking()
     shown = ranking[ranking["node"].isin(wanted)]
-    if shown.empty or said.on_every_node:
+    if shown.empty or explanation.on_every_node:
         return
-    if not said.scores:
+    if not explanation.scores:
         console.print("\nNo plugin scores this pod; every feasible node is as good as another.")
         return
-    detailed = _detailed(said, shown, whole=len(shown) == len(ranking))
+    detailed = _detailed(explanation, shown, whole=len(shown) == len(ranking))
     if len(shown) > len(detailed):
         _title(console, "Points, best node first")
         # The chosen node comes first among equals.
-        order = shown.sort_values("node", key=lambda names: names != said.decision.node, kind="stable")
-        console.print(_ranking_table(said, order.head(limit), console.width))
+        order = shown.sort_values("node", key=lambda names: names != explanation.decision.node, kind="stable")
+        console.print(_ranking_table(explanation, order.head(limit), console.width))
         if len(shown) > limit:
             console.print(f"... and {len(shown) - limit} more (--limit {len(shown)})")
     _title(console, "Scores: points = normalised x weight")
-    console.print(_detail_table(said, detailed))
-    if said.skipped_scores:
-        console.print(Text(f"nothing to say about this pod: {', '.join(said.skipped_scores)}", style="dim"))
+    console.print(_detail_table(explanation, detailed))
+    if explanation.skipped_scores:
+        console.print(Text(f"nothing to say about this pod: {', '.join(explanation.skipped_scores)}", style="dim"))
 
 
 def _title(console: Console, text: str) -> None:
@@ -165,17 +165,17 @@ def _title(console: Console, text: str) -> None:
     console.print(Text(text, style=_TITLE))
 
 
-def _detailed(said: Explanation, shown: pd.DataFrame, *, whole: bool) -> list[str]:
+def _detailed(explanation: Explanation, shown: pd.DataFrame, *, whole: bool) -> list[str]:
     """Return the nodes to spell out: those the user named, or else the chosen one and the next best."""
     names: list[str] = shown["node"].tolist()
     if not whole:
         return names
-    names.sort(key=lambda name: name != said.decision.node)
+    names.sort(key=lambda name: name != explanation.decision.node)
     return names[:_DETAILED]
 
 
-def _ranking_table(said: Explanation, shown: pd.DataFrame, width: int) -> RenderableType:
-    plugins = [detail.plugin for detail in said.scores]
+def _ranking_table(explanation: Explanation, shown: pd.DataFrame, width: int) -> RenderableType:
+    plugins = [detail.plugin for detail in explanation.scores]
     longest = max(len(name) for name in shown["node"])
     fits = 2 + longest + len("total") + sum(2 + len(plugin) for plugin in plugins) <= width
     table = _table()
@@ -183,20 +183,20 @@ def _ranking_table(said: Explanation, shown: pd.DataFrame, width: int) -> Render
     for heading in ("total", *plugins):
         table.add_column(heading if fits else fold(heading, _HEADER_WIDTH), justify="right")
     for row in shown.itertuples(index=False):
-        style = "green" if row[0] == said.decision.node else None
+        style = "green" if row[0] == explanation.decision.node else None
         table.add_row(*(Text(str(cell)) for cell in row), style=style)
     return Padding(table, (0, 0, 0, 2), expand=False)
 
 
-def _detail_table(said: Explanation, names: list[str]) -> RenderableType:
-    scores = said.score_table()
+def _detail_table(explanation: Explanation, names: list[str]) -> RenderableType:
+    scores = explanation.score_table()
     table = _table()
     table.add_column("node", overflow="fold")
     table.add_column("plugin", overflow="fold")
     for heading in _NUMBER_COLUMNS:
         table.add_column(heading, justify="right")
     for name in names:
-        style = "green" if name == said.decision.node else ""
+        style = "green" if name == explanation.decision.node else ""
         label = name
         mine = scores[scores["node"] == name]
         for _, plugin, raw, normalized, weight, points in mine.itertuples(index=False):
@@ -221,35 +221,35 @@ def fold(name: str, width: int) -> str:
     return "\n".join(lines)
 
 
-def _choice(said: Explanation, seed: int | None) -> Text:
-    decision = said.decision
-    if said.refused is not None:
-        return Text.assemble(("not created", "bold red"), f": {said.refused}")
-    if said.gated is not None:
-        return Text.assemble(("not tried", "bold red"), f": {'; '.join(said.gated.reasons)}")
-    if said.on_every_node and decision.node is not None:
+def _choice(explanation: Explanation, seed: int | None) -> Text:
+    decision = explanation.decision
+    if explanation.refused is not None:
+        return Text.assemble(("not created", "bold red"), f": {explanation.refused}")
+    if explanation.gated is not None:
+        return Text.assemble(("not tried", "bold red"), f": {'; '.join(explanation.gated.reasons)}")
+    if explanation.on_every_node and decision.node is not None:
         return Text.assemble(("a pod each", "bold green"), f" on {_nodes(decision.feasible)}")
-    if any(one.decisive for one in said.missing):
+    if any(one.decisive for one in explanation.missing):
         return Text.assemble(("no answer", "bold red"), " without what is missing")
-    if said.bound_to is not None and decision.node != said.bound_to:
+    if explanation.bound_to is not None and decision.node != explanation.bound_to:
         now = decision.node or f"none: {decision.message()}"
         return Text.assemble(
-            ("bound", "bold green"), f" to {said.bound_to}; asked now, the scheduler would choose {now}"
+            ("bound", "bold green"), f" to {explanation.bound_to}; asked now, the scheduler would choose {now}"
         )
     if decision.node is None:
         return Text.assemble(("no node", "bold red"), f": {decision.message()}")
-    if said.in_run:
-        return Text.assemble(("in this run", "bold"), f" the pod {said.in_run}")
+    if explanation.in_run:
+        return Text.assemble(("in this run", "bold"), f" the pod {explanation.in_run}")
     text = Text.assemble(("chosen", "bold green"), f": {decision.node}")
-    if said.planned_by and not said.via_nominated:
-        return text.append(f", planned by {said.planned_by}")
+    if explanation.planned_by and not explanation.via_nominated:
+        return text.append(f", planned by {explanation.planned_by}")
     if decision.feasible == 1:
         return text.append(", the only feasible node")
     if decision.tied > 1:
         by = "" if seed is None else f" (seed {seed})"
         return text.append(f", drawn{by} from {_nodes(decision.tied)} with {decision.score} points")
-    beaten = next(name for name in said.ranking()["node"] if name != decision.node)
-    ahead = int(said.ranking()["total"].iloc[0] - said.ranking()["total"].iloc[1])
+    beaten = next(name for name in explanation.ranking()["node"] if name != decision.node)
+    ahead = int(explanation.ranking()["total"].iloc[0] - explanation.ranking()["total"].iloc[1])
     return text.append(f" with {decision.score} points, {ahead} ahead of {beaten}")
 
 

@@ -113,12 +113,12 @@ class ControllerManager:
         self.node_lifecycle = NodeLifecycleController(context)
         self.taint_eviction = TaintEvictionController(context)
         if context.is_whole:
-            self.surroundings = start_surroundings(context, usage)
+            self.additional = start_additional_controllers(context, usage)
         elif endpoints:
             self.endpoint_slice = OnDemand(context, Service, EndpointSliceController, Node, Pod)
 
 
-def start_surroundings(context: Context, usage: UsageSource) -> tuple[object, ...]:
+def start_additional_controllers(context: Context, usage: UsageSource) -> tuple[object, ...]:
     """Start and return the controllers that only a full control plane needs."""
     return (
         EndpointsController(context),

@@ -66,16 +66,16 @@ class Kubelets:
         self._failed: set[str] = set()
         self._stalled: set[str] = set()
         self._addresses = _addresses() if addresses else None
-        # What a node said before it fell silent has arrived, whatever happens to its connection then.
-        told = api.client("kubelets")
-        self._reporter = PersistentClient(told)
-        self._heartbeats = Heartbeats(told, clock)
+        # A separate client, so that a node's last report arrives even if the node is partitioned.
+        shared_client = api.client("kubelets")
+        self._reporter = PersistentClient(shared_client)
+        self._heartbeats = Heartbeats(shared_client, clock)
         self._silenced: Counter[str] = Counter()
         """Number of active faults by node: machine failure, kubelet stall and network partition."""
         if not kubelet.enabled:
             return
         # A machine starts its kubelet, which registers the Node; here the Node comes first and the machine with it.
-        self._nodes = told.informer(Node, on_add=self._joined, on_update=self._changed, on_delete=self._left)
+        self._nodes = shared_client.informer(Node, on_add=self._joined, on_update=self._changed, on_delete=self._left)
 
     def __len__(self) -> int:
         return len(self.by_node)
@@ -94,7 +94,7 @@ class Kubelets:
         if node_name in self._failed:
             return
         self._failed.add(node_name)
-        self._fall_silent(node_name)
+        self._stop_heartbeats(node_name)
         self._stop(node_name)
         for listener in self.on_machine:
             listener(node_name)
@@ -104,7 +104,7 @@ class Kubelets:
         if node_name not in self._failed:
             return  # its node has been deleted
         self._failed.remove(node_name)
-        self._speak_again(node_name)
+        self._resume_heartbeats(node_name)
         node = self._nodes.get(None, node_name)
         if node is not None:
             self._joined(node)
@@ -116,7 +116,7 @@ class Kubelets:
         """Stall the kubelet: no heartbeats, status updates, starts or stops. Containers keep running."""
         if node_name in self._stalled:
             return
-        self._fall_silent(node_name)
+        self._stop_heartbeats(node_name)
         self._stalled.add(node_name)
         if node_name in self.by_node:
             self.by_node[node_name].stall()
@@ -126,21 +126,21 @@ class Kubelets:
         if node_name not in self._stalled:
             return  # its node has been deleted
         self._stalled.remove(node_name)
-        self._speak_again(node_name)
+        self._resume_heartbeats(node_name)
         if node_name in self.by_node:
             self.by_node[node_name].resume()
 
     def cut_off(self, node_name: str) -> None:
         """Partition the node from the API server. Its pods keep running."""
-        self._fall_silent(node_name)
+        self._stop_heartbeats(node_name)
         self._api.outages.cut(_user(node_name))
 
     def reconnect(self, node_name: str) -> None:
         """Heal the partition, so that the kubelet resynchronizes its pods."""
         self._api.outages.mend(_user(node_name))
-        self._speak_again(node_name)
+        self._resume_heartbeats(node_name)
 
-    def _fall_silent(self, node_name: str) -> None:
+    def _stop_heartbeats(self, node_name: str) -> None:
         """Stop the node's heartbeats, after recording that it was ready until now."""
         self._silenced[node_name] += 1
         if self._silenced[node_name] == 1:
@@ -149,13 +149,13 @@ class Kubelets:
             for listener in self.on_silence:
                 listener(node_name, False)
 
-    def _speak_again(self, node_name: str) -> None:
+    def _resume_heartbeats(self, node_name: str) -> None:
         if node_name not in self._silenced:
             return  # its node has been deleted
         self._silenced[node_name] -= 1
         if not self._silenced[node_name]:
             del self._silenced[node_name]
-            self._heartbeats.go_on(node_name)
+            self._heartbeats.resume(node_name)
             report_ready(self._reporter, self._clock, node_name)
             for listener in self.on_silence:
                 listener(node_name, True)
@@ -193,7 +193,7 @@ class Kubelets:
         elif old.status is not new.status or old.spec is not new.spec or old.metadata.labels != new.metadata.labels:
             self.by_node[new.name].node_changed(new)
             if is_given_up(new) and new.name not in self._silenced:
-                # The node controller has not heard of it in time, and may not hear of it yet.
+                # The node controller missed its heartbeats, and may still be missing them.
                 self._kernel.call_later(_STATUS_PERIOD, self._report_again, new.name)
 
     def _report_again(self, node_name: str) -> None:
@@ -206,7 +206,7 @@ class Kubelets:
         if self._silenced.pop(node.name, 0):
             for listener in self.on_silence:
                 listener(node.name, True)
-            self._heartbeats.go_on(node.name)  # its lease goes with it
+            self._heartbeats.resume(node.name)  # its lease goes with it
         self._stop(node.name)
 
     def _stop(self, node_name: str) -> None:

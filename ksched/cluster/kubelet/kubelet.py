@@ -50,7 +50,7 @@ class Kubelet:
         addresses: Iterator[str] | None = None,
     ) -> None:
         """Start the kubelet. ``addresses`` supplies pod IPs; without it pods have none."""
-        self.kubelet = self  # for what its parts have in common, see awake
+        self.kubelet = self  # read by deferred_while_stalled
         self.node_name = node.name
         self.kernel = kernel
         self.clock = clock
@@ -101,8 +101,8 @@ class Kubelet:
 
     def record_event(self, pod: Pod, kind: str, reason: str, message: str) -> None:
         """Send an Event to the listeners."""
-        for heard in self.on_event:
-            heard(pod, kind, reason, message)
+        for listener in self.on_event:
+            listener(pod, kind, reason, message)
 
     def node_changed(self, node: Node) -> None:
         """Update the capacity from the Node object."""
@@ -191,7 +191,7 @@ class Kubelet:
         elif new.status.phase in FINISHED:  # a controller has ended the pod
             worker.terminate(new.spec.termination_grace_period_seconds or 0)
         else:
-            self.statuses.contradict(worker)
+            self.statuses.restore_readiness(worker)
 
     @deferred_while_stalled
     def _deleted(self, pod: Pod) -> None:

@@ -34,7 +34,9 @@ class UsageFeature(Feature[UsageOptions]):
         for scheduler in cluster.schedulers:
             scheduler.cache.table.metrics = metrics
         cluster.api.observe(Node, lambda event: meter.node_changed(event.object, is_there=event.type != DELETED))
-        cluster.kubelets.on_silence.append(lambda node, is_heard: meter.answers(node, is_heard=is_heard))
+        cluster.kubelets.on_silence.append(
+            lambda node, is_reachable: meter.set_reachable(node, is_reachable=is_reachable)
+        )
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._log = UsageLog(self._meter)
@@ -102,12 +104,12 @@ class UsageLog:
         sums = meter.sums().sum(axis=1)
         cpu, capacity, overloaded, time = sums - self._before
         self._before = sums
-        memory, room = meter.used[1].sum(), meter.room[1].sum()
+        memory, allocatable = meter.used[1].sum(), meter.allocatable[1].sum()
         self._rows.append(
             (
                 t_us,
                 cpu / capacity if capacity else 0.0,
-                memory / room if room else 0.0,
+                memory / allocatable if allocatable else 0.0,
                 overloaded / time if time else 0.0,
                 meter.overloaded.sum(),
             )

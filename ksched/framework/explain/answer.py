@@ -13,73 +13,73 @@ if TYPE_CHECKING:
     from ksched.framework.explain.obstacles import Shortage
 
 
-def answer(said: Explanation) -> str:
+def answer(explanation: Explanation) -> str:
     """State where the pod is placed, or why it is pending."""
-    name, node = said.title or said.pod.key, said.decision.node
-    if said.refused is not None:
-        return f"the api-server refuses {name}: {said.refused}"
-    if said.gated is not None:
-        gates = ", ".join(gate.name or "" for gate in said.pod.spec.scheduling_gates)
+    name, node = explanation.title or explanation.pod.key, explanation.decision.node
+    if explanation.refused is not None:
+        return f"the api-server refuses {name}: {explanation.refused}"
+    if explanation.gated is not None:
+        gates = ", ".join(gate.name or "" for gate in explanation.pod.spec.scheduling_gates)
         if not gates:
-            return f"{name} is held back, and the scheduler does not look at it: {'; '.join(said.gated.reasons)}"
+            return f"{name} is held back, and the scheduler does not look at it: {'; '.join(explanation.gated.reasons)}"
         return f"{name} is gated: the scheduler does not look at it until its scheduling gate {gates} is removed"
-    blind = next((str(one) for one in said.missing if one.decisive), None)
+    blind = next((str(one) for one in explanation.missing if one.decisive), None)
     if blind is not None:
         return f"nothing can be said about {name} yet: {blind}"
-    if said.pod.pod.status.phase in FINISHED:
-        status = said.pod.pod.status
+    if explanation.pod.pod.status.phase in FINISHED:
+        status = explanation.pod.pod.status
         why = ": ".join(part for part in (status.phase, status.reason, status.message) if part)
         return f"{name} has ended ({why}) and takes no room any more"
-    if said.not_started is not None:
-        return f"{name} is bound to {said.bound_to} and does not start: {said.not_started}"
-    if said.bound_to is not None:
-        if node == said.bound_to:
-            return f"{name} is on {said.bound_to}, where the scheduler would put it now too: {_lead(said)}"
-        now = f"choose {node}: {_lead(said)}" if node else f"find no node: {_cause(said)}"
-        return (
-            f"{name} is on {said.bound_to} and stays there (spec.nodeName is set); asked now, the scheduler would {now}"
-        )
-    if node is not None and said.on_every_node:
-        return f"{name} {_everywhere(said)}"
-    if node is not None and said.in_run:
-        return f"{name} {said.in_run}; by itself it would go to {node}"
+    if explanation.not_started is not None:
+        return f"{name} is bound to {explanation.bound_to} and does not start: {explanation.not_started}"
+    if explanation.bound_to is not None:
+        if node == explanation.bound_to:
+            return (
+                f"{name} is on {explanation.bound_to}, where the scheduler would put it now too: {_lead(explanation)}"
+            )
+        now = f"choose {node}: {_lead(explanation)}" if node else f"find no node: {_cause(explanation)}"
+        return f"{name} is on {explanation.bound_to} and stays there (spec.nodeName is set); asked now, the scheduler would {now}"
+    if node is not None and explanation.on_every_node:
+        return f"{name} {_everywhere(explanation)}"
+    if node is not None and explanation.in_run:
+        return f"{name} {explanation.in_run}; by itself it would go to {node}"
     if node is not None:
-        return f"{name} goes to {node}: {_lead(said)}"
-    room = ""
-    if said.decision.nominated_node and said.decision.victims:
-        victims = ", ".join(said.decision.victims)
-        room = f"; preemption makes room on {said.decision.nominated_node} by evicting {victims}"
-    return f"{name} is pending: {_cause(said)}{room}"
+        return f"{name} goes to {node}: {_lead(explanation)}"
+    preemption = ""
+    if explanation.decision.nominated_node and explanation.decision.victims:
+        victims = ", ".join(explanation.decision.victims)
+        preemption = f"; preemption makes room on {explanation.decision.nominated_node} by evicting {victims}"
+    return f"{name} is pending: {_cause(explanation)}{preemption}"
 
 
-def _cause(said: Explanation) -> str:
-    status = said.pre_filter.status
+def _cause(explanation: Explanation) -> str:
+    status = explanation.pre_filter.status
     if status is not None:
         return "; ".join(status.reasons)
-    total = len(said.nodes)
-    if not said.considered.any():
-        names = ", ".join(sorted(said.pre_filter.node_names or ()))
+    total = len(explanation.nodes)
+    if not explanation.considered.any():
+        names = ", ".join(sorted(explanation.pre_filter.node_names or ()))
         return f"it may only run on {names}, and there is no such node" if names else "its node affinity admits no node"
-    everywhere = distinct(name for name, statuses in said.statuses.items() if None not in statuses)
-    if said.shortage is not None:
+    everywhere = distinct(name for name, statuses in explanation.statuses.items() if None not in statuses)
+    if explanation.shortage is not None:
         others = [name for name in everywhere if name != "NodeResourcesFit"]
         too = f"; every node fails {' and '.join(others)} too" if others else ""
-        return _short_of(said, said.shortage) + too
+        return _short_of(explanation, explanation.shortage) + too
     if everywhere and total > 1:
-        node, obstacles = next(iter(said.nearest.items()))
+        node, obstacles = next(iter(explanation.nearest.items()))
         why = next((o.remedies[0] for o in obstacles if o.plugin == everywhere[0]), "")
         return f"all {total} nodes fail {everywhere[0]}; on {node}, {why}"
     start = "the only node is" if total == 1 else f"the nearest of {total} nodes is"
-    return _elsewhere(said, start, ": ") or said.decision.message()
+    return _elsewhere(explanation, start, ": ") or explanation.decision.message()
 
 
-def _short_of(said: Explanation, short: Shortage) -> str:
+def _short_of(explanation: Explanation, short: Shortage) -> str:
     """Describe the insufficient resource, and the obstacles on nodes that have enough of it."""
-    total, resource = len(said.nodes), short.resource
+    total, resource = len(explanation.nodes), short.resource
     wanted, free = _amount(resource, short.wanted), _amount(resource, short.free)
     # Where the pod asks for its nodes by name, the others need no explanation.
-    others = short.nodes < total and bool(said.considered.all())
-    why = _elsewhere(said, "; elsewhere, as on", without=short.node) if others else ""
+    others = short.nodes < total and bool(explanation.considered.all())
+    why = _elsewhere(explanation, "; elsewhere, as on", without=short.node) if others else ""
     if short.nodes == 1 < total:
         has = f"{free} {resource} free and the pod requests {wanted}"
         has = "no room for one more pod" if resource == PODS else has
@@ -99,9 +99,9 @@ def _amount(resource: str, value: int) -> str:
     return str(value // 1000) if resource == CPU and value % 1000 == 0 else shown(resource, value)
 
 
-def _elsewhere(said: Explanation, start: str, then: str = ", ", without: str | None = None) -> str:
+def _elsewhere(explanation: Explanation, start: str, then: str = ", ", without: str | None = None) -> str:
     """Return the first obstacle on the nearest node."""
-    for node, obstacles in said.nearest.items():
+    for node, obstacles in explanation.nearest.items():
         if obstacles and node != without:
             apart = distinct(obstacle.plugin for obstacle in obstacles)
             more = sum(len(obstacle.remedies) for obstacle in obstacles if obstacle.plugin in apart) - 1
@@ -109,35 +109,35 @@ def _elsewhere(said: Explanation, start: str, then: str = ", ", without: str | N
     return ""
 
 
-def _everywhere(said: Explanation) -> str:
+def _everywhere(explanation: Explanation) -> str:
     """Describe how many nodes can run a DaemonSet's pods, and why the others cannot."""
-    total, rejected = len(said.nodes), said.rejections()
+    total, rejected = len(explanation.nodes), explanation.rejections()
     if rejected.empty:
         return f"can run on every one of {count(total, 'node')}"
     kinds = rejected.groupby("node")["reason"].agg(tuple).reset_index().groupby("reason", sort=False)["node"].agg(list)
-    why = "; ".join(f"not on {first(nodes)}: {_why_not(said, nodes)}" for nodes in kinds)
-    return f"can run on {said.decision.feasible} of {total} nodes; {why}"
+    why = "; ".join(f"not on {first(nodes)}: {_why_not(explanation, nodes)}" for nodes in kinds)
+    return f"can run on {explanation.decision.feasible} of {total} nodes; {why}"
 
 
-def _why_not(said: Explanation, nodes: list[str]) -> str:
+def _why_not(explanation: Explanation, nodes: list[str]) -> str:
     """Describe a group of nodes with equal rejection reasons by one example."""
-    asked = next((said.obstacles[node] for node in nodes if said.obstacles.get(node)), ())
-    rejected = said.rejections()
+    asked = next((explanation.obstacles[node] for node in nodes if explanation.obstacles.get(node)), ())
+    rejected = explanation.rejections()
     return asked[0].remedies[0] if asked else str(rejected["reason"][rejected["node"] == nodes[0]].iloc[0])
 
 
-def _lead(said: Explanation) -> str:
+def _lead(explanation: Explanation) -> str:
     """Describe the chosen node's lead over the runner-up, by plugin."""
-    decision = said.decision
-    if said.via_nominated:
+    decision = explanation.decision
+    if explanation.via_nominated:
         return "room was made for it there"
-    if said.planned_by:
-        return f"planned by {said.planned_by}, for several pods at once"
+    if explanation.planned_by:
+        return f"planned by {explanation.planned_by}, for several pods at once"
     if decision.feasible == 1:
         return "the only node that takes it"
     if decision.tied > 1:
         return f"one of {decision.tied} nodes that are equally good"
-    ranking = said.ranking().set_index("node")
+    ranking = explanation.ranking().set_index("node")
     beaten = next(name for name in ranking.index if name != decision.node)
     lead = ranking.loc[decision.node] - ranking.loc[beaten]
     parts = lead.drop("total")

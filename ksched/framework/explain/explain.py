@@ -46,9 +46,9 @@ def explain(
     """
     explainer = Explainer(framework, pod, cycle or framework.new_cycle(pod))
     start = framework.order.start
-    said = explainer.explanation(tuple(fit_on), decision)
+    outcome = explainer.explanation(tuple(fit_on), decision)
     framework.order.start = start
-    return said
+    return outcome
 
 
 class Explainer:
@@ -165,15 +165,15 @@ class Explainer:
             return feasible
         rows = np.flatnonzero(feasible)
         try:
-            said = framework.extenders.narrow(self.pod, [self.table.nodes[row] for row in rows.tolist()])
+            outcome = framework.extenders.narrow(self.pod, [self.table.nodes[row] for row in rows.tolist()])
         except ExtenderError as error:
-            said = [Status.error(str(error)).by(EXTENDER)] * len(rows)
-        for row, status in zip(rows.tolist(), said, strict=True):
+            outcome = [Status.error(str(error)).by(EXTENDER)] * len(rows)
+        for row, status in zip(rows.tolist(), outcome, strict=True):
             if status is not None:
                 worded = status if status.reasons else replace(status, reasons=("left out without a reason",))
                 self.statuses.setdefault(status.plugin, [None] * self.table.n)[row] = worded
         left = feasible.copy()
-        left[rows] = [status is None for status in said]
+        left[rows] = [status is None for status in outcome]
         return left
 
     def _scored(self, feasible: BoolArray) -> tuple[tuple[ScoreDetail, ...], tuple[str, ...]]:

@@ -135,7 +135,7 @@ class Explanation:
         return f"<Explanation: {self.answer}; {fits}; see .ranking(), .score_table() and .rejections()>"
 
     def rejections(self) -> pd.DataFrame:
-        """Return one row per node and plugin that rejects it: node, plugin, code, reason; several reasons joined by "; ".
+        """Return one row per node and rejecting plugin: node, plugin, code, reason; several reasons joined by "; ".
 
         Every node that was looked at and is not feasible has a row. "PreFilter" is named where several plugins
         narrowed the search; "nominated pods" comes before a reason that holds only once these are counted.
@@ -175,7 +175,7 @@ class Explanation:
         return frame.sort_values(["total", "node"], ascending=[False, True], kind="stable", ignore_index=True)
 
     def score_table(self) -> pd.DataFrame:
-        """Return one row per feasible node (best first) and Score plugin: node, plugin, raw, normalized, weight, points."""
+        """Tabulate scores per feasible node (best first) and plugin: node, plugin, raw, normalized, weight, points."""
         rows = [self.nodes[row] for row in np.flatnonzero(self.feasible)]
         position = {name: i for i, name in enumerate(rows)}
         cells = [

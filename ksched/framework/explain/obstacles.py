@@ -76,8 +76,8 @@ def find_nearest(explainer: Explainer) -> tuple[str, ...]:
     for resource, wanted in explainer.pod.requests.items():
         too_small |= nodes.allocatable(resource) < wanted
     for row in np.flatnonzero(explainer.considered).tolist():
-        said = ((name, statuses[row]) for name, statuses in asked)
-        kind = tuple((n, s.reasons, s.code is Code.UNSCHEDULABLE) for n, s in said if s is not None)
+        results = ((name, statuses[row]) for name, statuses in asked)
+        kind = tuple((n, s.reasons, s.code is Code.UNSCHEDULABLE) for n, s in results if s is not None)
         kinds.setdefault(kind, []).append(row)
 
     def far(kind: tuple[tuple[str, tuple[str, ...], bool], ...]) -> tuple[int, bool, bool, int]:
@@ -186,10 +186,10 @@ def _by_plugin(explainer: Explainer, plugin: Any, status: Status, row: int) -> O
     if not hasattr(plugin, "remedy"):
         return _plain(status)
     node = NodeView(explainer.table, np.array([row], dtype=np.intp))
-    said = call_plugin(plugin, "remedy", *explainer.evaluation.args(plugin), node)
-    if isinstance(said, str) or not all(isinstance(sentence, str) for sentence in said):
-        raise PluginError(f"plugin {plugin.name}: remedy returned {said!r}", hint="return a list of sentences")
-    remedies = tuple(said) or status.reasons
+    results = call_plugin(plugin, "remedy", *explainer.evaluation.args(plugin), node)
+    if isinstance(results, str) or not all(isinstance(sentence, str) for sentence in results):
+        raise PluginError(f"plugin {plugin.name}: remedy returned {results!r}", hint="return a list of sentences")
+    remedies = tuple(results) or status.reasons
     return Obstacle(status.plugin, status.reasons, status.code is Code.UNSCHEDULABLE, remedies)
 
 

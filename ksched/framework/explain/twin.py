@@ -31,7 +31,7 @@ def twin(framework: Framework, profile: Profile | None = None) -> Framework:
         else plugin.make(other.args.get(plugin.name))
         for plugin in other.plugins()
     }
-    made = Framework(
+    duplicate = Framework(
         other,
         framework.table,
         seed=framework.seed,
@@ -43,9 +43,9 @@ def twin(framework: Framework, profile: Profile | None = None) -> Framework:
         algorithm=framework.algorithm,
         pods=framework.pods,
     )
-    if made.plan is not None and framework.plan is not None:
-        made.plan.resume(framework.plan)
-    return made
+    if duplicate.plan is not None and framework.plan is not None:
+        duplicate.plan.resume(framework.plan)
+    return duplicate
 
 
 def copied(plugin: Any) -> Any:

@@ -14,7 +14,7 @@ from ksched.framework.protocols import POINTS, implements
 
 
 def with_weights(profile: Profile, weights: Mapping[str, int]) -> Profile:
-    """Return ``profile`` with these Score weights. 0 takes a plugin out; one that did not score yet is found by its name.
+    """Return ``profile`` with these Score weights. 0 removes a plugin; a new one is looked up by name.
 
     Raises InputError for an unknown plugin, one that does not score, or a weight that is no whole number >= 0.
     """
@@ -34,7 +34,7 @@ def with_weights(profile: Profile, weights: Mapping[str, int]) -> Profile:
 def with_plugin(
     profile: Profile, plugin: type | str, *, weight: int = 1, points: tuple[str, ...] = tuple(POINTS)
 ) -> Profile:
-    """Return ``profile`` with ``plugin``, a class or a reference, enabled last at those of ``points`` that it implements.
+    """Return ``profile`` with ``plugin`` (a class or reference) enabled last at the ``points`` that it implements.
 
     It takes the place of a plugin of the same name. Weight 0 leaves it out of Score.
     """

@@ -15,7 +15,7 @@ from ksched.cluster.apiserver.names import Names
 from ksched.cluster.clock import EPOCH, Clock
 from ksched.cluster.quota import total_usage
 from ksched.errors import nearest
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import Pod, PriorityClass, pod_requests, shown
 from ksched.objects.core.limits import ResourceQuota, RuntimeClass
 from ksched.objects.kinds import violations
@@ -27,7 +27,7 @@ from ksched.sim.streams import Streams
 class _ManifestLookup:
     """Manifests as the object source of admission plugins."""
 
-    def __init__(self, given: Given) -> None:
+    def __init__(self, given: Manifests) -> None:
         self._given = given
 
     def find(self, resource_name: str, namespace: str | None, name: str) -> Any | None:
@@ -38,7 +38,7 @@ class _ManifestLookup:
         return [obj for obj in objects if namespace in (None, obj.namespace)]
 
 
-def admit(given: Given, pod: Pod) -> tuple[Pod, str | None]:
+def admit(given: Manifests, pod: Pod) -> tuple[Pod, str | None]:
     """Return the pod as admission mutates it, and the first reason to reject it, if any."""
     lookup = _ManifestLookup(given)
     plugins = list(_plugins(lookup))
@@ -73,14 +73,14 @@ def _collect_rejection(reasons: list[str]) -> Iterator[None]:
         reasons.append(error.message.split(" is forbidden: ", 1)[-1])
 
 
-def _with_status(given: Given, quota: ResourceQuota, pod: Pod) -> ResourceQuota:
+def _with_status(given: Manifests, quota: ResourceQuota, pod: Pod) -> ResourceQuota:
     """Complete a quota's status from the other pods, as the quota controller would."""
     used = total_usage(quota, (other for other in given.every(Pod) if other.key != pod.key))
     status = quota.status
     return quota.replaced(status=status.replaced(hard=status.hard or quota.spec.hard, used={**used, **status.used}))
 
 
-def _suggestion(given: Given, pod: Pod, reason: str) -> str:
+def _suggestion(given: Manifests, pod: Pod, reason: str) -> str:
     """Suggest a similar name if the pod was rejected for an unknown class."""
     for kind, name in ((PriorityClass, pod.spec.priority_class_name), (RuntimeClass, pod.spec.runtime_class_name)):
         known = [one.name for one in given.every(kind)]

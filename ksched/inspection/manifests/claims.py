@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ksched.errors import nearest
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import Pod
 from ksched.objects.core.storage import CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import (
@@ -25,7 +25,7 @@ _EXCLUSIVE = ((_ONCE,), (_ONCE_POD,))
 _LISTED = 3
 
 
-def claims_of(given: Given, pod: PodView) -> Iterator[PersistentVolumeClaim]:
+def claims_of(given: Manifests, pod: PodView) -> Iterator[PersistentVolumeClaim]:
     """Yield the pod's claims that are there."""
     for volume in pod.info.volumes:
         claim = given.get(PersistentVolumeClaim, f"{pod.namespace}/{claim_name(volume, pod.name)}")
@@ -33,13 +33,13 @@ def claims_of(given: Given, pod: PodView) -> Iterator[PersistentVolumeClaim]:
             yield claim
 
 
-def waits_for_scheduler(given: Given, claim: PersistentVolumeClaim) -> bool:
+def waits_for_scheduler(given: Manifests, claim: PersistentVolumeClaim) -> bool:
     """Return whether the claim gets its volume once the scheduler has chosen a node."""
     named = given.get(StorageClass, class_of(claim))
     return not claim.spec.volume_name and named is not None and named.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
 
 
-def find_claim_remarks(given: Given, pod: PodView, node: str | None, *, bound: bool) -> Iterator[str]:
+def find_claim_warnings(given: Manifests, pod: PodView, node: str | None, *, bound: bool) -> Iterator[str]:
     """Yield warnings about a pod's claims on its ``bound`` or chosen node (None if it has neither)."""
     known = [claim.name for claim in given.every(PersistentVolumeClaim) if claim.namespace == pod.namespace]
     for volume in pod.info.volumes:
@@ -55,7 +55,7 @@ def find_claim_remarks(given: Given, pod: PodView, node: str | None, *, bound: b
     yield from _in_use(given, pod, node)
 
 
-def _unbound(given: Given, claim: PersistentVolumeClaim, node: str | None) -> Iterator[str]:
+def _unbound(given: Manifests, claim: PersistentVolumeClaim, node: str | None) -> Iterator[str]:
     name = class_of(claim)
     found = given.get(StorageClass, name)
     if waits_for_scheduler(given, claim):
@@ -85,7 +85,7 @@ def _unbound(given: Given, claim: PersistentVolumeClaim, node: str | None) -> It
     yield f"claim {claim.name} {why}" + (f"; {unfit}" if unfit else "")
 
 
-def _cannot_make(given: Given, claim: PersistentVolumeClaim, found: StorageClass) -> Iterator[str]:
+def _cannot_make(given: Manifests, claim: PersistentVolumeClaim, found: StorageClass) -> Iterator[str]:
     """Describe where topology or capacity prevents provisioning."""
     places = [r for term in found.allowed_topologies for r in term.match_label_expressions]
     if places:
@@ -98,7 +98,7 @@ def _cannot_make(given: Given, claim: PersistentVolumeClaim, found: StorageClass
         yield f"{found.provisioner} has at most {largest} of the {wanted} free in one place (CSIStorageCapacity)"
 
 
-def _unfit(given: Given, claim: PersistentVolumeClaim) -> str:
+def _unfit(given: Manifests, claim: PersistentVolumeClaim) -> str:
     """Describe why the closest volumes do not match the claim."""
     volumes = given.every(PersistentVolume)
     volumes = [volume for volume in volumes if class_of(volume) == class_of(claim)] or volumes
@@ -121,7 +121,7 @@ def _against(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     return f"is {volume.status.phase}" if volume.status.phase != AVAILABLE else ""
 
 
-def _in_use(given: Given, pod: PodView, node: str | None) -> Iterator[str]:
+def _in_use(given: Manifests, pod: PodView, node: str | None) -> Iterator[str]:
     """Report single-node and single-pod claims that another pod uses."""
     exclusive = {c.name: c.spec.access_modes for c in claims_of(given, pod) if c.spec.access_modes in _EXCLUSIVE}
     for other in given.every(Pod) if exclusive else ():

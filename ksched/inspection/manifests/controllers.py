@@ -8,7 +8,7 @@ from ksched.cluster.apiserver.admission.defaults import with_default_class
 from ksched.cluster.controllers.lifecycle.disruption import desired_healthy
 from ksched.cluster.controllers.storage.claims import ephemeral_claim
 from ksched.cluster.controllers.storage.persistentvolume import best_volume
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import LabelSelectorMatcher, ObjectMeta, Pod, default
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.storage import (
@@ -29,23 +29,23 @@ from ksched.objects.wellknown import FINISHED
 from ksched.tables import PodView
 
 
-def settle(given: Given) -> None:
+def settle(given: Manifests) -> None:
     """Bind new claims and volumes, and compute the status of new disruption budgets."""
-    given.also([_available(volume) for volume in given.every(PersistentVolume)])
+    given.put([_available(volume) for volume in given.every(PersistentVolume)])
     for claim in given.every(PersistentVolumeClaim):
         if not claim.spec.volume_name:
-            given.also(_settled(given, claim))
-    given.also([_counted(given, budget) for budget in given.every(PodDisruptionBudget)])
+            given.put(_settled(given, claim))
+    given.put([_counted(given, budget) for budget in given.every(PodDisruptionBudget)])
 
 
-def settle_ephemeral(given: Given, pod: Pod) -> None:
+def settle_ephemeral(given: Manifests, pod: Pod) -> None:
     """Add the missing claims of a new pod's ephemeral volumes."""
     owner = pod.replaced(metadata=pod.metadata.replaced(uid=PodView(pod).uid))
     for volume in pod.spec.volumes:
         claim = ephemeral_claim(owner, volume)
         if claim is not None and given.get(PersistentVolumeClaim, claim.key) is None:
             given.without_phase.add(claim.key)
-            given.also(_settled(given, default(claim)))
+            given.put(_settled(given, default(claim)))
 
 
 def _available(volume: PersistentVolume) -> PersistentVolume:
@@ -54,7 +54,7 @@ def _available(volume: PersistentVolume) -> PersistentVolume:
     return volume.replaced(status=volume.status.replaced(phase=AVAILABLE))
 
 
-def _settled(given: Given, claim: PersistentVolumeClaim) -> Iterator[PersistentVolumeClaim | PersistentVolume]:
+def _settled(given: Manifests, claim: PersistentVolumeClaim) -> Iterator[PersistentVolumeClaim | PersistentVolume]:
     """Yield the claim and, if it binds immediately, its volume."""
     claim = with_default_class(claim, given.every(StorageClass))
     found = given.get(StorageClass, class_of(claim))
@@ -72,19 +72,19 @@ def _settled(given: Given, claim: PersistentVolumeClaim) -> Iterator[PersistentV
     yield bound_to(volume, claim).replaced(status=volume.status.replaced(phase="Bound"))
 
 
-def _volume_for(given: Given, claim: PersistentVolumeClaim, found: StorageClass | None) -> PersistentVolume | None:
+def _volume_for(given: Manifests, claim: PersistentVolumeClaim, found: StorageClass | None) -> PersistentVolume | None:
     """Return the best existing volume, or provision one unless the claim states a phase."""
     existing = best_volume(claim, sorted(given.every(PersistentVolume), key=lambda one: one.name), delayed=False)
     if existing is not None:
         return existing
     if found is None or found.provisioner == NO_PROVISIONER or claim.key not in given.without_phase:
         return None
-    made = PersistentVolume(metadata=ObjectMeta(name=f"pvc-{claim.namespace}-{claim.name}"))
-    driver = CSIPersistentVolumeSource(driver=found.provisioner, volume_handle=made.name)
-    return made.replaced(spec=made.spec.replaced(csi=driver, storage_class_name=found.name))
+    created = PersistentVolume(metadata=ObjectMeta(name=f"pvc-{claim.namespace}-{claim.name}"))
+    driver = CSIPersistentVolumeSource(driver=found.provisioner, volume_handle=created.name)
+    return created.replaced(spec=created.spec.replaced(csi=driver, storage_class_name=found.name))
 
 
-def _counted(given: Given, budget: PodDisruptionBudget) -> PodDisruptionBudget:
+def _counted(given: Manifests, budget: PodDisruptionBudget) -> PodDisruptionBudget:
     """Compute the allowed disruptions, assuming that all bound pods are ready."""
     spec, status = budget.spec, budget.status
     if budget.metadata.uid or status.disruptions_allowed is not None or spec.selector is None:

@@ -14,11 +14,11 @@ from ksched.framework.framework import Framework
 from ksched.inspection.manifests.admission import admit, find_additions
 from ksched.inspection.manifests.controllers import settle, settle_ephemeral
 from ksched.inspection.manifests.missing import find_missing
-from ksched.inspection.manifests.objects import Given, kubernetes_of
+from ksched.inspection.manifests.objects import Manifests, kubernetes_of
 from ksched.inspection.manifests.preemption import find_choice
 from ksched.inspection.manifests.replicas import find_replicas
-from ksched.inspection.manifests.target import Asked, find
-from ksched.inspection.manifests.warnings import find_remarks, why_not_started
+from ksched.inspection.manifests.target import Target, find
+from ksched.inspection.manifests.warnings import find_warnings, why_not_started
 from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.apis.apps import DaemonSet, StatefulSet
 from ksched.objects.core.storage import CSINode
@@ -79,16 +79,22 @@ def explain_objects(
     fit_on: Iterable[str] = (),
     kubernetes: str | None = None,
 ) -> Explanation:
-    """Explain where ``pod_name`` ("namespace/name"; a bare name is in "default") goes in the cluster of ``objects``.
+    """Explain where a pod is scheduled in the cluster that ``objects`` describe.
 
-    "deployment/web", or the name of a Deployment, StatefulSet, DaemonSet, Job or CronJob alone, means the next pod it
-    would make. Nodes, bound pods and all that is neither (claims, services, ...) make up the cluster. Other pending
-    pods are left out, and so is the pod itself where it is already bound: the answer then says why it is (or would no
-    longer be) where it is. ``fit_on`` names nodes for which to say what would have to change. ``kubernetes`` is the
-    version whose default profile decides ("1.36") where no ``configuration`` is given; by default that of the nodes'
-    kubelets. Raises InputError if an object is invalid, or there is no such pod or node, or no profile for it.
+    Other pending pods are ignored. A bound pod is explained as if it were scheduled again.
+
+    Args:
+        objects: Nodes, pods and related objects such as claims and services.
+        pod_name: "namespace/name" or a name in "default". A workload ("deployment/web") means its next pod.
+        configuration: The scheduler configuration; by default that of the Kubernetes version.
+        seed: The seed for breaking ties.
+        fit_on: Nodes for which to list obstacles and remedies.
+        kubernetes: The version, such as "1.36"; by default that of the nodes' kubelets.
+
+    Raises:
+        InputError: An object is invalid, or the pod, a node or the pod's profile does not exist.
     """
-    given = Given(objects)
+    given = Manifests(objects)
     settle(given)
     kubernetes = kubernetes or kubernetes_of(given.every(Node))
     configuration = configuration or default_configuration(kubernetes)
@@ -98,48 +104,54 @@ def explain_objects(
     refused = None
     if not asked.pod.metadata.uid:
         asked, added, refused = _admitted(given, asked)
-    given.also(asked.beside)
+    given.put(asked.beside)
     pod = PodView(given.admitted(asked.pod, features))
     framework = given.framework(_profile_of(pod, configuration), asked.instead_of, seed)
-    said = _answered(given, framework, asked, pod, tuple(fit_on))
+    explanation = _explain_unbound(given, framework, asked, pod, tuple(fit_on))
     bound = given.get(Pod, pod.key) if asked.workload is None else None
     if bound is not None and bound.spec.node_name:
-        said = replace(said, bound_to=bound.spec.node_name, not_started=why_not_started(given, bound))
+        explanation = replace(explanation, bound_to=bound.spec.node_name, not_started=why_not_started(given, bound))
         if bound.status.phase in FINISHED:
-            return replace(said, remarks=())
+            return replace(explanation, remarks=())
     else:
-        said = replace(said, refused=refused)
+        explanation = replace(explanation, refused=refused)
     coming: Iterable[str] = ()
     if asked.workload is not None and refused is None:
         coming = find_replicas(given, framework, pod, asked.workload)
-    return replace(said, remarks=(*added, *coming, *said.remarks, *find_remarks(given, framework, said)))
+    return replace(
+        explanation, remarks=(*added, *coming, *explanation.remarks, *find_warnings(given, framework, explanation))
+    )
 
 
-def _answered(given: Given, framework: Framework, asked: Asked, pod: PodView, fit_on: tuple[str, ...]) -> Explanation:
+def _explain_unbound(
+    given: Manifests, framework: Framework, asked: Target, pod: PodView, fit_on: tuple[str, ...]
+) -> Explanation:
     """Explain the scheduling of an unbound pod, including preemption and remedies."""
     cycle, daemon_set = framework.new_cycle(pod), isinstance(asked.workload, DaemonSet)
-    said = explain(framework, pod, cycle, fit_on=fit_on)
-    if daemon_set and said.decision.feasible:
-        rejected = said.rejections().drop_duplicates(["plugin", "reason"])["node"]
-        said = explain(framework, pod, cycle, fit_on=dict.fromkeys((*fit_on, *rejected)))
-    if said.decision.node is None and cycle.failure is not None:
-        framework.post_filter(cycle, pod, said.decision)
-        said = replace(said, remarks=tuple(find_choice(given, framework, cycle, pod, said.decision)))
-    if said.decision.node is None:
-        nodes = dict.fromkeys((*fit_on, *said.nearest))
-        said = replace(said, another_node=another_node(framework, pod, nodes))
+    explanation = explain(framework, pod, cycle, fit_on=fit_on)
+    if daemon_set and explanation.decision.feasible:
+        rejected = explanation.rejections().drop_duplicates(["plugin", "reason"])["node"]
+        explanation = explain(framework, pod, cycle, fit_on=dict.fromkeys((*fit_on, *rejected)))
+    if explanation.decision.node is None and cycle.failure is not None:
+        framework.post_filter(cycle, pod, explanation.decision)
+        explanation = replace(
+            explanation, remarks=tuple(find_choice(given, framework, cycle, pod, explanation.decision))
+        )
+    if explanation.decision.node is None:
+        nodes = dict.fromkeys((*fit_on, *explanation.nearest))
+        explanation = replace(explanation, another_node=another_node(framework, pod, nodes))
     stateful_set = asked.workload if isinstance(asked.workload, StatefulSet) else None
     return replace(
-        said,
+        explanation,
         notes=tuple(given.notes),
         title=asked.title,
         on_every_node=daemon_set,
         gated=framework.pre_enqueue(pod),
-        missing=tuple(find_missing(given, pod, said.decision, stateful_set)),
+        missing=tuple(find_missing(given, pod, explanation.decision, stateful_set)),
     )
 
 
-def _admitted(given: Given, asked: Asked) -> tuple[Asked, tuple[str, ...], str | None]:
+def _admitted(given: Manifests, asked: Target) -> tuple[Target, tuple[str, ...], str | None]:
     """Admit a new pod; return it with warnings and the rejection reason, if any."""
     new, refused = admit(given, asked.pod)
     settle_ephemeral(given, new)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from ksched.framework.decisions import Decision
 from ksched.framework.explain.explanation import Missing
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import KubeObject, Namespace, Pod, PodAffinityTerm
 from ksched.objects.apis.apps import ReplicaSet, ReplicationController, StatefulSet
 from ksched.objects.apis.devices import ResourceClaim
@@ -28,7 +28,7 @@ def command(missing: Iterable[Missing]) -> str:
 
 
 def find_missing(
-    given: Given, pod: PodView, decision: Decision, workload: StatefulSet | None = None
+    given: Manifests, pod: PodView, decision: Decision, workload: StatefulSet | None = None
 ) -> Iterator[Missing]:
     """Yield the missing objects for this pod, most relevant first."""
     spec = pod.pod.spec
@@ -60,7 +60,7 @@ def find_missing(
         yield Missing(f"{owner.kind} {owner.name}", why, "replicasets,statefulsets,replicationcontrollers,services")
 
 
-def _volumes(given: Given, pod: PodView, *, placed: bool) -> Iterator[Missing]:
+def _volumes(given: Manifests, pod: PodView, *, placed: bool) -> Iterator[Missing]:
     names = [name for volume in pod.info.volumes if (name := claim_name(volume, pod.name))]
     if names and not given.every(PersistentVolumeClaim):
         why = f"the pod uses {', '.join(names)}"
@@ -88,7 +88,7 @@ def _volumes(given: Given, pod: PodView, *, placed: bool) -> Iterator[Missing]:
         yield Missing("CSINodes", why, "csinodes")
 
 
-def _namespaces(given: Given, pod: PodView) -> Iterator[Missing]:
+def _namespaces(given: Manifests, pod: PodView) -> Iterator[Missing]:
     if given.every(Namespace):
         return
     own = any(term.namespace_selector for term in _terms(pod.pod))
@@ -107,7 +107,7 @@ def _terms(pod: Pod) -> Iterator[PodAffinityTerm]:
                     yield weighted.pod_affinity_term
 
 
-def _others(given: Given) -> Iterator[Missing]:
+def _others(given: Manifests) -> Iterator[Missing]:
     """Detect a partial export: a real cluster has pods in several namespaces, including kube-system."""
     spaces = {other.namespace for other in given.every(Pod) if _is_exported(other)}
     if len(spaces) == 1:

@@ -29,7 +29,7 @@ K = TypeVar("K", bound=KubeObject)
 _MINOR = re.compile(r"v?1\.(\d+)")
 
 
-class Given:
+class Manifests:
     """Manifest objects by kind and key. ``notes`` lists overridden and omitted objects."""
 
     def __init__(self, objects: Iterable[KubeObject]) -> None:
@@ -73,9 +73,9 @@ class Given:
         """Return the objects of an API resource, such as ``pods``."""
         return [obj for kind in self._objects if resource_name(kind) == resource for obj in self.every(kind)]
 
-    def also(self, made: Iterable[KubeObject]) -> None:
+    def put(self, created: Iterable[KubeObject]) -> None:
         """Add or replace objects on behalf of controllers."""
-        for obj in made:
+        for obj in created:
             self._objects.setdefault(type(obj), {})[obj.key] = obj
 
     def listers(self) -> Listers:

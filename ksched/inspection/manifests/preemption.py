@@ -9,7 +9,7 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decisions import Decision
 from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import LabelSelectorMatcher, Pod
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.tables import PodView
@@ -26,7 +26,9 @@ _SUM = 3
 """Index of the priority sum among the criteria."""
 
 
-def find_choice(given: Given, framework: Framework, cycle: Cycle, pod: PodView, decision: Decision) -> Iterator[str]:
+def find_choice(
+    given: Manifests, framework: Framework, cycle: Cycle, pod: PodView, decision: Decision
+) -> Iterator[str]:
     """Describe the choice among several candidate nodes."""
     plugin: Any = framework.plugins.get("DefaultPreemption")
     if plugin is None:
@@ -49,7 +51,7 @@ def find_choice(given: Given, framework: Framework, cycle: Cycle, pod: PodView, 
     )
 
 
-def find_broken(given: Given, victims: Iterable[str], node: str) -> Iterator[str]:
+def find_broken(given: Manifests, victims: Iterable[str], node: str) -> Iterator[str]:
     """Describe the disruption budgets that evicting ``victims`` violates."""
     for budget, hit in _broken(given, victims):
         allowed = budget.status.disruptions_allowed or 0
@@ -59,7 +61,7 @@ def find_broken(given: Given, victims: Iterable[str], node: str) -> Iterator[str
         )
 
 
-def _broken(given: Given, victims: Iterable[str]) -> Iterator[tuple[PodDisruptionBudget, list[str]]]:
+def _broken(given: Manifests, victims: Iterable[str]) -> Iterator[tuple[PodDisruptionBudget, list[str]]]:
     """Find the violated budgets, each with its victims."""
     pods = [pod for key in victims if (pod := given.get(Pod, key)) is not None]
     for budget in given.every(PodDisruptionBudget):

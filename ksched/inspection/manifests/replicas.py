@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from ksched.framework.explain.obstacles import count, first
 from ksched.framework.framework import Framework
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import KubeObject, LabelSelectorMatcher, Pod
 from ksched.objects.apis.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from ksched.objects.apis.batch import JOB_NAME_LABEL, CronJob, Job
@@ -18,7 +18,7 @@ _MOST = 500
 """Maximum number of replicas to try."""
 
 
-def find_replicas(given: Given, framework: Framework, pod: PodView, workload: KubeObject) -> Iterator[str]:
+def find_replicas(given: Manifests, framework: Framework, pod: PodView, workload: KubeObject) -> Iterator[str]:
     """Describe a workload that lacks several replicas or creates none. The table is left unchanged."""
     if isinstance(workload, Job | CronJob) and workload.spec.suspend:
         yield f"{workload.KIND} {workload.name} is suspended (spec.suspend): it makes no pods until that is false"
@@ -54,7 +54,7 @@ def _wanted(workload: KubeObject) -> int | None:
     return None
 
 
-def _own(given: Given, workload: KubeObject) -> Iterator[Pod]:
+def _own(given: Manifests, workload: KubeObject) -> Iterator[Pod]:
     """Return the pods that the workload selects."""
     if isinstance(workload, Job):
         matcher = LabelSelectorMatcher({JOB_NAME_LABEL: workload.name})

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from ksched.cluster.apiserver.admission.defaults import default_storage_class
 from ksched.errors import InputError, nearest
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import KubeObject, ObjectMeta, OwnerReference, Pod, PodTemplateSpec, Toleration, default
 from ksched.objects.apis.apps import (
     DaemonSet,
@@ -41,7 +41,7 @@ _NODE_PROBLEMS: Final = ("disk-pressure", "memory-pressure", "pid-pressure", "un
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class Target:
     """An unbound ``pod``, its ``workload``, objects created ``beside`` it, and keys of pods to exclude."""
 
     pod: Pod
@@ -58,7 +58,7 @@ class Asked:
         return f"{'a pod' if kind == 'DaemonSet' else 'the next pod'} of {kind} {self.workload.key}"
 
 
-def find(given: Given, name: str) -> Asked:
+def find(given: Manifests, name: str) -> Target:
     """Resolve "web-0", "shop/web-0", "web", "deployment/web" or "shop/deploy/web", or raise InputError.
 
     A name without a namespace is looked up in "default", or else in the only namespace that has it.
@@ -93,7 +93,7 @@ def _kinds(text: str) -> tuple[type[KubeObject], ...]:
     return tuple(kind for kind in known if wanted in (kind.KIND.lower(), kind.PLURAL, *kind.SHORT_NAMES))
 
 
-def _unknown(given: Given, name: str) -> InputError:
+def _unknown(given: Manifests, name: str) -> InputError:
     pods = [pod.key for pod in given.every(Pod)]
     workloads = [f"{obj.KIND.lower()}/{obj.name}" for kind in WORKLOADS for obj in given.every(kind)]
     wanted = name if "/" in name else f"{DEFAULT_NAMESPACE}/{name}"
@@ -102,36 +102,36 @@ def _unknown(given: Given, name: str) -> InputError:
     return InputError(f"there is no pod {wanted!r} in the manifests", hint=hint)
 
 
-def _of_pod(pod: Pod) -> Asked:
+def _of_pod(pod: Pod) -> Target:
     unbound = pod.replaced(spec=pod.spec.replaced(node_name=None)) if pod.spec.node_name else pod
-    return Asked(unbound, instead_of=frozenset({pod.key}))
+    return Target(unbound, instead_of=frozenset({pod.key}))
 
 
-def next_pod(given: Given, workload: KubeObject) -> Asked:
+def next_pod(given: Manifests, workload: KubeObject) -> Target:
     """Return the next pod that ``workload`` would make."""
     if isinstance(workload, Deployment):
         replica_set = _newest(given, workload) or _new_set(workload)
-        pod = _made(replica_set.spec.template, workload, replica_set)
-        return Asked(pod, workload, (replica_set,))
+        pod = _new_pod(replica_set.spec.template, workload, replica_set)
+        return Target(pod, workload, (replica_set,))
     if isinstance(workload, StatefulSet):
         return _of_stateful_set(given, workload)
     if isinstance(workload, DaemonSet):
-        pod = _made(workload.spec.template, workload, workload)
+        pod = _new_pod(workload.spec.template, workload, workload)
         pod = pod.replaced(spec=pod.spec.replaced(tolerations=(*pod.spec.tolerations, *_daemon_tolerations(pod))))
         own = (other for other in given.every(Pod) if _is_owned(other, workload))
-        return Asked(pod, workload, instead_of=frozenset(other.key for other in own))
+        return Target(pod, workload, instead_of=frozenset(other.key for other in own))
     if isinstance(workload, CronJob):
-        return Asked(_made(workload.spec.job_template.spec.template, workload, None), workload)
+        return Target(_new_pod(workload.spec.job_template.spec.template, workload, None), workload)
     if isinstance(workload, Job):
         names = {JOB_NAME_LABEL: workload.name, "job-name": workload.name}
-        return Asked(_made(workload.spec.template, workload, workload, names), workload)
+        return Target(_new_pod(workload.spec.template, workload, workload, names), workload)
     assert isinstance(workload, ReplicaSet | ReplicationController)
     if workload.spec.template is None:
         raise InputError(f"{workload.KIND} {workload.key} has no pod template")
-    return Asked(_made(workload.spec.template, workload, workload), workload)
+    return Target(_new_pod(workload.spec.template, workload, workload), workload)
 
 
-def _made(
+def _new_pod(
     template: PodTemplateSpec,
     workload: KubeObject,
     owner: KubeObject | None,
@@ -162,7 +162,7 @@ def _is_owned(obj: KubeObject, owner: KubeObject) -> bool:
     )
 
 
-def _newest(given: Given, deployment: Deployment) -> ReplicaSet | None:
+def _newest(given: Manifests, deployment: Deployment) -> ReplicaSet | None:
     """Return the ReplicaSet whose pods are those of the Deployment's present template."""
     sets = [one for one in given.every(ReplicaSet) if _is_owned(one, deployment)]
     sets = [one for one in sets if one.spec.template.spec == deployment.spec.template.spec]
@@ -177,13 +177,13 @@ def _new_set(deployment: Deployment) -> ReplicaSet:
     template = template.replaced(metadata=template.metadata.replaced(labels=labels))
     if selector is not None:
         selector = selector.replaced(match_labels=selector.match_labels | hashed)
-    made = ReplicaSet(
+    created = ReplicaSet(
         metadata=ObjectMeta(name=f"{deployment.name}-{_NEW_HASH}", namespace=deployment.namespace, labels=labels)
     )
-    return made.replaced(spec=made.spec.replaced(template=template, selector=selector))
+    return created.replaced(spec=created.spec.replaced(template=template, selector=selector))
 
 
-def _of_stateful_set(given: Given, workload: StatefulSet) -> Asked:
+def _of_stateful_set(given: Manifests, workload: StatefulSet) -> Target:
     """Return the pod with the first ordinal that runs nowhere, and its claims."""
     spec = workload.spec
     number = (spec.ordinals.start if spec.ordinals else None) or 0
@@ -193,14 +193,14 @@ def _of_stateful_set(given: Given, workload: StatefulSet) -> Asked:
         return _of_pod(pod)
     name = f"{workload.name}-{number}"
     labels = {"statefulset.kubernetes.io/pod-name": name, "apps.kubernetes.io/pod-index": str(number)}
-    pod = _made(spec.template, workload, workload, labels, name)
+    pod = _new_pod(spec.template, workload, workload, labels, name)
     claims = list(_claims(given, workload, name))
     pod = pod.replaced(spec=with_claims(pod.spec, {template: claim.name for template, claim in claims}))
     new = tuple(claim for _, claim in claims if given.get(PersistentVolumeClaim, claim.key) is None)
-    return Asked(pod, workload, new)
+    return Target(pod, workload, new)
 
 
-def _claims(given: Given, workload: StatefulSet, pod: str) -> Iterator[tuple[str, PersistentVolumeClaim]]:
+def _claims(given: Manifests, workload: StatefulSet, pod: str) -> Iterator[tuple[str, PersistentVolumeClaim]]:
     """Yield the claims that a pod waits for, by the names of their templates.
 
     A new claim whose class does not wait for the pod has its volume before the pod is scheduled, anywhere.
@@ -217,7 +217,7 @@ def _claims(given: Given, workload: StatefulSet, pod: str) -> Iterator[tuple[str
         yield template.name, claim
 
 
-def _class(given: Given, claim: PersistentVolumeClaim) -> StorageClass | None:
+def _class(given: Manifests, claim: PersistentVolumeClaim) -> StorageClass | None:
     """Return the class of a claim, or the default one where it names none (admission plugin DefaultStorageClass)."""
     if claim.spec.storage_class_name is not None:
         return given.get(StorageClass, claim.spec.storage_class_name)

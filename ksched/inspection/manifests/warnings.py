@@ -10,8 +10,8 @@ from ksched.errors import nearest
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
-from ksched.inspection.manifests.claims import claims_of, find_claim_remarks, waits_for_scheduler
-from ksched.inspection.manifests.objects import Given
+from ksched.inspection.manifests.claims import claims_of, find_claim_warnings, waits_for_scheduler
+from ksched.inspection.manifests.objects import Manifests
 from ksched.inspection.manifests.preemption import find_broken
 from ksched.objects import CPU, MEMORY, Node, Pod, shown
 from ksched.objects.apis.devices import ResourceSlice
@@ -25,7 +25,7 @@ _UNREACHABLE, _NOT_READY = "node.kubernetes.io/unreachable", "node.kubernetes.io
 _ON_THEIR_WAY = (None, "", "ContainerCreating", "PodInitializing")
 
 
-def why_not_started(given: Given, pod: Pod) -> str | None:
+def why_not_started(given: Manifests, pod: Pod) -> str | None:
     """Return why a bound pod's containers do not run, or None if unknown."""
     status, node = pod.status, pod.spec.node_name or ""
     if status.phase not in (None, "Pending"):
@@ -46,15 +46,15 @@ def why_not_started(given: Given, pod: Pod) -> str | None:
     return None
 
 
-def find_bound_remarks(table: NodeTable, said: Explanation, node: str) -> Iterator[str]:
+def find_bound_warnings(table: NodeTable, explanation: Explanation, node: str) -> Iterator[str]:
     """Yield the scheduler's and kubelet's objections to the pod's node, and why the pod remains there."""
-    meta, phase = said.pod.pod.metadata, said.pod.pod.status.phase
+    meta, phase = explanation.pod.pod.metadata, explanation.pod.pod.status.phase
     if MIRROR_POD in meta.annotations:
         yield f"it is a static pod: the kubelet of {node} runs it from a file, and no scheduler decides"
         return
-    row = said.nodes.index(node)
+    row = explanation.nodes.index(node)
     taints = {taint.key for taint in table.nodes[row].spec.taints}
-    if said.pod.terminating:
+    if explanation.pod.terminating:
         why = f": it waits for its finalizers {', '.join(meta.finalizers)}" if meta.finalizers else ""
         if _UNREACHABLE in taints:
             why = f", but {node} does not report: it stays until the node is back or its Node object is deleted"
@@ -63,7 +63,7 @@ def find_bound_remarks(table: NodeTable, said: Explanation, node: str) -> Iterat
     if taints & {_UNREACHABLE, _NOT_READY}:
         yield f"{node} is not ready: its pods are deleted once their tolerationSeconds (300 by default) are over"
         return
-    against = {name: statuses[row] for name, statuses in said.statuses.items() if statuses[row] is not None}
+    against = {name: statuses[row] for name, statuses in explanation.statuses.items() if statuses[row] is not None}
     for plugin, status in against.items():
         why = "; ".join(status.reasons) if status is not None else ""
         if phase == "Running" or plugin not in _KUBELET:
@@ -79,9 +79,9 @@ def find_bound_remarks(table: NodeTable, said: Explanation, node: str) -> Iterat
         )
 
 
-def find_remarks(given: Given, framework: Framework, said: Explanation) -> Iterator[str]:
+def find_warnings(given: Manifests, framework: Framework, explanation: Explanation) -> Iterator[str]:
     """Yield warnings, most relevant first."""
-    pod, node = said.pod, said.bound_to or said.decision.node
+    pod, node = explanation.pod, explanation.bound_to or explanation.decision.node
     if pod.spec.resource_claims and "DynamicResources" not in framework.plugins:
         names = ", ".join(claim.name or "" for claim in pod.spec.resource_claims)
         yield f"whether a node has devices for the pod's resourceClaims ({names}) was not looked at"
@@ -92,22 +92,22 @@ def find_remarks(given: Given, framework: Framework, said: Explanation) -> Itera
                 f"devices of ResourceSlice {first(slices)} have bindingConditions: a pod is bound when their "
                 "driver has met those of its devices, which was taken as done"
             )
-    if said.bound_to is not None and said.bound_to in said.nodes:
-        yield from find_bound_remarks(framework.table, said, said.bound_to)
-    yield from find_claim_remarks(given, pod, node, bound=said.bound_to is not None)
-    if said.decision.victims:
-        yield from find_broken(given, said.decision.victims, said.decision.nominated_node or "")
-    if said.nearest:
-        if pod.pod.status.nominated_node_name and not said.decision.victims:
+    if explanation.bound_to is not None and explanation.bound_to in explanation.nodes:
+        yield from find_bound_warnings(framework.table, explanation, explanation.bound_to)
+    yield from find_claim_warnings(given, pod, node, bound=explanation.bound_to is not None)
+    if explanation.decision.victims:
+        yield from find_broken(given, explanation.decision.victims, explanation.decision.nominated_node or "")
+    if explanation.nearest:
+        if pod.pod.status.nominated_node_name and not explanation.decision.victims:
             yield f"the pod is nominated to {pod.pod.status.nominated_node_name}: it waits there for pods to end"
-        yield from _leaving(framework.table, said.nearest)
-        yield from _equals(framework.table, said)
+        yield from _leaving(framework.table, explanation.nearest)
+        yield from _equals(framework.table, explanation)
         yield from _unknown_labels(framework.table, pod)
         yield from _cores(framework.table, pod)
-    if len(said.scores) and said.decision.feasible > 1:
-        yield from _assumed(framework.table, said)
-    if said.decision.node is not None and said.bound_to is None:
-        yield from _tolerated(framework.table, said)
+    if len(explanation.scores) and explanation.decision.feasible > 1:
+        yield from _assumed(framework.table, explanation)
+    if explanation.decision.node is not None and explanation.bound_to is None:
+        yield from _tolerated(framework.table, explanation)
         yield from _last_message(pod)
 
 
@@ -122,17 +122,17 @@ def _leaving(table: NodeTable, nodes: Iterable[str]) -> Iterator[str]:
             yield f"on {name} {names} {'is' if len(leaving) == 1 else 'are'} being deleted: {freed} come free then"
 
 
-def _equals(table: NodeTable, said: Explanation) -> Iterator[str]:
+def _equals(table: NodeTable, explanation: Explanation) -> Iterator[str]:
     """Report nodes that are blocked only by pods that cannot be preempted."""
-    priority = said.pod.priority
-    if said.pod.spec.preemption_policy == "Never":
+    priority = explanation.pod.priority
+    if explanation.pod.spec.preemption_policy == "Never":
         if priority:
             yield f"the pod has priority {priority} and preemptionPolicy Never: it waits, and evicts no other pod"
         return
-    if said.decision.victims:
+    if explanation.decision.victims:
         return
-    for name, obstacles in said.nearest.items():
-        lasting = {obstacle.plugin for obstacle in said.another_node[name]}
+    for name, obstacles in explanation.nearest.items():
+        lasting = {obstacle.plugin for obstacle in explanation.another_node[name]}
         pods = [placed.pod for placed in table.pods_on(name)]
         alone = not lasting.intersection(obstacle.plugin for obstacle in obstacles)
         if pods and alone and all(pod.priority >= priority for pod in pods):
@@ -162,17 +162,17 @@ def _cores(table: NodeTable, pod: PodView) -> Iterator[str]:
         yield f"cpu: {wanted // 1000} means {wanted // 1000} cores; {wanted // 1000}m are thousandths of one"
 
 
-def _tolerated(table: NodeTable, said: Explanation) -> Iterator[str]:
+def _tolerated(table: NodeTable, explanation: Explanation) -> Iterator[str]:
     """Warn that a toleration does not attract a pod to tainted nodes."""
-    spec, chosen = said.pod.spec, said.decision.node
+    spec, chosen = explanation.pod.spec, explanation.decision.node
     if spec.node_selector or (spec.affinity and spec.affinity.node_affinity):
         return
     special = []
-    for row in np.flatnonzero(said.feasible).tolist():
+    for row in np.flatnonzero(explanation.feasible).tolist():
         taints = table.nodes[row].spec.taints
         named = [t.key for t in spec.tolerations if t.key and not t.key.startswith("node.kubernetes.io/")]
         if any(taint.effect == "NoSchedule" and taint.key in named for taint in taints):
-            special.append(said.nodes[row])
+            special.append(explanation.nodes[row])
     if special and chosen not in special:
         yield f"tolerations only allow {first(special)}: a nodeSelector or node affinity would draw the pod there"
 
@@ -184,16 +184,16 @@ def _last_message(pod: PodView) -> Iterator[str]:
             yield f"when the scheduler last tried, it said: {condition.message}"
 
 
-def _assumed(table: NodeTable, said: Explanation) -> Iterator[str]:
+def _assumed(table: NodeTable, explanation: Explanation) -> Iterator[str]:
     """Warn that scoring assumes default requests for containers without any, unlike kubectl describe."""
-    ranking = said.ranking().set_index("node")
+    ranking = explanation.ranking().set_index("node")
     if "NodeResourcesFit" not in ranking:
         return
-    best = [said.decision.node, *(name for name in ranking.index if name != said.decision.node)][:2]
+    best = [explanation.decision.node, *(name for name in ranking.index if name != explanation.decision.node)][:2]
     view = NodeView(table, np.array([table.index[name] for name in best if name], dtype=np.intp))
     counted, real = view.nonzero_requested(CPU), view.requested(CPU)
     assumed = "a container without requests as if it requested 100m cpu and 200Mi memory"
-    # Worth a word where the node with fewer requests counts as the fuller one.
+    # Warn if the node with fewer requests counts as the fuller one.
     if (int(counted[0]) - int(counted[-1])) * (int(real[0]) - int(real[-1])) < 0:
         parts = [
             f"{name} has {shown(CPU, int(here))} cpu requested and counts as {shown(CPU, int(as_if))}"
@@ -201,14 +201,14 @@ def _assumed(table: NodeTable, said: Explanation) -> Iterator[str]:
         ]
         yield f"NodeResourcesFit scores {assumed}: {', '.join(parts)}"
         return
-    # And where a node looks empty because its pods request nothing.
+    # Also warn if a node looks empty because its pods request nothing.
     lead = (ranking.loc[best[0]] - ranking.loc[best[1]]).drop("total")
-    there = [placed.pod for placed in table.pods_on(said.decision.node or "")]
+    there = [placed.pod for placed in table.pods_on(explanation.decision.node or "")]
     idle = sum(not pod.requests.get(CPU) for pod in there)
     by_resources = lead.index.str.startswith("NodeResources")
     points = lead.to_numpy()
     if 2 * idle > len(there) and points[by_resources].sum() > max(points[~by_resources].sum(), 0):
         yield (
-            f"most pods on {said.decision.node} request no cpu: the scheduler looks at requests, not at what pods use, "
+            f"most pods on {explanation.decision.node} request no cpu: the scheduler looks at requests, not at what pods use, "
             f"and scores {assumed}"
         )

@@ -27,7 +27,7 @@ _COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
 _OF_PODS: Final = frozenset(
     ("count/pods", "pods", *_COMPUTE, *(f"{what}.{name}" for what in ("requests", "limits") for name in _COMPUTE))
 )
-_TO_BE_SAID: Final = ("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
+_REQUIRED: Final = ("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 """Resources that every container must specify if a quota limits them."""
 
 
@@ -99,10 +99,10 @@ def _check(quota: ResourceQuota, obj: Any) -> None:
             name: sorted(
                 container.name or ""
                 for container in (*obj.spec.containers, *obj.spec.init_containers)
-                if not _says(container, name)
+                if not _specifies(container, name)
             )
             for name in sorted(limits)
-            if name in _TO_BE_SAID
+            if name in _REQUIRED
         }
         texts = [f"{name} for: {','.join(containers)}" for name, containers in missing.items() if containers]
         if texts:
@@ -128,7 +128,7 @@ def _is_prefixed(name: str) -> bool:
     return plain.startswith("hugepages-") or ("/" in plain and plain != name)
 
 
-def _says(container: Container, name: str) -> bool:
+def _specifies(container: Container, name: str) -> bool:
     what, _, resource = name.rpartition(".")
     amounts = container.resources.limits if what == "limits" else container.resources.requests
     return resource in amounts

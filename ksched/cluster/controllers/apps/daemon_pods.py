@@ -166,7 +166,7 @@ class DaemonRollout:
         for on_node in pods.values():
             new, old = self._pair(on_node)
             if len(new) + len(old) != 1:
-                missing += 1  # none yet, or too many, which is seen to elsewhere
+                missing += 1  # none yet, or too many, which _manage handles
             elif new:
                 missing += not self._is_available(new[0])
             elif not self._is_available(old[0]):

@@ -123,8 +123,10 @@ class DeploymentController:
         was_paused = known is not None and known.reason == statuses.PAUSED
         if bool(deployment.spec.paused) == was_paused:
             return
-        said = (statuses.RESUMED, "Deployment is resumed") if was_paused else (statuses.PAUSED, "Deployment is paused")
-        sync.note(statuses.condition(self._clock, statuses.PROGRESSING, "Unknown", *said))
+        details = (
+            (statuses.RESUMED, "Deployment is resumed") if was_paused else (statuses.PAUSED, "Deployment is paused")
+        )
+        sync.note(statuses.condition(self._clock, statuses.PROGRESSING, "Unknown", *details))
         yield from self._update_status(sync)
 
     def _roll(self, sync: _Sync) -> Any:
@@ -256,10 +258,10 @@ class DeploymentController:
             sync.newest = created
             self._report_size(sync.deployment, created, 0)
             known = f'Created new replica set "{created.name}"'
-        made = None
+        progressing = None
         if known is not None and statuses.has_deadline(sync.deployment):
-            made = statuses.condition(self._clock, statuses.PROGRESSING, "True", "NewReplicaSetCreated", known)
-        if sync.note(made, wanted.metadata.annotations[REVISION_ANNOTATION]):
+            progressing = statuses.condition(self._clock, statuses.PROGRESSING, "True", "NewReplicaSetCreated", known)
+        if sync.note(progressing, wanted.metadata.annotations[REVISION_ANNOTATION]):
             yield from self._update_status(sync)
 
     def _resolve_collision(self, sync: _Sync, wanted: ReplicaSet, error: ApiError) -> Any:
@@ -357,11 +359,11 @@ class DeploymentController:
     def _report_rollout(self, sync: _Sync) -> Any:
         status = statuses.of_rollout(self._clock, sync.deployment, sync.newest, sync.sets)
         if same_status(status, sync.deployment.status):
-            self._look_again(sync.deployment, status)
+            self._requeue(sync.deployment, status)
         else:
             yield from self._write_status(sync, status)
 
-    def _look_again(self, deployment: Deployment, status: DeploymentStatus) -> None:
+    def _requeue(self, deployment: Deployment, status: DeploymentStatus) -> None:
         """Requeue the Deployment at its progress deadline."""
         progress = condition_of(deployment.status.conditions, statuses.PROGRESSING)
         if not statuses.has_deadline(deployment) or progress is None or progress.reason == statuses.TIMED_OUT:

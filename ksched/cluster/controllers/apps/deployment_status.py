@@ -53,9 +53,9 @@ def counted(
     available = rollout.available(sets)
     _, unavailable = rollout.surge_and_unavailable(deployment)
     if available >= (deployment.spec.replicas or 0) - unavailable:
-        said = ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+        details = ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
     else:
-        said = ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
+        details = ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
     return deployment.status.replaced(
         observed_generation=deployment.metadata.generation,
         replicas=rollout.actual(sets),
@@ -64,7 +64,7 @@ def counted(
         available_replicas=available,
         unavailable_replicas=max(rollout.total(sets) - available, 0),
         terminating_replicas=rollout.terminating(sets),
-        conditions=noted(deployment.status.conditions, condition(clock, AVAILABLE, *said)),
+        conditions=noted(deployment.status.conditions, condition(clock, AVAILABLE, *details)),
     )
 
 

@@ -83,41 +83,41 @@ class HorizontalPodAutoscalerController:
             if error is not None and not error.is_not_found:
                 raise error
         elif is_settled:
-            # Nothing follows from looking again unless something else happens.
+            # A background timer, so that a stable autoscaler does not keep the simulation running.
             self._kernel.call_background(self._kernel.now + PERIOD, self.queue.add, key, priority=PERIODIC)
             return
         self.queue.add_after(key, PERIOD)
 
     def _scale(self, autoscaler: HorizontalPodAutoscaler) -> Any:
         """Scale the target; return the new status and whether it is stable."""
-        told = _Status(autoscaler.status, self._clock.timestamp())
+        builder = _Status(autoscaler.status, self._clock.timestamp())
         target, why = yield from self._target(autoscaler)
         if target is None:
             self._record(autoscaler, "FailedGetScale", why, WARNING)
             message = f"the HPA controller was unable to get the target's current scale: {why}"
-            told.condition("AbleToScale", "False", "FailedGetScale", message)
-            return told.status, True
+            builder.condition("AbleToScale", "False", "FailedGetScale", message)
+            return builder.status, True
         message = "the HPA controller was able to get the target's current scale"
-        told.condition("AbleToScale", "True", "SucceededGetScale", message)
+        builder.condition("AbleToScale", "True", "SucceededGetScale", message)
         current = target.spec.replicas or 0
-        told.change(current_replicas=current)
+        builder.change(current_replicas=current)
         try:
-            decision = self._decide(autoscaler, target, told)
+            decision = self._decide(autoscaler, target, builder)
         except NoMetricError as problem:
             reason, message = problem.args
             self._record(autoscaler, reason, message, WARNING)
             message = f"the HPA was unable to compute the replica count: {message}"
-            told.condition("ScalingActive", "False", reason, message)
-            return told.status, True
+            builder.condition("ScalingActive", "False", reason, message)
+            return builder.status, True
         if decision.replicas != current:
-            refused = yield from self._rescale(autoscaler, target, decision, told)
+            refused = yield from self._rescale(autoscaler, target, decision, builder)
             if refused:
-                return told.status, False
-            told.change(last_scale_time=self._clock.timestamp())
-        told.change(desired_replicas=decision.replicas, current_metrics=decision.metrics)
-        return told.status, decision.is_settled and decision.replicas == current
+                return builder.status, False
+            builder.change(last_scale_time=self._clock.timestamp())
+        builder.change(desired_replicas=decision.replicas, current_metrics=decision.metrics)
+        return builder.status, decision.is_settled and decision.replicas == current
 
-    def _decide(self, autoscaler: HorizontalPodAutoscaler, target: Any, told: _Status) -> Decision:
+    def _decide(self, autoscaler: HorizontalPodAutoscaler, target: Any, builder: _Status) -> Decision:
         """Compute the desired replica count from the bounds and metrics."""
         spec, current = autoscaler.spec, target.spec.replicas or 0
         history = self._histories.setdefault(_key(autoscaler), History(self._kernel.now, current))
@@ -125,7 +125,7 @@ class HorizontalPodAutoscalerController:
         most = spec.max_replicas or 1
         if current == 0 and fewest != 0:
             message = "scaling is disabled since the replica count of the target is zero"
-            told.condition("ScalingActive", "False", "ScalingDisabled", message)
+            builder.condition("ScalingActive", "False", "ScalingDisabled", message)
             return Decision(0)
         if current > most:
             return Decision(most, "Current number of replicas above Spec.MaxReplicas")
@@ -134,15 +134,15 @@ class HorizontalPodAutoscalerController:
         proposals = self._proposals(autoscaler, target, current)
         best = max(proposals, key=lambda proposal: proposal.replicas)
         message = f"the HPA was able to successfully calculate a replica count from {best.metric}"
-        told.condition("ScalingActive", "True", "ValidMetricFound", message)
+        builder.condition("ScalingActive", "True", "ValidMetricFound", message)
         verdict = history.verdict(self._kernel.now, current, best.replicas, (fewest, most), spec.behavior)
-        told.condition("AbleToScale", "True", *verdict.able)
-        told.condition("ScalingLimited", str(verdict.is_limited), *verdict.limited)
+        builder.condition("AbleToScale", "True", *verdict.able)
+        builder.condition("ScalingLimited", str(verdict.is_limited), *verdict.limited)
         reason = f"{best.metric} above target" if best.replicas > current else "All metrics below target"
         is_settled = best.replicas == current or verdict.limited[0] in ("TooFewReplicas", "TooManyReplicas")
         return Decision(verdict.replicas, reason, [proposal.current for proposal in proposals], is_settled)
 
-    def _rescale(self, autoscaler: HorizontalPodAutoscaler, target: Any, decision: Decision, told: _Status) -> Any:
+    def _rescale(self, autoscaler: HorizontalPodAutoscaler, target: Any, decision: Decision, builder: _Status) -> Any:
         """Set the replica count and return whether the request failed."""
         wanted = decision.replicas
         _, error = yield call(self._client.scale, type(target), autoscaler.namespace, target.name, wanted)
@@ -150,10 +150,10 @@ class HorizontalPodAutoscalerController:
         if error is not None:
             self._record(autoscaler, "FailedRescale", f"{size}; error: {error.message}", WARNING)
             message = f"the HPA controller was unable to update the target scale: {error.message}"
-            told.condition("AbleToScale", "False", "FailedUpdateScale", message)
+            builder.condition("AbleToScale", "False", "FailedUpdateScale", message)
             return True
         message = f"the HPA controller was able to update the target scale to {wanted}"
-        told.condition("AbleToScale", "True", "SucceededRescale", message)
+        builder.condition("AbleToScale", "True", "SucceededRescale", message)
         self._record(autoscaler, "SuccessfulRescale", size)
         self._histories[_key(autoscaler)].scaled(self._kernel.now, target.spec.replicas or 0, wanted)
         return False
@@ -245,7 +245,7 @@ def _proposal(
         replicas = replicas_for(
             current, lambda used: sum(used.values()) // len(used) / wanted, usage, unready, tolerance, assumed
         )
-        told = f"{name} resource"
+        description = f"{name} resource"
     else:
         requests = {pod.metadata.uid or "": _request(pod, name) for pod in pods}
         percent = source.target.average_utilization or 0
@@ -259,8 +259,8 @@ def _proposal(
 
         replicas = replicas_for(current, lambda used: utilization(used) / percent, usage, unready, tolerance, assumed)
         seen["averageUtilization"] = utilization(usage)
-        told = f"{name} resource utilization (percentage of request)"
-    return Proposal(replicas, told, {"type": "Resource", "resource": {"name": name, "current": seen}})
+        description = f"{name} resource utilization (percentage of request)"
+    return Proposal(replicas, description, {"type": "Resource", "resource": {"name": name, "current": seen}})
 
 
 def _request(pod: Pod, resource: str) -> int:

@@ -94,8 +94,8 @@ def available(sets: Sequence[ReplicaSet]) -> int:
 
 def terminating(sets: Sequence[ReplicaSet]) -> int | None:
     """Sum ``status.terminatingReplicas``; return None if a synced set does not report it."""
-    told = [s.status.terminating_replicas for s in sets if s.status.observed_generation]
-    return None if None in told else sum(number or 0 for number in told)
+    reported = [s.status.terminating_replicas for s in sets if s.status.observed_generation]
+    return None if None in reported else sum(number or 0 for number in reported)
 
 
 def new_set_size(deployment: Deployment, sets: Sequence[ReplicaSet], current: int) -> int:
@@ -104,8 +104,8 @@ def new_set_size(deployment: Deployment, sets: Sequence[ReplicaSet], current: in
     if not rolls(deployment):
         return wanted
     surge, _ = surge_and_unavailable(deployment)
-    room = wanted + surge - total(sets)
-    return current if room <= 0 else current + min(room, wanted - current)
+    headroom = wanted + surge - total(sets)
+    return current if headroom <= 0 else current + min(headroom, wanted - current)
 
 
 def is_saturated(deployment: Deployment, newest_set: ReplicaSet | None) -> bool:
@@ -120,7 +120,7 @@ def is_saturated(deployment: Deployment, newest_set: ReplicaSet | None) -> bool:
 
 
 def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> list[tuple[ReplicaSet, int]]:
-    """Return the new size of each set when a deployment is scaled in the middle of a rollout, in the order of the changes.
+    """Return the new size of each set when a deployment is scaled during a rollout, in update order.
 
     Each grows or shrinks by its share, larger ones first; of equal ones the newer grows and the older shrinks first.
     What rounding leaves over goes to the first.

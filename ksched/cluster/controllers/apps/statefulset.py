@@ -111,9 +111,9 @@ class StatefulSetController:
             yield from self._revisions.delete(unused[: max(len(unused) - (10 if limit is None else limit), 0)])
         if failure is not None:
             raise failure
-        self._look_again(stateful_set, status, pods)
+        self._requeue(stateful_set, status, pods)
 
-    def _look_again(self, stateful_set: StatefulSet, status: StatefulSetStatus, pods: Sequence[Pod]) -> None:
+    def _requeue(self, stateful_set: StatefulSet, status: StatefulSetStatus, pods: Sequence[Pod]) -> None:
         """Requeue the set for when the next ready pod becomes available."""
         if status.ready_replicas != status.available_replicas:
             waits = [self._available_in(stateful_set, pod) for pod in pods]

@@ -49,7 +49,7 @@ class Context:
             index = self._dependents[cls.KIND] = Dependents(self.informer(cls))
         return index
 
-    def looks_after(self, node: Node) -> bool:
+    def manages(self, node: Node) -> bool:
         """Return whether controllers manage the node's taints, labels and annotations."""
         return self.is_whole or any(condition.type == "Ready" for condition in node.status.conditions)
 

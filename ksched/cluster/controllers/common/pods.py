@@ -157,8 +157,8 @@ def deletion_order(pods: Sequence[Pod], clock: Clock, related: Iterable[Pod] | N
         by_restarts = _restarts(right) - _restarts(left)
         if by_restarts:
             return by_restarts
-        made, other = left.metadata.creation_timestamp or "", right.metadata.creation_timestamp or ""
-        return (later(made, other) if made != other else 0) or _by_uid(left, right)
+        creation, other = left.metadata.creation_timestamp or "", right.metadata.creation_timestamp or ""
+        return (later(creation, other) if creation != other else 0) or _by_uid(left, right)
 
     return sorted(pods, key=cmp_to_key(compare))
 

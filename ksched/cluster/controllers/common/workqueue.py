@@ -15,7 +15,7 @@ from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.priorities import RECONCILE
 from ksched.sim.kernel import SECOND, Kernel, Timer
 
-# Controller code that reads from top to bottom although every api call answers later.
+# Sequential controller code over asynchronous API calls.
 #
 # A sync is a generator. It yields a call (or a list of calls to make at once) and is resumed with the answer, a pair
 # ``(result, error)`` (or a list of them):

@@ -324,7 +324,7 @@ class JobController:
             finalizers = (*finalizers, TRACKING_FINALIZER)
         if not indexes.is_indexed(job):
             return [pod_from_template(template, job, reference, finalizers=finalizers)] * count
-        made = []
+        new_pods = []
         for index in self._next_indexes(sync, count):
             mark = {COMPLETION_INDEX: str(index)}
             annotations = template.metadata.annotations | mark
@@ -342,8 +342,8 @@ class JobController:
             if self._is_whole:
                 spec = indexes.with_index_variable(pod.spec)
                 pod = pod.replaced(spec=spec.replaced(hostname=f"{job.name}-{index}"))
-            made.append(pod)
-        return made
+            new_pods.append(pod)
+        return new_pods
 
     def _next_indexes(self, sync: JobSync, count: int) -> list[int]:
         """Return the first free indexes; of those that failed only the ones that have waited long enough."""

@@ -138,7 +138,7 @@ class Tracker:
         status = status.replaced(active=sync.active, ready=sync.ready, terminating=sync.terminating)
         finished = sync.finished
         if finished is not None and finished.type != JOB_FAILED:
-            # What the Job will be is written before the finalizers go, so that it cannot be forgotten.
+            # Persist the outcome before removing finalizers, so that it cannot be lost.
             if condition_of(status.conditions, finished.type or "") is None:
                 status = status.replaced(conditions=(*status.conditions, finished))
             finished = finished.replaced(type=COMPLETE if finished.type == CRITERIA_MET else JOB_FAILED)

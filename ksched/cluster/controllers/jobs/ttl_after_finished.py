@@ -37,7 +37,7 @@ class TTLAfterFinishedController:
         job = self._jobs.get(namespace, name)
         if job is None or not self._too_old(job):
             return
-        # The informer may be behind: ask again before doing what cannot be undone.
+        # The informer may be stale: reread before an irreversible action.
         fresh, error = yield call(self._client.get, Job, namespace, name)
         if error is not None:
             if error.is_not_found:

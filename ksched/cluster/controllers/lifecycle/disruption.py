@@ -84,14 +84,14 @@ class DisruptionController:
     def _pod_changed(self, old: Pod | None, new: Pod | None, before: Sequence[str], after: Sequence[str]) -> None:
         if new is None:
             if old is not None:
-                self._look_at_budget_of(old, before)
+                self._enqueue_budget_of(old, before)
             return
-        self._look_at_budget_of(new, after)
+        self._enqueue_budget_of(new, after)
         left = self._until_stale(new)
         if left is not None:
             self.stale.add_after((new.namespace, new.name), left)
 
-    def _look_at_budget_of(self, pod: Pod, budgets: Sequence[str]) -> None:
+    def _enqueue_budget_of(self, pod: Pod, budgets: Sequence[str]) -> None:
         """Enqueue the pod's budget. Of several, pick one, as upstream does."""
         if len(budgets) > 1:
             message = (

@@ -58,7 +58,7 @@ class GarbageCollector:
             if reference.uid not in self._known:
                 self.queue.add(_key(obj))  # its owner may have gone before it came
         if meta.finalizers:
-            self._look_at_deletion(obj)
+            self._check_deletion(obj)
 
     def _updated(self, old: Any, new: Any) -> None:
         meta = new.metadata
@@ -69,7 +69,7 @@ class GarbageCollector:
         for reference in meta.owner_references:
             self._dependents.setdefault(reference.uid or "", {})[meta.uid] = new
         if meta.finalizers:
-            self._look_at_deletion(new)
+            self._check_deletion(new)
 
     def _deleted(self, obj: Any) -> None:
         meta = obj.metadata
@@ -90,7 +90,7 @@ class GarbageCollector:
                 if not group:
                     del self._dependents[reference.uid or ""]
 
-    def _look_at_deletion(self, obj: Any) -> None:
+    def _check_deletion(self, obj: Any) -> None:
         meta = obj.metadata
         if meta.deletion_timestamp is not None and (_FOREGROUND in meta.finalizers or _ORPHAN in meta.finalizers):
             self.queue.add(_key(obj))

@@ -202,6 +202,6 @@ class ServiceAccountController:
             wanted.append(ConfigMap(metadata=metadata, data={"ca.crt": ""}))
         for obj in wanted:
             _, error = yield call(self._client.create, obj)
-            # 403: the namespace has begun to go in the meantime.
+            # 403: the namespace is terminating.
             if error is not None and not error.is_already_exists and error.code not in (403, 404):
                 raise error

@@ -44,28 +44,28 @@ class PodGarbageCollector:
         self._ended: dict[str, Pod] = {}
         self._timer: Timer | None = None
         self._nodes = context.informer(Node)
-        self._looks: dict[str, int] = {}
+        self._checks: dict[str, int] = {}
         """Time of the next check (ns), by key."""
         self._quarantined: set[str] = set()
         """Names of nodes that are gone, and may yet come back."""
         self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._nodes.add_handler(on_update=self._node_changed, on_delete=lambda node: self.queue.add(node.name))
-        context.informer(Pod).add_handler(self._look_at, self._updated, self._gone)
+        context.informer(Pod).add_handler(self._check_at, self._updated, self._gone)
 
     # -- pods that have ended ---------------------------------------------------------------------------------
 
     def _updated(self, old: Pod, new: Pod) -> None:
         if old.status is not new.status:
-            self._look_at(new)
+            self._check_at(new)
         if old.spec is not new.spec or new.metadata.deletion_timestamp is not None:
-            self._look_for_strays(new)
+            self._find_orphans(new)
 
-    def _look_at(self, pod: Pod) -> None:
+    def _check_at(self, pod: Pod) -> None:
         if self._most and is_finished(pod) and not pod.metadata.owner_references:
             self._ended[pod.metadata.uid or ""] = pod
             if len(self._ended) > self._most and self._timer is None:
-                next_look = (self._kernel.now // PERIOD + 1) * PERIOD
-                self._timer = self._kernel.call_background(next_look, self._collect, priority=PERIODIC)
+                next_check = (self._kernel.now // PERIOD + 1) * PERIOD
+                self._timer = self._kernel.call_background(next_check, self._collect, priority=PERIODIC)
 
     def _gone(self, pod: Pod) -> None:
         self._ended.pop(pod.metadata.uid or "", None)
@@ -78,7 +78,7 @@ class PodGarbageCollector:
 
     # -- pods without a working node --------------------------------------------------------------------------
 
-    def _look_for_strays(self, pod: Pod) -> None:
+    def _find_orphans(self, pod: Pod) -> None:
         name = pod.spec.node_name or _NO_NODE
         node = self._nodes.get(None, name)
         if node is None or (pod.metadata.deletion_timestamp is not None and _is_out_of_service(node)):
@@ -98,27 +98,27 @@ class PodGarbageCollector:
             self._quarantined.discard(name)
             pods = [pod for pod in pods if pod.metadata.deletion_timestamp is not None]
         if not pods or not (node is None or _is_out_of_service(node)):
-            self._looks.pop(name, None)
+            self._checks.pop(name, None)
             return
-        if name not in self._looks:
-            self._look_after(name, PERIOD // 2)
-        elif now >= self._looks[name]:
-            del self._looks[name]
+        if name not in self._checks:
+            self._check_after(name, PERIOD // 2)
+        elif now >= self._checks[name]:
+            del self._checks[name]
             failure: ApiError | None = None
             if not is_missing:
                 failure = yield from self._remove(pods)
             elif name not in self._quarantined:
                 self._quarantined.add(name)
-                self._look_after(name, QUARANTINE)
+                self._check_after(name, QUARANTINE)
             else:
                 _, failure = yield call(self._client.get, Node, None, name)
                 if failure is not None and failure.is_not_found:
                     failure = yield from self._remove(pods, _NODE_IS_GONE)
             if failure is not None:
-                self._look_after(name, PERIOD)
+                self._check_after(name, PERIOD)
 
-    def _look_after(self, name: str, delay: int) -> None:
-        due = self._looks[name] = self._kernel.now + delay
+    def _check_after(self, name: str, delay: int) -> None:
+        due = self._checks[name] = self._kernel.now + delay
         # Finalizers hold pods without a node, which their controllers mostly take off before.
         later = self._kernel.call_background if name == _NO_NODE else self._kernel.call_at
         later(due, self.queue.add, name, priority=PERIODIC)

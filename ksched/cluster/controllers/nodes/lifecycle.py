@@ -133,7 +133,7 @@ KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 _REPEATED = (("beta.kubernetes.io/os", "kubernetes.io/os"), ("beta.kubernetes.io/arch", "kubernetes.io/arch"))
 """Deprecated labels, and the label whose value each has."""
 
-_LOOK = "look"
+_MONITOR = "look"
 
 
 class NodeLifecycleController:
@@ -146,13 +146,13 @@ class NodeLifecycleController:
         self._client = context.client
         self._config = context.config
         self._nodes = context.informer(Node)
-        self._heard: dict[str, int] = {}
+        self._heartbeats: dict[str, int] = {}
         """By name of a node with a lease, when the lease was last seen to be renewed (ns)."""
         self._zones: dict[Zone, EvictionQueue] = {}
         self._known: dict[str, Node] = {}
         self._bound_pods: WorkQueue | None = None
         self.changed_nodes = WorkQueue(context.kernel, self.sync_node, context.config)
-        self.looks = WorkQueue(context.kernel, self.look, context.config, workers=1)
+        self.monitor_queue = WorkQueue(context.kernel, self.monitor, context.config, workers=1)
         self.evictions = WorkQueue(context.kernel, self.evict_from, context.config, workers=1)
         self._nodes.add_handler(self._node_changed, lambda old, new: self._node_changed(new), self._node_gone)
         context.informer(Lease).add_handler(
@@ -162,39 +162,39 @@ class NodeLifecycleController:
     # -- events -----------------------------------------------------------------------------------------------
 
     def _node_changed(self, node: Node) -> None:
-        if self._context.looks_after(node):
+        if self._context.manages(node):
             self.changed_nodes.add(node.name)
-            self._look_at(self._kernel.now + 1)
+            self._monitor_at(self._kernel.now + 1)
 
     def _node_gone(self, node: Node) -> None:
-        self._heard.pop(node.name, None)
+        self._heartbeats.pop(node.name, None)
         if node.name in self._known:
-            self._look_at(self._kernel.now + 1)
+            self._monitor_at(self._kernel.now + 1)
 
     def _lease_renewed(self, lease: Lease) -> None:
         if lease.namespace == NODE_LEASES:
-            if lease.name not in self._heard:
-                self._look_at(self._kernel.now + self._config.node_monitor_grace_period)
-            self._heard[lease.name] = self._kernel.now
+            if lease.name not in self._heartbeats:
+                self._monitor_at(self._kernel.now + self._config.node_monitor_grace_period)
+            self._heartbeats[lease.name] = self._kernel.now
 
     def _lease_gone(self, lease: Lease) -> None:
         if lease.namespace == NODE_LEASES:
-            self._heard.pop(lease.name, None)
+            self._heartbeats.pop(lease.name, None)
 
-    def _look_at(self, time: int) -> None:
+    def _monitor_at(self, time: int) -> None:
         """Schedule a health check at the first monitor period at or after ``time``."""
         period = self._config.node_monitor_period
-        self.looks.add_after(_LOOK, -(-time // period) * period - self._kernel.now)
+        self.monitor_queue.add_after(_MONITOR, -(-time // period) * period - self._kernel.now)
 
     def _given_up_at(self, node: Node) -> int | None:
         """Return when the node becomes Unknown without a further heartbeat, or None."""
-        heard, patience = self._heard.get(node.name), self._config.node_monitor_grace_period
+        heartbeat, patience = self._heartbeats.get(node.name), self._config.node_monitor_grace_period
         if ready_status(node) is None:
             patience = self._config.node_startup_grace_period
-            if heard is None:
-                heard = self._clock.parse(node.metadata.creation_timestamp or "")
+            if heartbeat is None:
+                heartbeat = self._clock.parse(node.metadata.creation_timestamp or "")
         period = self._config.node_monitor_period
-        return None if heard is None else -(-heard // period) * period + patience + 1
+        return None if heartbeat is None else -(-heartbeat // period) * period + patience + 1
 
     # -- one node ---------------------------------------------------------------------------------------------
 
@@ -213,13 +213,13 @@ class NodeLifecycleController:
 
     # -- all nodes --------------------------------------------------------------------------------------------
 
-    def look(self, key: str) -> Steps:
+    def monitor(self, key: str) -> Steps:
         """Check the health of all nodes and update the eviction rates."""
-        nodes = [node for node in self._nodes.list() if self._context.looks_after(node)]
-        yield from self._meet(nodes)
+        nodes = [node for node in self._nodes.list() if self._context.manages(node)]
+        yield from self._track_nodes(nodes)
         ready: dict[Zone, list[bool]] = {}
         for node in self._nodes.store.values():
-            if not self._context.looks_after(node):
+            if not self._context.manages(node):
                 self._zone(node)
                 ready.setdefault(zone_of(node), []).append(True)
         for node in nodes:
@@ -235,19 +235,19 @@ class NodeLifecycleController:
         all_fail, all_failed = adapt_rates(self._zones, ready, self._config, self._kernel.now)
         if all_fail and not all_failed:
             for node in nodes:
-                yield from self._spare(node)
+                yield from self._cancel_eviction(node)
         elif all_failed and not all_fail:
-            self._heard = dict.fromkeys(self._heard, self._kernel.now)
+            self._heartbeats = dict.fromkeys(self._heartbeats, self._kernel.now)
         self._plan()
 
-    def _meet(self, nodes: list[Node]) -> Any:
+    def _track_nodes(self, nodes: list[Node]) -> Any:
         """Register new nodes and drop deleted ones."""
         there = {node.name: node for node in nodes}
         for name, node in there.items():
             if name not in self._known:
                 self._record(node, "RegisteredNode", f"Registered Node {name} in Controller")
                 self._zone(node)
-                yield from self._spare(node)
+                yield from self._cancel_eviction(node)
         for name, node in self._known.items():
             if name not in there:
                 self._record(node, "RemovingNode", f"Removing Node {name} from Controller")
@@ -292,7 +292,7 @@ class NodeLifecycleController:
     def _mark_for_eviction(self, node: Node, status: str | None) -> Any:
         """Swap the node's NoExecute taint to match its status, or queue the node if it has none."""
         if status == "True":
-            yield from self._spare(node)
+            yield from self._cancel_eviction(node)
             return
         taint, opposite = _no_execute_keys(status)
         if has_taint(node, opposite, NO_EXECUTE):
@@ -301,7 +301,7 @@ class NodeLifecycleController:
         elif not has_taint(node, taint, NO_EXECUTE):
             self._zone(node).waiting[node.name] = None
 
-    def _spare(self, node: Node) -> Any:
+    def _cancel_eviction(self, node: Node) -> Any:
         """Cancel eviction from a recovered node."""
         self._zone(node).waiting.pop(node.name, None)
         for taint in (UNREACHABLE, NOT_READY):
@@ -319,7 +319,7 @@ class NodeLifecycleController:
         awaited = (self._given_up_at(node) for node in self._known.values() if ready_status(node) != "Unknown")
         times = [time for time in awaited if time is not None]
         if times:
-            self._look_at(min(times))
+            self._monitor_at(min(times))
         for zone in self._zones:
             self._plan_eviction(zone)
 

@@ -129,7 +129,7 @@ class TaintEvictionController:
 
     def _node_changed(self, node: Node) -> None:
         taints = no_execute_taints(node)
-        if not self._context.looks_after(node):
+        if not self._context.manages(node):
             # A trace that says when its nodes fail also says what becomes of their pods.
             taints = tuple(taint for taint in taints if taint.key not in (NOT_READY, UNREACHABLE))
         before = self._taints.get(node.name, ())

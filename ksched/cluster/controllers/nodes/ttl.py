@@ -23,7 +23,7 @@ class TTLController:
         self._nodes.add_handler(self._changed, lambda old, new: self._changed(new))
 
     def _changed(self, node: Node) -> None:
-        if self._context.looks_after(node) and node.metadata.annotations.get(ANNOTATION) != self._seconds():
+        if self._context.manages(node) and node.metadata.annotations.get(ANNOTATION) != self._seconds():
             self.queue.add(node.name)
 
     def _seconds(self) -> str:

@@ -82,7 +82,7 @@ class EndpointsController:
             subsets = _truncated(subsets)
         wanted = Endpoints(metadata=metadata.replaced(labels=labels, annotations=annotations), subsets=subsets)
         _, error = yield call(self._client.create if current is None else self._client.update, wanted)
-        # 403: the namespace is going.
+        # 403: the namespace is terminating.
         if error is not None and error.code != 403:
             raise error
 
@@ -103,14 +103,14 @@ def _subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...
     together: dict[tuple[tuple[str, bool], ...], list[_Port]] = {}
     for port, members in behind.items():
         together.setdefault(tuple(sorted(members.items())), []).append(port)
-    made = []
+    built = []
     for key, ports in together.items():
         found = sorted(((addresses[uid], is_ready) for uid, is_ready in key), key=_place)
         ready = tuple(address for address, is_ready in found if is_ready)
         others = tuple(address for address, is_ready in found if not is_ready)
         offered = tuple(SubsetPort(**given(**port._asdict())) for port in ports if port.port)
-        made.append(EndpointSubset(**given(addresses=ready, not_ready_addresses=others, ports=offered)))
-    return tuple(made)
+        built.append(EndpointSubset(**given(addresses=ready, not_ready_addresses=others, ports=offered)))
+    return tuple(built)
 
 
 def _ports(service: Service, pod: Pod) -> list[_Port]:

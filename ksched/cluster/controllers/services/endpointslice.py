@@ -52,7 +52,7 @@ _Desired = dict[tuple[object, ...], Endpoint]
 class _Offer(NamedTuple):
     """A pod's contribution to a service, cached because most pods are unchanged between syncs."""
 
-    made_of: tuple[Pod, Service, Node | None]
+    built_from: tuple[Pod, Service, Node | None]
     ports: tuple[EndpointPort, ...]
     group: str
     endpoint: Endpoint
@@ -122,7 +122,7 @@ class EndpointSliceController:
             if has_endpoint(pod, also_terminating=True) and (node or service.spec.publish_not_ready_addresses):
                 uid = pod.metadata.uid or ""
                 offer = known.get(uid)
-                if offer is None or offer.made_of != (pod, service, node):
+                if offer is None or offer.built_from != (pod, service, node):
                     offer = _offer(service, pod, node, family)
                 offers[uid] = offer
                 if offer.endpoint.addresses:
@@ -149,8 +149,8 @@ class EndpointSliceController:
         # A slice that would go is written anew instead.
         while new and surplus:
             old = surplus.pop(0)
-            made = new.pop()
-            changed.append(made.replaced(metadata=old.metadata.replaced(labels=labels)))
+            built = new.pop()
+            changed.append(built.replaced(metadata=old.metadata.replaced(labels=labels)))
         return changed + new, surplus
 
 
@@ -174,8 +174,8 @@ def _fill(
     left: Sequence[Endpoint] = tuple(missing.values())
     changed.sort(key=lambda one: -len(one.endpoints))
     for at, one in enumerate(changed):
-        room = MOST - len(one.endpoints)
-        changed[at], left = one.replaced(endpoints=(*one.endpoints, *left[:room])), left[room:]
+        free = MOST - len(one.endpoints)
+        changed[at], left = one.replaced(endpoints=(*one.endpoints, *left[:free])), left[free:]
     rest = len(left) % MOST
     fitting = [one for one in unchanged if rest and len(one.endpoints) + rest <= MOST]
     if fitting:
@@ -265,11 +265,11 @@ def _ports(service: Service, pod: Pod) -> tuple[EndpointPort, ...]:
 
 def _hash(port: EndpointPort) -> str:
     """Hash a port as Go prints it, which is upstream's sort key."""
-    told = (
+    details = (
         f"(v1.EndpointPort){{Name:(*string){port.name} Protocol:(*v1.Protocol){port.protocol} "
         f"Port:(*int32){port.port} AppProtocol:(*string){port.app_protocol or '<nil>'}}}"
     )
-    return md5(told.encode(), usedforsecurity=False).hexdigest()
+    return md5(details.encode(), usedforsecurity=False).hexdigest()
 
 
 def _group(ports: Iterable[EndpointPort]) -> str:

@@ -45,19 +45,19 @@ class EndpointSliceMirroringController:
             return
         copied: list[EndpointSlice] = []
         if endpoints is not None and service is not None and not service.spec.selector and _is_copied(endpoints):
-            copied = [made for subset in endpoints.subsets for made in _copies(endpoints, subset)]
+            copied = [built for subset in endpoints.subsets for built in _copies(endpoints, subset)]
         wanted = []
-        for made in copied:
-            alike = [one for one in slices if (one.address_type, one.ports) == (made.address_type, made.ports)]
+        for built in copied:
+            alike = [one for one in slices if (one.address_type, one.ports) == (built.address_type, built.ports)]
             old = next(iter(alike or slices), None)
             if old is None:
-                wanted.append(made)
+                wanted.append(built)
                 continue
             slices.remove(old)
-            known, new = old.metadata, made.metadata
-            if (old.endpoints, known.labels, known.annotations) != (made.endpoints, new.labels, new.annotations):
+            known, new = old.metadata, built.metadata
+            if (old.endpoints, known.labels, known.annotations) != (built.endpoints, new.labels, new.annotations):
                 metadata = known.replaced(labels=new.labels, annotations=new.annotations)
-                wanted.append(made.replaced(metadata=metadata))
+                wanted.append(built.replaced(metadata=metadata))
         yield from self._slices.write(key, wanted, slices)
 
 
@@ -82,14 +82,14 @@ def _copies(endpoints: Endpoints, subset: EndpointSubset) -> list[EndpointSlice]
         )
         for port in subset.ports
     )
-    made = []
+    built = []
     for family, v6 in (("IPv4", False), ("IPv6", True)):
         found = tuple(
             _endpoint(address, ready) for address, ready in addresses[:MOST] if (":" in (address.ip or "")) == v6
         )
         if found:
-            made.append(EndpointSlice(metadata=metadata, address_type=family, endpoints=found, ports=ports))
-    return made
+            built.append(EndpointSlice(metadata=metadata, address_type=family, endpoints=found, ports=ports))
+    return built
 
 
 def _endpoint(address: EndpointAddress, ready: bool) -> Endpoint:

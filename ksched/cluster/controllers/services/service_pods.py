@@ -183,7 +183,7 @@ class OwnedSlices:
             written, error = yield call(self._client.update if one.name else self._client.create, one)
             if error is not None:
                 if error.code == 403:
-                    return  # the namespace is going
+                    return  # the namespace is terminating
                 raise error
             uid = written.metadata.uid
             known = self._slices.setdefault(key, {})

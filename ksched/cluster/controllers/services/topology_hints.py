@@ -92,11 +92,11 @@ class TopologyHints:
                 held += hinted
         at_home = held + Counter(end.zone or "" for one in redone for end in _ready(one))
         moves = _moves(allocations, at_home)
-        made = [one.replaced(endpoints=tuple(_hinted(one, moves))) for one in redone]
+        built = [one.replaced(endpoints=tuple(_hinted(one, moves))) for one in redone]
         self._given[key, family] = held + Counter(
-            end.hints.for_zones[0].name or "" for one in made for end in one.endpoints if end.hints is not None
+            end.hints.for_zones[0].name or "" for one in built for end in one.endpoints if end.hints is not None
         )
-        return made
+        return built
 
 
 def allocate(shares: Mapping[str, float], endpoints: int) -> dict[str, Allocation] | None:

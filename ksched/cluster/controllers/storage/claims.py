@@ -59,7 +59,7 @@ class VolumeProtectionController:
                 yield from self._release(volume, OF_VOLUMES)
 
     def _is_used(self, claim: PersistentVolumeClaim) -> bool:
-        """Return whether a pod on a node mounts the claim; other pods are not scheduled while the claim is being deleted."""
+        """Return whether a bound pod mounts the claim. No other pod is scheduled while the claim terminates."""
         return any(
             pod.spec.node_name and pod.namespace == claim.namespace and claim.name in claims_of(pod)
             for pod in self._pods.store.values()

@@ -69,8 +69,8 @@ def provisioned_volume(
     if terms:
         spec = spec.replaced(node_affinity=VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms)))
     annotations = {PROVISIONED_BY: storage_class.provisioner or ""}
-    made = bound_to(PersistentVolume(metadata=ObjectMeta(name=name), spec=spec), claim)
-    return made.replaced(metadata=ObjectMeta(name=name, annotations=annotations))
+    generated = bound_to(PersistentVolume(metadata=ObjectMeta(name=name), spec=spec), claim)
+    return generated.replaced(metadata=ObjectMeta(name=name, annotations=annotations))
 
 
 def _terms_of_node(storage_class: StorageClass, node: Node, csi_node: CSINode | None) -> tuple[NodeSelectorTerm, ...]:
@@ -82,9 +82,9 @@ def _terms_of_node(storage_class: StorageClass, node: Node, csi_node: CSINode | 
 
 def _terms_of_class(storage_class: StorageClass) -> tuple[NodeSelectorTerm, ...]:
     return tuple(
-        made
+        generated
         for term in storage_class.allowed_topologies
-        for made in _term([(r.key or "", r.values) for r in term.match_label_expressions])
+        for generated in _term([(r.key or "", r.values) for r in term.match_label_expressions])
     )
 
 
@@ -119,11 +119,11 @@ class PersistentVolumeController:
         self._csi_nodes = context.informer(CSINode)
         self._provisioning: dict[str, int] = {}
         """By uid of the claim, when the volume being made for it will be there (ns)."""
-        self._looks_again = False
+        self._is_requeued = False
         self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._claims.add_handler(self._claim_changed, lambda old, new: self._claim_changed(new), self._claim_deleted)
         self._volumes.add_handler(self._volume_changed, lambda old, new: self._volume_changed(new), self._volume_gone)
-        self._classes.add_handler(lambda new: self._look_at_pending())
+        self._classes.add_handler(lambda new: self._enqueue_pending())
 
     # -- events -----------------------------------------------------------------------------------------------
 
@@ -138,26 +138,26 @@ class PersistentVolumeController:
     def _volume_changed(self, volume: PersistentVolume) -> None:
         self.queue.add(("volume", "", volume.name))
         if volume.spec.claim_ref is None:
-            self._look_at_pending()
+            self._enqueue_pending()
 
     def _volume_gone(self, volume: PersistentVolume) -> None:
         ref = volume.spec.claim_ref
         if ref is not None:
             self.queue.add(("claim", ref.namespace or "", ref.name or ""))
 
-    def _look_at_pending(self) -> None:
+    def _enqueue_pending(self) -> None:
         """Sync the unbound claims now; upstream syncs every claim every 15 s."""
-        self._looks_again = False
+        self._is_requeued = False
         for claim in self._claims.store.values():
             if BIND_COMPLETED not in claim.metadata.annotations:
                 self._claim_changed(claim)
 
-    def _look_again(self) -> None:
+    def _requeue(self) -> None:
         """Resync pending claims, each of which records an event."""
-        if self._is_whole and not self._looks_again:
-            self._looks_again = True
+        if self._is_whole and not self._is_requeued:
+            self._is_requeued = True
             now = self._kernel.now
-            self._kernel.call_background(now + RESYNC - now % RESYNC, self._look_at_pending, priority=PERIODIC)
+            self._kernel.call_background(now + RESYNC - now % RESYNC, self._enqueue_pending, priority=PERIODIC)
 
     # -- sync -------------------------------------------------------------------------------------------------
 
@@ -195,7 +195,7 @@ class PersistentVolumeController:
                 self._record(claim, "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
             else:
                 yield from self._provision(claim)
-        self._look_again()
+        self._requeue()
         yield from self._set_claim_phase(claim, PENDING)
 
     def _sync_bound_claim(self, claim: PersistentVolumeClaim) -> Any:
@@ -258,7 +258,7 @@ class PersistentVolumeController:
             self._record(claim, "ProvisioningFailed", message, WARNING)
             return
         if self._is_whole:
-            claim = yield from self._ask(found.provisioner or "", claim)
+            claim = yield from self._request_provisioning(found.provisioner or "", claim)
         now = self._kernel.now
         left = self._provisioning.setdefault(claim.metadata.uid or "", now + self._delay) - now
         if left > 0:
@@ -271,7 +271,7 @@ class PersistentVolumeController:
         if error is not None and error.reason != "AlreadyExists":
             raise error
 
-    def _ask(self, provisioner: str, claim: PersistentVolumeClaim) -> Any:
+    def _request_provisioning(self, provisioner: str, claim: PersistentVolumeClaim) -> Any:
         """Annotate the claim with its provisioner and return the updated claim."""
         if claim.metadata.annotations.get(STORAGE_PROVISIONER) != provisioner:
             asked = dict.fromkeys((BETA_STORAGE_PROVISIONER, STORAGE_PROVISIONER), provisioner)
@@ -284,7 +284,7 @@ class PersistentVolumeController:
         """Apply the reclaim policy to a volume whose claim was deleted."""
         ref = volume.spec.claim_ref
         assert ref is not None
-        # The informer may be behind: ask again before doing what cannot be undone.
+        # The informer may be stale: reread before an irreversible action.
         current, error = yield call(self._client.get, PersistentVolumeClaim, ref.namespace, ref.name or "")
         if error is not None and not error.is_not_found:
             raise error

@@ -57,7 +57,7 @@ class ResourceClaimController:
 
     def _make_claims(self, pod: Pod) -> Steps:
         statuses = {status.name: status for status in pod.status.resource_claim_statuses}
-        made = []
+        generated = []
         for wanted in pod.spec.resource_claims:
             if wanted.resource_claim_template_name is None or wanted.name in statuses:
                 continue
@@ -70,9 +70,9 @@ class ResourceClaimController:
                 claim, error = yield call(self._client.create, _from_template(template, pod, wanted.name or ""))
                 if error is not None:
                     raise error
-            made.append(PodResourceClaimStatus(name=wanted.name, resource_claim_name=claim.name))
-        if made:
-            change = partial(_with_claims, tuple(made))
+            generated.append(PodResourceClaimStatus(name=wanted.name, resource_claim_name=claim.name))
+        if generated:
+            change = partial(_with_claims, tuple(generated))
             yield call(
                 self._client.patch, Pod, pod.namespace, pod.name, change, subresource="status", uid=pod.metadata.uid
             )
@@ -112,9 +112,9 @@ def _is_done(pod: Pod) -> bool:
 
 def _claims_of(pod: Pod) -> Iterator[str]:
     """Return the names of the pod's claims."""
-    made = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
+    generated = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     for wanted in pod.spec.resource_claims:
-        name = wanted.resource_claim_name or made.get(wanted.name)
+        name = wanted.resource_claim_name or generated.get(wanted.name)
         if name:
             yield name
     extended = pod.status.extended_resource_claim_status
@@ -142,8 +142,8 @@ def _base(pod: str, claim: str) -> str:
     return f"{pod[: len(pod) * _LONGEST_BASE // length]}-{claim[: len(claim) * _LONGEST_BASE // length]}"
 
 
-def _with_claims(made: tuple[PodResourceClaimStatus, ...], pod: Pod) -> Pod:
-    statuses = (*pod.status.resource_claim_statuses, *made)
+def _with_claims(generated: tuple[PodResourceClaimStatus, ...], pod: Pod) -> Pod:
+    statuses = (*pod.status.resource_claim_statuses, *generated)
     return pod.replaced(status=pod.status.replaced(resource_claim_statuses=statuses))
 
 

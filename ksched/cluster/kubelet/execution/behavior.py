@@ -1,4 +1,4 @@
-"""What the containers of a pod do, said on the pod itself::
+"""Container behavior, declared in a pod annotation::
 
     annotations:
       ksched.dev/containers: "{main: {run: 30s, exit: [1, 0], memory: 200Mi}}"
@@ -124,7 +124,7 @@ class Behavior(Options):
         return self.cpu, self.memory, self.disk
 
     @property
-    def says_use(self) -> bool:
+    def declares_usage(self) -> bool:
         """Whether any resource usage is declared."""
         return any(self._use)
 

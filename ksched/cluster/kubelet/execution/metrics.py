@@ -31,7 +31,7 @@ class UsageMeter:
         self.of = source
         self.places: dict[str, int] = {}
         self.wanted: FloatArray = np.zeros((len(RESOURCES), 16))
-        self.room: FloatArray = np.zeros((len(RESOURCES), 16))
+        self.allocatable: FloatArray = np.zeros((len(RESOURCES), 16))
         self.silent: BoolArray = np.zeros(16, dtype=np.bool_)
         """Unreachable nodes."""
         self.on_change: Callable[[], object] = lambda: None
@@ -43,19 +43,21 @@ class UsageMeter:
     @property
     def used(self) -> FloatArray:
         """Current usage, float64[2, places]."""
-        return np.minimum(self.wanted, self.room)
+        return np.minimum(self.wanted, self.allocatable)
 
     @property
     def overloaded(self) -> BoolArray:
         """Nodes whose CPU demand exceeds allocatable, bool[places]."""
-        overloaded: BoolArray = (self.wanted[0] > self.room[0]) & (self.room[0] > 0)
+        overloaded: BoolArray = (self.wanted[0] > self.allocatable[0]) & (self.allocatable[0] > 0)
         return overloaded
 
     def sums(self, now: int | None = None) -> FloatArray:
         """Return the cumulative :data:`SUMS`, float64[4, places]."""
         seconds = (self._kernel.now if now is None else now) / SECOND - self._since
-        room = self.room[0]
-        sums: FloatArray = self._sums + seconds * np.array([self.used[0], room, self.overloaded, room > 0])
+        allocatable = self.allocatable[0]
+        sums: FloatArray = self._sums + seconds * np.array(
+            [self.used[0], allocatable, self.overloaded, allocatable > 0]
+        )
         return sums
 
     def changed(self, node: str, cpu: int, memory: int) -> None:
@@ -68,11 +70,11 @@ class UsageMeter:
         """Update the allocatable resources of an added, changed or deleted node."""
         place = self._before_change(node.name)
         amounts = allocatable_amounts(node.status) if is_there else {}
-        self.room[:, place] = [amounts.get(resource, 0) for resource in RESOURCES]
+        self.allocatable[:, place] = [amounts.get(resource, 0) for resource in RESOURCES]
 
-    def answers(self, node: str, *, is_heard: bool) -> None:
+    def set_reachable(self, node: str, *, is_reachable: bool) -> None:
         """Mark the node as reachable or unreachable."""
-        self.silent[self._before_change(node)] = not is_heard
+        self.silent[self._before_change(node)] = not is_reachable
 
     def _before_change(self, node: str) -> int:
         self.on_change()
@@ -80,12 +82,21 @@ class UsageMeter:
         if place is None:
             place = self.places[node] = len(self.places)
             if place == len(self.silent):
-                for name in ("wanted", "room", "silent", "_sums", "_since"):
+                for name in ("wanted", "allocatable", "silent", "_sums", "_since"):
                     setattr(self, name, grown(getattr(self, name), 2 * place))
-        now, room, wanted = self._kernel.now / SECOND, self.room.item(0, place), self.wanted.item(0, place)
-        if room:
+        now, allocatable, wanted = (
+            self._kernel.now / SECOND,
+            self.allocatable.item(0, place),
+            self.wanted.item(0, place),
+        )
+        if allocatable:
             seconds = now - self._since.item(place)
-            self._sums[:, place] += (seconds * min(room, wanted), seconds * room, seconds * (wanted > room), seconds)
+            self._sums[:, place] += (
+                seconds * min(allocatable, wanted),
+                seconds * allocatable,
+                seconds * (wanted > allocatable),
+                seconds,
+            )
         self._since[place] = now
         return place
 
@@ -107,7 +118,7 @@ class MetricsServer:
         """Number of the last scrape; the first is that of time 0."""
         self._basis: tuple[int, int, StrArray | None] = (-1, 0, None)
         """Cache key of the statistics: last scrape, slot count and node names."""
-        self._said: dict[tuple[str, str], FloatArray] = {}
+        self._statistics: dict[tuple[str, str], FloatArray] = {}
         meter.on_change = self._scrape
 
     @property
@@ -118,41 +129,41 @@ class MetricsServer:
 
     def latest(self, resource: str, names: StrArray) -> FloatArray:
         """Return the usage between the last two scrapes."""
-        return self._told("latest", resource, names)
+        return self._statistic("latest", resource, names)
 
     def mean(self, resource: str, names: StrArray) -> FloatArray:
         """Return the mean of the scrapes in the window."""
-        return self._told("mean", resource, names)
+        return self._statistic("mean", resource, names)
 
     def deviation(self, resource: str, names: StrArray) -> FloatArray:
         """Return the standard deviation over the window."""
-        return self._told("deviation", resource, names)
+        return self._statistic("deviation", resource, names)
 
-    def _told(self, what: str, resource: str, names: StrArray) -> FloatArray:
+    def _statistic(self, what: str, resource: str, names: StrArray) -> FloatArray:
         """Return a statistic for the nodes ``names``, cached per scrape."""
         self._scrape()
         last, places, known = self._basis
         if last != self._last or places != len(self._meter.places) or known is not names:
             self._basis = (self._last, len(self._meter.places), names)
-            self._said = self._work_out(names)
-        return self._said[what, resource]
+            self._statistics = self._compute(names)
+        return self._statistics[what, resource]
 
-    def _work_out(self, names: StrArray) -> dict[tuple[str, str], FloatArray]:
+    def _compute(self, names: StrArray) -> dict[tuple[str, str], FloatArray]:
         places = len(self._meter.silent)
         rows = np.array([self._meter.places.get(name, -1) for name in names.tolist()], dtype=np.intp)
         points = np.array([_padded(scrape, places) for scrape in self._scrapes])[:, :, rows]
         points[:, :, rows < 0] = np.nan
         cpu = np.diff(points[:, 0], axis=0) / (self._interval / SECOND)
         memory = np.where(np.isnan(cpu), np.nan, points[1:, 1])
-        said = {}
+        statistics = {}
         for resource, series in zip(RESOURCES, (cpu, memory), strict=True):
             count = (~np.isnan(series)).sum(axis=0)
             known = np.where(count, count, np.nan)
             mean = np.nansum(series, axis=0) / known
-            said["latest", resource] = series[-1] if len(series) else np.full(len(names), np.nan)
-            said["mean", resource] = mean
-            said["deviation", resource] = np.sqrt(np.nansum((series - mean) ** 2, axis=0) / known)
-        return {key: readonly(found) for key, found in said.items()}
+            statistics["latest", resource] = series[-1] if len(series) else np.full(len(names), np.nan)
+            statistics["mean", resource] = mean
+            statistics["deviation", resource] = np.sqrt(np.nansum((series - mean) ** 2, axis=0) / known)
+        return {key: readonly(found) for key, found in statistics.items()}
 
     def _scrape(self) -> None:
         """Do the scrapes that have come due since anything changed."""
@@ -161,11 +172,11 @@ class MetricsServer:
             return
         assert self._scrapes.maxlen is not None
         meter = self._meter
-        answers = (meter.room[0] > 0) & ~meter.silent
+        reachable = (meter.allocatable[0] > 0) & ~meter.silent
         for number in range(max(self._last + 1, due - self._scrapes.maxlen + 1), due + 1):
             at = number * self._interval
             points = np.array([meter.sums(at)[0], meter.used[1]])
-            self._scrapes.append(np.where(answers, points, np.nan))
+            self._scrapes.append(np.where(reachable, points, np.nan))
         self._last = due
 
 

@@ -34,10 +34,10 @@ class Checkpoints(Options):
     @model_serializer(mode="wrap")
     def _as_before(self, dumped: SerializerFunctionWrapHandler) -> dict[str, Any]:
         """Omit unset fields of later releases, to keep run IDs stable."""
-        said: dict[str, Any] = dumped(self)
+        fields: dict[str, Any] = dumped(self)
         if not self.restart:
-            del said["restart"]
-        return said
+            del fields["restart"]
+        return fields
 
     def apply_to(self, pod: Pod, seed: int) -> bool:
         """Return whether this rule matches the pod's workload."""

@@ -198,7 +198,7 @@ class Work:
         run.settle(now)
         run.processes[container] = _Process(None if run_ns is None else run.clock + run_ns * UNIT, then)
         run.view.containers.append(container)
-        self._look_soon(node)
+        self._schedule_update(node)
 
     def stop(self, container: RuntimeContainer) -> None:
         """Stop the process's work, if it is running."""
@@ -208,10 +208,10 @@ class Work:
             return
         run.settle(self._kernel.now)
         if self.on_stop and len(run.processes) == 1:
-            self._tell(run)
+            self._notify(run)
         del run.processes[container]
         run.view.containers.remove(container)
-        self._look_soon(run.node)
+        self._schedule_update(run.node)
         if run.processes:
             return
         del self._runs[uid]
@@ -224,7 +224,7 @@ class Work:
     def use_changed(self, node: str) -> None:
         """Recompute speeds after a usage change on the node."""
         if self._reads_use and self._on_node.get(node):
-            self._look_soon(node)
+            self._schedule_update(node)
 
     def done(self, uid: str) -> int:
         """Return the work a pod has done since its first start (ns)."""
@@ -240,13 +240,13 @@ class Work:
 
     # -- speeds -----------------------------------------------------------------------------------------------
 
-    def _look_soon(self, node: str) -> None:
+    def _schedule_update(self, node: str) -> None:
         """Schedule one speed update at the end of this instant."""
         due = self._due.get(node)
         if due is None or not due.pending:
-            self._due[node] = self._kernel.call_later(0, self._look, node, priority=PACE)
+            self._due[node] = self._kernel.call_later(0, self._update_speeds, node, priority=PACE)
 
-    def _look(self, node: str) -> None:
+    def _update_speeds(self, node: str) -> None:
         del self._due[node]
         runs = self._on_node[node]
         if not runs:
@@ -327,11 +327,11 @@ class Work:
             self._nodes[name] = node
         return Machine(node, pods)
 
-    def _tell(self, run: _Run) -> None:
+    def _notify(self, run: _Run) -> None:
         alone = self._asked(run.view, self._machine(run.node, [run.view]), [])
         ran = Ran(run.view, run.node, run.began, self._kernel.now, _ns(run.clock - run.begin_clock), alone)
-        for heard in self.on_stop:
-            heard(ran)
+        for listener in self.on_stop:
+            listener(ran)
 
 
 def _ns(clock: int) -> int:

@@ -58,15 +58,15 @@ class EvictionManager:
         self._seen: dict[str, int] = {}
         """Time of the last observation of each reported pressure."""
         self._evicted: PodWorker | None = None
-        self._next_look: Timer | None = None
+        self._next_check: Timer | None = None
 
     def usage_changed(self) -> None:
         """Schedule a check if usage has crossed a threshold."""
         due = _INTERVAL - self.kubelet.kernel.now % _INTERVAL
-        if self._next_look is not None and self._next_look.time <= self.kubelet.kernel.now + due:
+        if self._next_check is not None and self._next_check.time <= self.kubelet.kernel.now + due:
             return
         if self._shortages():
-            self._look_in(due)
+            self._check_in(due)
 
     def refusal(self, pod: Pod) -> tuple[str, str] | None:
         """Return the reason and message for rejecting a pod under node pressure, or None."""
@@ -79,19 +79,19 @@ class EvictionManager:
             return None
         return "Evicted", f"The node had condition: [{' '.join(self._seen)}]. "
 
-    def _look_in(self, delay: int) -> None:
-        if self._next_look is not None:
-            self._next_look.cancel()
-        self._next_look = self.kubelet.kernel.call_later(delay, self._look, priority=KUBELET)
+    def _check_in(self, delay: int) -> None:
+        if self._next_check is not None:
+            self._next_check.cancel()
+        self._next_check = self.kubelet.kernel.call_later(delay, self._synchronize, priority=KUBELET)
 
     @deferred_while_stalled
-    def _look(self) -> None:
+    def _synchronize(self) -> None:
         """Report pressure conditions and evict at most one pod (synchronize)."""
-        self._next_look = None
+        self._next_check = None
         if self.kubelet.is_stopped:
             return
         if self._evicted is not None and not self._evicted.is_over:
-            self._look_in(_CLEANUP)
+            self._check_in(_CLEANUP)
             return
         self._evicted = None
         now = self.kubelet.kernel.now
@@ -103,11 +103,11 @@ class EvictionManager:
         if found:
             self._reclaim(found[0])
         if self._evicted is not None:
-            self._look_in(_CLEANUP)
+            self._check_in(_CLEANUP)
         elif found:
-            self._look_in(_INTERVAL)
+            self._check_in(_INTERVAL)
         elif self._seen:
-            self._look_in(min(self._seen.values()) + _TRANSITION - now)
+            self._check_in(min(self._seen.values()) + _TRANSITION - now)
 
     def _shortages(self) -> list[Shortage]:
         """Return the crossed thresholds, memory first."""

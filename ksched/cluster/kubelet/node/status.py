@@ -125,35 +125,35 @@ class Heartbeats:
     def __init__(self, client: Client, clock: Clock) -> None:
         self._client = client
         self._clock = clock
-        self._unsaid: dict[str, bool] = {}
+        self._pending: dict[str, bool] = {}
         """Whether the node is reachable, for each pending lease write."""
 
     def stop(self, name: str) -> None:
         """Renew the node's lease for the last time."""
-        self._say(name, is_heard=False)
+        self._say(name, is_reachable=False)
 
-    def go_on(self, name: str) -> None:
+    def resume(self, name: str) -> None:
         """Resume the node's heartbeats."""
-        self._say(name, is_heard=True)
+        self._say(name, is_reachable=True)
 
-    def _say(self, name: str, *, is_heard: bool) -> None:
-        is_writing = name in self._unsaid
-        self._unsaid[name] = is_heard
+    def _say(self, name: str, *, is_reachable: bool) -> None:
+        is_writing = name in self._pending
+        self._pending[name] = is_reachable
         if not is_writing:
             self._write(name)
 
     def _write(self, name: str) -> None:
-        is_heard = self._unsaid[name]
+        is_reachable = self._pending[name]
 
         def written(result: object, error: ApiError | None) -> None:
             if error is not None and error.is_temporary:
                 self._client.api.kernel.call_later(_RETRY, self._write, name)
-            elif self._unsaid[name] != is_heard:
+            elif self._pending[name] != is_reachable:
                 self._write(name)
             else:
-                del self._unsaid[name]
+                del self._pending[name]
 
-        if is_heard:
+        if is_reachable:
             self._client.delete(Lease, NODE_LEASES, name, written)
             return
         now = self._clock.micro_timestamp()

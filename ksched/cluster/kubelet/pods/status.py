@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 READY: Final = "Ready"
 
 
-class _Said(NamedTuple):
+class _ConditionContent(NamedTuple):
     """The content of a pod condition."""
 
     status: str
@@ -38,8 +38,8 @@ class _Said(NamedTuple):
     message: str | None = None
 
 
-_YES, _NO = _Said("True"), _Said("False")
-_COMPLETED, _FAILED = _Said("False", "PodCompleted"), _Said("False", "PodFailed")
+_YES, _NO = _ConditionContent("True"), _ConditionContent("False")
+_COMPLETED, _FAILED = _ConditionContent("False", "PodCompleted"), _ConditionContent("False", "PodFailed")
 
 
 def status_writer(worker: PodWorker, clock: Clock, runtime: str | None = None) -> Callable[[PodStatus], PodStatus]:
@@ -74,18 +74,20 @@ def status_writer(worker: PodWorker, clock: Clock, runtime: str | None = None) -
 
     def write(current: PodStatus) -> PodStatus:
         known = {condition.type: condition for condition in current.conditions}
-        made = []
-        for kind, said in conditions:
-            if gates and kind == READY and said is _YES:
-                said = _gates([gate.condition_type or "" for gate in gates], current.conditions)
-            made.append(_condition(known.pop(kind, None), kind, said, now))
+        built = []
+        for kind, content in conditions:
+            if gates and kind == READY and content is _YES:
+                content = _gates([gate.condition_type or "" for gate in gates], current.conditions)
+            built.append(_condition(known.pop(kind, None), kind, content, now))
         if more is not None:
             known[more.type] = more
         # Conditions of other writers stay: PodScheduled, DisruptionTarget.
         status = current.replaced(
-            conditions=(*made, *known.values()), start_time=current.start_time or start_time, **changes
+            conditions=(*built, *known.values()), start_time=current.start_time or start_time, **changes
         )
-        return status.replaced(phase=current.phase) if current.phase in FINISHED else status  # what is over stays so
+        return (
+            status.replaced(phase=current.phase) if current.phase in FINISHED else status
+        )  # terminal phases are final
 
     return write
 
@@ -100,7 +102,7 @@ def rejected(current: PodStatus, reason: str, message: str, now: str) -> PodStat
 # -- conditions ---------------------------------------------------------------------------------------------------
 
 
-def _readiness(phase: str, containers: Iterable[ContainerStatus]) -> _Said:
+def _readiness(phase: str, containers: Iterable[ContainerStatus]) -> _ConditionContent:
     if phase == SUCCEEDED:
         return _COMPLETED
     if phase == FAILED:
@@ -108,12 +110,12 @@ def _readiness(phase: str, containers: Iterable[ContainerStatus]) -> _Said:
     unready = [container.name or "" for container in containers if not container.ready]
     if not unready:
         return _YES
-    return _Said("False", "ContainersNotReady", f"containers with unready status: [{' '.join(unready)}]")
+    return _ConditionContent("False", "ContainersNotReady", f"containers with unready status: [{' '.join(unready)}]")
 
 
-def _initialization(phase: str, worker: PodWorker) -> _Said:
+def _initialization(phase: str, worker: PodWorker) -> _ConditionContent:
     if phase == SUCCEEDED:
-        return _Said("True", "PodCompleted")
+        return _ConditionContent("True", "PodCompleted")
     if worker.has_initialized:
         return _YES
     missing = [
@@ -121,10 +123,12 @@ def _initialization(phase: str, worker: PodWorker) -> _Said:
     ]
     if not missing:
         return _YES
-    return _Said("False", "ContainersNotInitialized", f"containers with incomplete status: [{' '.join(missing)}]")
+    return _ConditionContent(
+        "False", "ContainersNotInitialized", f"containers with incomplete status: [{' '.join(missing)}]"
+    )
 
 
-def _gates(kinds: Iterable[str], conditions: tuple[Condition, ...]) -> _Said:
+def _gates(kinds: Iterable[str], conditions: tuple[Condition, ...]) -> _ConditionContent:
     """Return whether the conditions that the pod's readiness gates name are true."""
     missing = []
     for kind in kinds:
@@ -133,26 +137,26 @@ def _gates(kinds: Iterable[str], conditions: tuple[Condition, ...]) -> _Said:
             missing.append(f'corresponding condition of pod readiness gate "{kind}" does not exist.')
         elif condition.status != "True":
             missing.append(f'the status of pod readiness gate "{kind}" is not "True", but {condition.status}')
-    return _Said("False", "ReadinessGatesNotReady", ", ".join(missing)) if missing else _YES
+    return _ConditionContent("False", "ReadinessGatesNotReady", ", ".join(missing)) if missing else _YES
 
 
-_NOW: dict[tuple[str, _Said, str], Condition] = {}
+_NOW: dict[tuple[str, _ConditionContent, str], Condition] = {}
 _MOST_SHARED = 256
 
 
-def _condition(old: Condition | None, kind: str, said: _Said, now: str) -> Condition:
+def _condition(old: Condition | None, kind: str, content: _ConditionContent, now: str) -> Condition:
     """Return a condition, shared by all pods with the same transition in the same second."""
-    if old is not None and old.status == said.status:
-        if old.reason == said.reason and old.message == said.message:
+    if old is not None and old.status == content.status:
+        if old.reason == content.reason and old.message == content.message:
             return old
         now = old.last_transition_time or now  # only a change of status is a transition
-    shared = _NOW.get((kind, said, now))
+    shared = _NOW.get((kind, content, now))
     if shared is None:
         if len(_NOW) >= _MOST_SHARED:
             _NOW.clear()
-        texts = {name: text for name, text in (("reason", said.reason), ("message", said.message)) if text}
-        shared = Condition(type=kind, status=said.status, last_transition_time=now, **texts)
-        _NOW[kind, said, now] = shared
+        texts = {name: text for name, text in (("reason", content.reason), ("message", content.message)) if text}
+        shared = Condition(type=kind, status=content.status, last_transition_time=now, **texts)
+        _NOW[kind, content, now] = shared
     return shared
 
 
@@ -180,11 +184,11 @@ def _statuses(
 ) -> tuple[ContainerStatus, ...]:
     templates = _TEMPLATES.get(containers)
     if templates is None:
-        made = tuple(
+        built = tuple(
             ContainerStatus(name=c.name, image=c.image, restart_count=0, state=_LOST, ready=False, started=False)
             for c in containers
         )
-        templates = _TEMPLATES.put(containers, made)
+        templates = _TEMPLATES.put(containers, built)
     if len(runs) == 1:
         return (_status(templates[0], runs[0], clock, waiting, is_over),)
     return tuple(
@@ -238,8 +242,8 @@ def _running(since: str) -> ContainerState:
 
 @lru_cache(256)
 def _waiting(reason: str, message: str | None) -> ContainerState:
-    said = ContainerStateWaiting(reason=reason, message=message) if message else ContainerStateWaiting(reason=reason)
-    return ContainerState(waiting=said)
+    content = ContainerStateWaiting(reason=reason, message=message) if message else ContainerStateWaiting(reason=reason)
+    return ContainerState(waiting=content)
 
 
 def _ended(container: RuntimeContainer, clock: Clock) -> ContainerState:

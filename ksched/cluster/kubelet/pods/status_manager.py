@@ -43,7 +43,7 @@ class StatusManager:
         worker.dirty = False
         reported = worker.mirror if worker.is_static else worker.pod
         if reported is None:
-            return  # once there is a mirror it is told all
+            return  # reported once the mirror exists
         worker.in_flight = True
         status = self._status_of(worker)
         meta = reported.metadata
@@ -92,9 +92,9 @@ class StatusManager:
         elif pod.metadata.deletion_timestamp is not None and pod.status.phase in FINISHED:
             self.remove(pod)
         else:
-            self.contradict(worker)
+            self.restore_readiness(worker)
 
-    def contradict(self, worker: PodWorker) -> None:
+    def restore_readiness(self, worker: PodWorker) -> None:
         """Report again if another client, such as the node controller, wrongly marked the pod unready."""
         status, version = worker.pod.status, worker.pod.metadata.resource_version
         if status.phase != RUNNING or worker.in_flight or worker.dirty or int(version or 0) <= worker.written:

@@ -40,10 +40,10 @@ class Stopping:
         self._ends = min(self._ends, self.kubelet.kernel.now + grace_seconds * SECOND)
         for run in tuple(self._signalled):
             self._signal(run)
-        self.go_on()
+        self.signal_due()
 
     @deferred_while_stalled
-    def go_on(self) -> None:
+    def signal_due(self) -> None:
         """Send SIGTERM to the containers that are due."""
         kernel = self.kubelet.kernel
         for run in tuple(self._left):
@@ -52,7 +52,7 @@ class Stopping:
         if self._next_turn is not None:
             self._next_turn.cancel()
         turns = [self._turn(run) for run in self._left if run not in self._signalled]
-        self._next_turn = kernel.call_at(min(turns), self.go_on, priority=KUBELET) if turns else None
+        self._next_turn = kernel.call_at(min(turns), self.signal_due, priority=KUBELET) if turns else None
 
     def _turn(self, run: ContainerRun) -> int:
         """Return when SIGTERM is due if no other container exits first. All preStop hooks start together."""
@@ -72,11 +72,11 @@ class Stopping:
     @deferred_while_stalled
     def _ended(self, run: ContainerRun) -> None:
         if run not in self._left:
-            return  # it was told to end more than once
+            return  # signalled more than once
         self._left.remove(run)
         self._signalled.remove(run)
         if self._left:
-            self.go_on()
+            self.signal_due()
         else:
             self._over()
 

@@ -168,7 +168,7 @@ class PodWorker:
             message = f"Container {run.spec.name} failed {prober.failed} probe{following}"
             self.kubelet.record_event(self.pod, "Normal", "Killing", message)
         own_grace = probe.termination_grace_period_seconds
-        Stopping(self.kubelet, [run], own_grace if own_grace is not None else grace or 0, self.end_round).go_on()
+        Stopping(self.kubelet, [run], own_grace if own_grace is not None else grace or 0, self.end_round).signal_due()
 
     @deferred_while_stalled
     def end_round(self) -> None:
@@ -181,8 +181,8 @@ class PodWorker:
         kubelet.statuses.report(self)
         if not self.started_up and self.phase == RUNNING:
             self.started_up = True
-            for heard in kubelet.on_start_up:
-                heard(self.pod, StartUp(self.bound_ns, self.sandbox_ns, self.images_ns, kubelet.kernel.now))
+            for listener in kubelet.on_start_up:
+                listener(self.pod, StartUp(self.bound_ns, self.sandbox_ns, self.images_ns, kubelet.kernel.now))
         if self.sync_again:
             self.sync_again = False
             self.sync()
@@ -244,7 +244,7 @@ class PodWorker:
                 run.now, run.last = run.last, None
         if running:
             self.stopping = Stopping(self.kubelet, running, grace_seconds, self._all_stopped)
-            self.stopping.go_on()
+            self.stopping.signal_due()
         else:
             self._all_stopped()
 

@@ -172,7 +172,7 @@ def runtime_factory(name: str) -> Callable[[Host], ContainerRuntime]:
 
     def make(host: Host) -> ContainerRuntime:
         try:
-            made: ContainerRuntime = cls(host)
+            instance: ContainerRuntime = cls(host)
         except KschedError:
             raise
         except Exception as error:
@@ -181,7 +181,7 @@ def runtime_factory(name: str) -> Callable[[Host], ContainerRuntime]:
                 where=_WHERE,
                 hint="it is made with one argument, a ksched.cluster.kubelet.Host",
             ) from error
-        return made
+        return instance
 
     return make
 

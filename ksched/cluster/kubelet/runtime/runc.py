@@ -57,7 +57,7 @@ class Runc:
         if behavior is not None:
             declared, exit_code = behavior.process(container.attempt)
             run_ns = run_ns if declared is None else declared
-            container.use = behavior if behavior.says_use else None
+            container.use = behavior if behavior.declares_usage else None
         if container.use is None and self._usage is not None:
             container.use = self._usage.of(pod, spec)
         self._let_run(container, run_ns, exit_code)
