@@ -38,7 +38,10 @@ def answer(explanation: Explanation) -> str:
                 f"{name} is on {explanation.bound_to}, where the scheduler would put it now too: {_lead(explanation)}"
             )
         now = f"choose {node}: {_lead(explanation)}" if node else f"find no node: {_cause(explanation)}"
-        return f"{name} is on {explanation.bound_to} and stays there (spec.nodeName is set); asked now, the scheduler would {now}"
+        return (
+            f"{name} is on "
+            f"{explanation.bound_to} and stays there (spec.nodeName is set); asked now, the scheduler would {now}"
+        )
     if node is not None and explanation.on_every_node:
         return f"{name} {_everywhere(explanation)}"
     if node is not None and explanation.in_run:

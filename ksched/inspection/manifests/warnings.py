@@ -209,6 +209,7 @@ def _assumed(table: NodeTable, explanation: Explanation) -> Iterator[str]:
     points = lead.to_numpy()
     if 2 * idle > len(there) and points[by_resources].sum() > max(points[~by_resources].sum(), 0):
         yield (
-            f"most pods on {explanation.decision.node} request no cpu: the scheduler looks at requests, not at what pods use, "
+            f"most pods on "
+            f"{explanation.decision.node} request no cpu: the scheduler looks at requests, not at what pods use, "
             f"and scores {assumed}"
         )
