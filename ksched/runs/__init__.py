@@ -1,1 +1,1 @@
-"""What makes the bytes of a run: the cluster is set up, a trace replayed into it, and what happens recorded."""
+"""Simulation runs: build a cluster, replay a trace into it and record the results."""

@@ -31,7 +31,7 @@ else:
 
 
 class ClusterOptions(_FeatureOptions, ClusterConfig):
-    """Everything that can be set about the cluster, and about the scheduler beside its own configuration.
+    """Options of the cluster, and of the scheduler beyond its own configuration file.
 
     All latencies are zero by default. ``epoch``: the date (RFC 3339, UTC) of virtual time 0. ``kubernetes``: the
     version whose api-server and scheduler are modelled, which an experiment file has at its top level.
@@ -47,7 +47,7 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
 
     @property
     def has_services(self) -> bool:
-        """Whether Services lead to pods."""
+        """Whether Services route to pods."""
         return super().has_services or any(getattr(part, "needs_services", False) for _, part in self)
 
     def located(self, folder: Path) -> ClusterOptions:
@@ -56,19 +56,19 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
 
     @property
     def has_latencies(self) -> bool:
-        """Whether any part of the cluster takes time for what it does."""
+        """Whether any component has a non-zero latency."""
         return self.images is not None or any(
             _has_delays(getattr(self, part)) for part in ("etcd", "apiserver", "runtime", "scheduler")
         )
 
     @property
     def has_faults(self) -> bool:
-        """Whether anything is to fail."""
+        """Whether any fault is configured."""
         return bool(self.faults != FEATURE_KEYS["faults"].default)
 
 
 def _has_delays(options: BaseModel) -> bool:
-    """Whether a delay among them, or among those below, is not zero."""
+    """Return whether any delay in ``options``, at any depth, is non-zero."""
     values = [getattr(options, name) for name in type(options).model_fields]
     return any(
         not value.is_zero if isinstance(value, Constant | Exponential | LogNormal | Uniform) else _has_delays(value)

@@ -1,6 +1,6 @@
 """The replay modes: when the pods of a trace are submitted to a cluster, and when a run is over.
 
-``timestamp``: everything is submitted when the trace says. ``inflate``: each pod, or batch of pods, is submitted when
+``timestamp``: everything is submitted at its trace time. ``inflate``: each pod, or batch of pods, is submitted when
 the one before was decided; a pod that does not fit is deleted and not tried again. ``snapshot``: all pods at once.
 """
 
@@ -31,10 +31,11 @@ from ksched.sim.kernel import SECOND
 from ksched.traces.replay import Arrival
 
 GAP = SECOND
-"""From a decision to the next arrival in mode inflate, per pod of a batch: long enough for what follows from the
-decision (binding, the deletion of a pod given up), and for history to be compacted on the way."""
+"""Time per pod between a decision and the next arrival in mode inflate. It allows for binding, for the deletion of a
+failed pod and for history compaction.
+"""
 SAMPLES = 400
-"""About how many samples a run takes, however long it is."""
+"""Approximate number of samples per run, regardless of its length."""
 
 
 class Driver:
@@ -68,15 +69,15 @@ class Driver:
             scheduler.on_decision.append(recorder.decided)
 
     def begin(self) -> None:
-        """Make the first arrivals due; from here on the run is a matter of :meth:`step`."""
+        """Schedule the first arrivals; :meth:`step` then advances the run."""
         raise NotImplementedError
 
     def step(self) -> bool:
-        """Let the next thing happen; False once the run is over."""
+        """Process the next event; return False once the run is over."""
         return not self._over and self.kernel.step() and not self._over
 
     def run(self) -> None:
-        """Take all steps."""
+        """Run to completion."""
         if not self._over:
             self.kernel.drain()
 
@@ -87,11 +88,11 @@ class Driver:
         self.progress(self._submitted, len(self.replay))
 
     def notes(self) -> tuple[str, ...]:
-        """Remarks for run.json."""
+        """Return notes for run.json."""
         return ()
 
     def warnings(self) -> tuple[str, ...]:
-        """What may make the run mean something else than its author thinks."""
+        """Return warnings about results that may mislead."""
         return ()
 
     def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
@@ -122,7 +123,6 @@ class Timestamp(Driver):
     """Submits by the trace's clock. The run ends at the horizon, or when nothing more can happen."""
 
     def begin(self) -> None:
-        """See :class:`Driver`."""
         cluster, horizon = self.cluster, self.options.get("horizon")
         self.arrived_replicas = 0
         assert self.recorder.ledger is not None
@@ -201,20 +201,17 @@ class Timestamp(Driver):
         self.recorder.sample()
         self._samples += 1
         if self._samples % SAMPLES == 0:
-            self._step_ns *= 2  # far beyond the trace's own span: waiting work drags on
+            self._step_ns *= 2  # a backlog can extend the run far beyond the trace
         self.kernel.call_later(self._step_ns, self._sample, priority=OBSERVE)
 
     def finish(self) -> None:
-        """See :class:`Driver`."""
         super().finish()
         self._ledger.finish(self._dependencies.held())
 
     def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
-        """See :class:`Driver`."""
         return {"pods": pods, **self._ledger.log.tables(pods, self.end_ns // 1000)}
 
     def notes(self) -> tuple[str, ...]:
-        """See :class:`Driver`."""
         restarts = ", ".join(f"{count:,} {reason}" for reason, count in sorted(self._recovery.restarts.items()))
         held = len(self._dependencies.held())
         return (
@@ -223,18 +220,16 @@ class Timestamp(Driver):
         )
 
     def warnings(self) -> tuple[str, ...]:
-        """See :class:`Driver`."""
         return () if self._end.warning is None else (self._end.warning,)
 
 
 class Inflate(Driver):
-    """Submits pods when those before were decided, as many at a time as option ``batch`` says; failed ones are deleted.
+    """Submits ``batch`` pods at a time, once the previous batch is decided, and deletes those that fail.
 
     Pods of a batch wait in the queue for each other, and are decided and measured one by one.
     """
 
     def begin(self) -> None:
-        """See :class:`Driver`."""
         self._every = max(1, len(self.replay) // SAMPLES)
         self._undecided = 0
         self.recorder.arrives_when_tried = True
@@ -243,12 +238,12 @@ class Inflate(Driver):
         self._next()
 
     def _next(self) -> None:
-        """Measure what has come of the last batch, if there was one, and submit the next."""
+        """Measure the result of the previous batch, if any, and submit the next."""
         self.recorder.probe()
         since_sample = self._submitted % self._every
         if since_sample == 0:
             self.recorder.sample()
-        # Batches end where samples are due: those are of a cluster in which nothing is under way.
+        # Batches end where samples are due, so that samples see no pod in flight.
         batch = list(islice(self._arrivals, min(self.options["batch"], self._every - since_sample)))
         if not batch:
             self._stop()
@@ -283,7 +278,6 @@ class Snapshot(Driver):
     """Submits everything at time 0; over when every pod was tried once."""
 
     def begin(self) -> None:
-        """See :class:`Driver`."""
         self._every = max(1, len(self.replay) // SAMPLES)
         self._untried = self.replay.pods
         self.recorder.arrives_when_tried = True

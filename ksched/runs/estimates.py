@@ -1,4 +1,4 @@
-"""Estimates of how long pods run, with an error that is set: what policies are told instead of the truth."""
+"""Run time estimates with a configurable error, which policies see in place of the true run time."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ _NORMAL = NormalDist()
 
 
 class Estimates(Options):
-    """Where estimates come from, and how far off they are. A text alone is the ``source``.
+    """Source and error of run time estimates. A plain string sets ``source``.
 
-    An estimate is what the source says, times ``factor``, times two draws: one for ``error``, one for ``spread``. Both
-    follow from the seed and the workload alone, so all policies are told the same. Pods that are submitted together
-    share an estimate: that of the longest of them.
+    An estimate is the source's value times ``factor`` times two random draws, for ``error`` and ``spread``. The
+    draws depend only on the seed and the workload, so all policies see the same estimates. Pods that are submitted
+    together share the estimate of the longest.
     """
 
     source: Literal["run-time", "requested", "history"] = Field(
@@ -47,22 +47,22 @@ class Estimates(Options):
         return {"source": value} if isinstance(value, str) else value
 
     def of(self, seconds: float, workload: int, seed: int) -> float:
-        """The estimate for a workload of which the source says ``seconds``."""
+        """Apply bias and random error to the source's value ``seconds``."""
         key = randomness.key(seed, "estimate", workload)
-        even, normal = ((randomness.draw(key, counter) + 0.5) / 2**64 for counter in (0, 1))
-        off = 1 + self.error * (2 * even - 1)
+        uniform, normal = ((randomness.draw(key, counter) + 0.5) / 2**64 for counter in (0, 1))
+        noise = 1 + self.error * (2 * uniform - 1)
         if self.spread > 1:
-            off *= self.spread ** _NORMAL.inv_cdf(min(normal, 1 - 2**-53))
-        return seconds * self.factor * off
+            noise *= self.spread ** _NORMAL.inv_cdf(min(normal, 1 - 2**-53))
+        return seconds * self.factor * noise
 
 
 def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int) -> Replay:
-    """The same arrivals; pods that end by themselves carry an estimate, where the source says something of them."""
-    says = _SOURCES[estimates.source](trace)
+    """Annotate pods that have a finite run time with an estimate, where the source provides one."""
+    estimator = _SOURCES[estimates.source](trace)
 
     def estimated(arrival: Arrival) -> Arrival:
         run_ns = [ns for ns in arrival.run_ns if ns is not None]
-        seconds = says(arrival.workload_id, max(run_ns) / SECOND) if run_ns else None
+        seconds = estimator(arrival.workload_id, max(run_ns) / SECOND) if run_ns else None
         if seconds is None:
             return arrival
         text = seconds_text(round(estimates.of(seconds, arrival.workload_id, seed) * 1e6))
@@ -72,24 +72,24 @@ def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int
     return replay.changed(estimated)
 
 
-_Says = Callable[[int, float], float | None]
-"""(workload id, true run time in seconds) -> what a source says."""
+_Estimator = Callable[[int, float], float | None]
+"""(workload id, true run time in seconds) -> the source's estimate in seconds, or None."""
 
 
-def _requested(trace: Trace) -> _Says:
+def _requested(trace: Trace) -> _Estimator:
     workloads = trace.workloads
     known = valid(workloads, "requested_runtime_us")
-    ids, asked = column(workloads, "workload_id")[known], column(workloads, "requested_runtime_us")[known] / 1e6
-    by_id = dict(zip(ids.tolist(), asked.tolist(), strict=True))
+    ids, requested = column(workloads, "workload_id")[known], column(workloads, "requested_runtime_us")[known] / 1e6
+    by_id = dict(zip(ids.tolist(), requested.tolist(), strict=True))
     return lambda workload, true: by_id.get(workload)
 
 
-def _predicted(trace: Trace) -> _Says:
+def _predicted(trace: Trace) -> _Estimator:
     by_id = predicted_run_times(trace)
     return lambda workload, true: by_id.get(workload)
 
 
-_SOURCES: dict[str, Callable[[Trace], _Says]] = {
+_SOURCES: dict[str, Callable[[Trace], _Estimator]] = {
     "run-time": lambda trace: lambda workload, true: true,
     "requested": _requested,
     "history": _predicted,
@@ -97,6 +97,6 @@ _SOURCES: dict[str, Callable[[Trace], _Says]] = {
 
 
 def _annotated(pod: Any, text: str) -> dict[str, Any]:
-    """``pod`` is a Pod or a template for pods."""
+    """Return the fields that add the estimate annotation to a Pod or pod template."""
     meta = pod.metadata
     return {"metadata": meta.replaced(annotations={**meta.annotations, ESTIMATED_RUN: text})}

@@ -1,4 +1,4 @@
-"""Add, change and remove nodes during a run, as the trace says."""
+"""Replay a trace's node additions, updates and removals."""
 
 from __future__ import annotations
 

@@ -22,12 +22,12 @@ _DEFAULTS: dict[str, dict[str, Any]] = {
     "inflate": {"ratio": 1.3, "resource": "gpu", "order": "shuffle", "batch": 1},
     "snapshot": {},
 }
-"""Which keys concern which mode, and what they are when absent."""
+"""Valid keys and their defaults, by mode."""
 _ORDERS: dict[str, OrderFunction] = {"shuffle": shuffle_then_sample, "fgd-atc23": fgd_order}
 
 
 class ReplayOptions(Options):
-    """How the pods of a trace arrive. A key that does not concern the mode is an error."""
+    """Arrival options of a trace. A key that does not apply to the mode is an error."""
 
     mode: Mode | None = Field(None, description="default: the mode the trace's manifest recommends")
     expand: Literal["workloads", "pods"] | None = Field(
@@ -64,7 +64,7 @@ class ReplayOptions(Options):
     )
 
     def resolved(self, recommended: Mode, *, where: str) -> dict[str, Any]:
-        """The options with all defaults, only those that concern the mode: part of a run's identity.
+        """Return the options that apply to the mode, with defaults. They are part of a run's identity.
 
         ``recommended`` is the mode of the trace's manifest.
         """
@@ -87,7 +87,7 @@ class ReplayOptions(Options):
 
 
 def make_replay(trace: Trace, options: dict[str, Any], seed: int) -> Replay:
-    """The replay that resolved options describe."""
+    """Build the replay that resolved options describe."""
     claims = claims_gpus(options)
     if options["mode"] == "timestamp":
         replay = timestamp(trace, expand=options["expand"], claims=claims)
@@ -101,5 +101,5 @@ def make_replay(trace: Trace, options: dict[str, Any], seed: int) -> Replay:
 
 
 def claims_gpus(options: Mapping[str, Any]) -> bool:
-    """Whether resolved options ask for GPUs to be claimed."""
+    """Return whether resolved options ask for GPUs to be claimed."""
     return options.get("gpus") == "claims"

@@ -1,4 +1,4 @@
-"""What a worker is given for one run, and what it returns. Small and picklable: tables never cross processes."""
+"""A worker's input and output for one run. Both are small and picklable: tables never cross processes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.runs.recording.columns import TableFile
 
 Progress = Callable[[int, int], None]
-"""Called now and then with (arrivals handled, arrivals in all)."""
+"""Called periodically with (arrivals handled, total arrivals)."""
 
 
 @dataclass(frozen=True)
@@ -29,7 +29,7 @@ class SchedulerSource:
     kubernetes: str | None = None
 
     def load(self) -> SchedulerConfiguration:
-        """The checked configuration; InputError where it is wrong."""
+        """Load the configuration; raise InputError if it is invalid."""
         return load_configuration(self.data, base=self.base, where=self.where, kubernetes=self.kubernetes)
 
 
@@ -48,20 +48,20 @@ class RunSpec:
     trace_source: str = ""
     """Argument of ksched.traces.load_trace."""
     trace_edits: str = ""
-    """What is done to that trace (TraceEdits as JSON); "" nothing."""
+    """TraceEdits as JSON, or "" for none."""
     data: Path | None = None
-    """Where outside traces are."""
+    """Directory of external traces."""
     scheduler: SchedulerSource | None = None
     strategies: dict[str, str] = field(default_factory=dict)
     """The descheduler's plugins: name -> where the class is."""
     plugin_hashes: dict[str, str] = field(default_factory=dict)
     """Plugin or container runtime -> source hash the run's id was made with."""
     experiment_folder: Path | None = None
-    """Where the files are that the cluster options name."""
+    """Base directory of files named in the cluster options."""
     ksched: dict[str, str] = field(default_factory=dict)
     """Version and source hash of the ksched the run's id was made with."""
     folder: Path | None = None
-    """Where long tables are written while the run goes; None: all stay in memory."""
+    """Directory that long tables are streamed to; None keeps them in memory."""
 
     @cached_property
     def group(self) -> str:
@@ -71,15 +71,15 @@ class RunSpec:
 
 @dataclass(frozen=True)
 class RunOutput:
-    """What a simulation hands over: the result tables and what run.json says beside them."""
+    """The result tables of a simulation and its metadata for run.json."""
 
     tables: Mapping[str, pa.Table | TableFile]
     t_end_us: int
     pending_time_meaningful: bool
     notes: tuple[str, ...] = ()
-    """How the run was made."""
+    """Notes on the method of the run."""
     warnings: tuple[str, ...] = ()
-    """What may make its results mean something else than their reader thinks."""
+    """Warnings about results that may mislead."""
     timing: Mapping[str, Any] = field(default_factory=dict)
 
 
@@ -88,7 +88,7 @@ Simulate = Callable[[RunSpec, Progress], RunOutput]
 
 @dataclass(frozen=True)
 class Outcome:
-    """How one run ended. "busy": another process holds its claim; "lost": the process that computed it died."""
+    """The final status of a run. "busy": another process holds its claim; "lost": the process that computed it died."""
 
     run_id: str
     status: Literal["done", "failed", "kept", "busy", "lost"]

@@ -38,7 +38,7 @@ from ksched.traces.remarks import remarks
 def simulate(
     spec: RunSpec, progress: Progress, *, profile_plugins: bool = False, events: Path | None = None
 ) -> RunOutput:
-    """Do one run. InputError when trace or policy are not what the plan saw.
+    """Execute one run. Raise InputError if the trace or policy changed since planning.
 
     ``profile_plugins`` measures the time of every plugin, which goes to the output's ``timing``; of several
     schedulers the first is measured. ``events`` is a file for the log of the kernel's events
@@ -51,7 +51,7 @@ def simulate(
 
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, kernel: Kernel) -> RunOutput:
     simulation = Simulation(spec, progress, kernel)
-    pa.default_memory_pool().release_unused()  # what was needed to set a long trace up, a third of its memory
+    pa.default_memory_pool().release_unused()  # setup buffers are a third of a long trace's memory
     meters = [Meter(framework) for framework in simulation.scheduler.frameworks.values()] if profile_plugins else []
     for meter in meters:
         simulation.scheduler.on_decision.append(meter.decided)
@@ -63,7 +63,7 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, kernel: 
 
 
 class Simulation:
-    """A run that is under way: set up to its first moment, then advanced by :meth:`step`."""
+    """A run in progress, advanced by :meth:`step`."""
 
     def __init__(self, spec: RunSpec, progress: Progress, kernel: Kernel | None = None) -> None:
         self._trace = trace = trace_of(spec)
@@ -105,16 +105,15 @@ class Simulation:
         return self._driver.replay.pods
 
     def step(self) -> bool:
-        """Let the next thing happen; False once the run is over."""
+        """Process the next event; return False once the run is over."""
         return self._driver.step()
 
     def run(self) -> None:
-        """Take all steps."""
+        """Run to completion."""
         self._driver.run()
 
     def warnings(self, unknown: Iterable[UnknownName]) -> tuple[str, ...]:
-        """What may make a run mean something else than its author thinks: missing requests, names no node has, what of
-        the trace is not replayed."""
+        """Return warnings about missing requests, names that no node has and trace data that is not replayed."""
         table = self.scheduler.cache.table
         known = {name for pod in expected_pods(self._trace) for name in pod.info.requests} | set(table.offered())
         if not self._wants_estimates:  # that some pods have none is usual
@@ -128,9 +127,9 @@ class Simulation:
         )
 
     def output(self, timing: Mapping[str, Any] | None = None, *, close: bool = False) -> RunOutput:
-        """The results of a run that is over; to be called once.
+        """Return the results of a finished run; call only once.
 
-        ``close`` lets go of the cluster first, so that its objects and the tables are never in memory together.
+        ``close`` releases the cluster first, so that its objects and the tables are never in memory together.
         """
         self._driver.finish()
         optional: dict[str, pa.Table] = {}

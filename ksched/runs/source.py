@@ -36,13 +36,13 @@ class Source(NamedTuple):
 
 
 def trace_of(spec: RunSpec) -> Trace:
-    """The trace of a run, edited as the run says."""
+    """Load a run's trace and apply its edits."""
     return _load(spec.trace_source, spec.trace_edits, spec.data)
 
 
 @lru_cache(maxsize=1)
 def _load(source: str, edits: str, data: Path | None) -> Trace:
-    # Results cached for the specs of the trace before are of no more use, and a sweep has many traces.
+    # Drop results cached for the previous trace: a sweep has many traces.
     forget_results()
     trace = load_trace(source, data=data)
     if not edits:
@@ -54,7 +54,7 @@ def _load(source: str, edits: str, data: Path | None) -> Trace:
 
 @lru_cache(maxsize=1)
 def trace_source(trace: Trace, options: str, seed: int) -> Source:
-    """Runs that differ only in their policy create the same objects; these are immutable, so one set serves all."""
+    """Build the objects of a trace. They are immutable, so runs that differ only in policy share them."""
     named = json.loads(options)
     replay = make_replay(trace, named, seed)
     nodes = cluster_nodes(trace, max_pods=named["max_pods"], ranks=replay.node_ranks)
@@ -74,7 +74,7 @@ def trace_source(trace: Trace, options: str, seed: int) -> Source:
 
 @lru_cache(maxsize=1)
 def expected_pods(trace: Trace) -> tuple[ExpectedPod, ...]:
-    """The request shapes among the pods of a trace and how often each occurs."""
+    """Return the request shapes among the pods of a trace and how often each occurs."""
     distinct = shapes_of(trace)
     return tuple(
         ExpectedPod(compile_spec(distinct.spec(number)), int(distinct.count[number])) for number in range(len(distinct))
@@ -83,7 +83,7 @@ def expected_pods(trace: Trace) -> tuple[ExpectedPod, ...]:
 
 @lru_cache(maxsize=1)
 def shapes(trace: Trace) -> dict[Shape, int]:
-    """The same request shapes in the form that :class:`StateSampler` takes."""
+    """Return the same request shapes in the form that :class:`StateSampler` takes."""
     found: Counter[Shape] = Counter()
     for pod in expected_pods(trace):
         info, gpu = pod.info, pod.info.gpu

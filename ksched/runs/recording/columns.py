@@ -1,9 +1,9 @@
-"""Growing columns for the result tables: an append costs some tens of nanoseconds, a value eight bytes.
+"""Append-only columns and Parquet output for the result tables.
 
-Records come one by one but are appended in blocks, column by column: between two single appends the simulation would
-push the code and the column out of the processor's caches.
+An append costs tens of nanoseconds and eight bytes. Records are appended in blocks, column by column, because the
+simulation would evict the code and the column from the CPU caches between single appends.
 
-Numbers are kept in an ``array``, texts as :class:`Texts` or, with few distinct values, as :class:`Labels`.
+Numbers are stored in an ``array``, strings in :class:`Texts` or, with few distinct values, in :class:`Labels`.
 """
 
 from __future__ import annotations
@@ -22,28 +22,28 @@ BLOCK = 64
 _PACKED = 1 << 12
 _ALL = slice(None)
 NEVER = -1
-"""A time that has not come; written as null."""
+"""Timestamp of an event that has not occurred; written as null."""
 
 
 def integers(values: array[int], kind: pa.DataType | None = None) -> pa.Array:
-    """The column of an array: int64, or of ``kind``."""
+    """Convert an array to an Arrow column of type ``kind`` (default: int64)."""
     return pa.array(numbers(values)).cast(kind or pa.int64())
 
 
 def times(values: array[int]) -> pa.Array:
-    """The int64 column of an ``array("q")`` of times, NEVER as null."""
+    """Return the int64 column of an ``array("q")`` of times, NEVER as null."""
     known = numbers(values)
     return pa.array(known, mask=known == NEVER)
 
 
 def numbers(values: array[int]) -> np.ndarray[tuple[int], np.dtype[Any]]:
-    """The same memory as a numpy array; while that is in use the array cannot grow."""
+    """Return a zero-copy NumPy view; the array cannot grow while the view exists."""
     kind = np.dtype(values.typecode)
     return np.frombuffer(values, dtype=kind) if values else np.zeros(0, dtype=kind)
 
 
 class Texts:
-    """Texts that differ: packed by the thousand, so that one takes its characters and four bytes."""
+    """A column of mostly distinct strings, packed in chunks so that each costs its length plus four bytes."""
 
     __slots__ = ("_packed", "_texts")
 
@@ -52,7 +52,6 @@ class Texts:
         self._packed: list[pa.Array] = []
 
     def extend(self, texts: Iterable[str]) -> None:
-        """More values."""
         self._texts.extend(texts)
         if len(self._texts) >= _PACKED:
             self._pack()
@@ -62,13 +61,13 @@ class Texts:
         self._texts = []
 
     def to_arrow(self) -> pa.ChunkedArray:
-        """The string column."""
+        """Return the string column."""
         self._pack()
         return pa.chunked_array(self._packed, pa.string())
 
 
 class _Codes(dict[str | None, int]):
-    """Texts numbered as they are first asked for; None is NEVER."""
+    """String codes in first-seen order; None maps to NEVER."""
 
     def __init__(self) -> None:
         self[None] = NEVER
@@ -81,7 +80,7 @@ class _Codes(dict[str | None, int]):
 
 
 class Labels:
-    """Texts that repeat: kept as codes, written as a dictionary column in first-seen order; None is null."""
+    """A dictionary-encoded string column, with codes in first-seen order; None is null."""
 
     __slots__ = ("_codes", "_values")
 
@@ -90,28 +89,27 @@ class Labels:
         self._values = array("i")
 
     def append(self, text: str | None) -> None:
-        """One more value."""
         self._values.append(self._codes[text])
 
     def extend(self, texts: Iterable[str | None]) -> None:
-        """More values, for less than an append each."""
+        """Append values in bulk."""
         self._values.extend(map(self._codes.__getitem__, texts))
 
     def fill(self, text: str | None, count: int) -> None:
-        """``count`` more values, all the same, for less than an append each."""
+        """Append ``count`` copies of a value."""
         self._values.extend(array("i", [self._codes[text]]) * count)
 
     def __setitem__(self, row: int, text: str | None) -> None:
         self._values[row] = self._codes[text]
 
     def to_arrow(self, rows: slice = _ALL) -> pa.Array:
-        """dictionary<int32, string>"""
+        """Return the column as dictionary<int32, string>."""
         codes = numbers(self._values)[rows]
         texts = pa.array(self._codes.texts, pa.string())
         return pa.DictionaryArray.from_arrays(pa.array(codes, mask=codes == NEVER), texts)
 
     def to_strings(self, rows: slice = _ALL) -> pa.Array:
-        """Plain strings."""
+        """Return the column as plain strings."""
         return self.to_arrow(rows).dictionary_decode()
 
 
@@ -123,22 +121,21 @@ class Lengths:
     def __init__(self) -> None:
         self._lengths = array("i")
         self.extend = self._lengths.extend
-        """``extend(lengths)``: those of more entries."""
+        """``extend(lengths)`` appends entries."""
 
     def offsets(self) -> pa.Array:
-        """Where each entry starts and the last one ends, int32[n + 1]."""
+        """Return the entry boundaries, int32[n + 1]."""
         offsets = np.zeros(len(self._lengths) + 1, dtype=np.int32)
         np.cumsum(self._lengths, out=offsets[1:])
         return pa.array(offsets)
 
 
-# Result tables as Parquet files, written whole or as a run goes.
 ROWS = 1 << 16
-"""Rows of a table that grows with the run are written in groups of so many, and leave memory."""
+"""Row group size of tables that are streamed to disk."""
 
 
 class TableFile:
-    """A table that is written as the run goes, a row group at a time; :meth:`close` makes it a whole file.
+    """A Parquet table that is written during the run, one row group at a time, and completed by :meth:`close`.
 
     A table may grow past memory; a short one never gets here (:class:`ksched.runs.recording.decision_log.DecisionLog`).
     """
@@ -156,7 +153,7 @@ class TableFile:
         self.num_rows += len(rows)
 
     def close(self) -> None:
-        """Nothing more is to come."""
+        """Write the footer and close the file."""
         if self._writer is not None:
             self._writer.close()
             self._writer = None
@@ -169,7 +166,7 @@ def write_table(path: Path, table: pa.Table) -> None:
 
 
 def _options(table: pa.Table) -> dict[str, Any]:
-    """Only columns that have a dictionary are written with one: the other texts differ from pod to pod."""
+    """Return Parquet options. Only dictionary columns are dictionary-encoded: other strings rarely repeat."""
     return {
         "version": "2.6",
         "compression": "zstd",

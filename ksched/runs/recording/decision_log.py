@@ -15,10 +15,6 @@ from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.decisions import Tally
 from ksched.runs.recording.columns import BLOCK, ROWS, Labels, Lengths, TableFile, integers
 
-# Column ``rejections`` of the table ``decisions``: how many nodes each plugin rejected for which reason.
-#
-# Retries of a waiting pod mostly have equal rejections, which are kept once. For pods that were placed the numbers differ
-# every time: these stay tallies (nodes by verdict) until the table is made, and are then converted all at once.
 REJECTION_TYPE = pa.struct(
     [pa.field("plugin", pa.string()), pa.field("reason", pa.string()), pa.field("nodes", pa.int32())]
 )
@@ -29,12 +25,16 @@ _TALLIED = -1
 
 
 class RejectionLog:
-    """The rejections of one decision after another."""
+    """Column ``rejections`` of the table ``decisions``: rejected nodes per plugin and reason.
+
+    Retries of a pending pod mostly have equal rejections, which are stored once. The counts of placed pods differ
+    every time, so they remain tallies (nodes by verdict) and are converted in bulk when the table is built.
+    """
 
     def __init__(self) -> None:
-        self._told: dict[tuple[Rejection, ...], int] = {(): 0}
+        self._distinct: dict[tuple[Rejection, ...], int] = {(): 0}
         self._which = array("q")
-        """By decision, the position of its rejections in ``_told``, or _TALLIED."""
+        """By decision, the position of its rejections in ``_distinct``, or _TALLIED."""
         self._tallies = TallyLog()
 
     def extend(self, decisions: Iterable[Decision]) -> None:
@@ -45,26 +45,26 @@ class RejectionLog:
                 tallies.append(decision.tally)
                 self._which.append(_TALLIED)
             else:
-                self._which.append(self._told.setdefault(decision.rejections, len(self._told)))
+                self._which.append(self._distinct.setdefault(decision.rejections, len(self._distinct)))
         self._tallies.extend(tallies)
 
     def to_arrow(self) -> pa.Array:
-        """list<struct<plugin, reason, nodes>> by decision."""
-        told = list(self._told)
-        flat = list(chain.from_iterable(told))
-        told_lists = _lists(
-            np.array([0, *accumulate(map(len, told))], dtype=np.int64),
+        """Return list<struct<plugin, reason, nodes>> by decision."""
+        distinct = list(self._distinct)
+        flat = list(chain.from_iterable(distinct))
+        distinct_lists = _lists(
+            np.array([0, *accumulate(map(len, distinct))], dtype=np.int64),
             pa.array([rejection.plugin for rejection in flat], pa.string()),
             pa.array([rejection.reason for rejection in flat], pa.string()),
             np.array([rejection.nodes for rejection in flat], dtype=np.int64),
         )
         which = np.array(self._which, dtype=np.int64)
-        which[which == _TALLIED] = np.arange(len(told), len(told) + len(self._tallies))
-        return pa.concat_arrays([told_lists, self._tallies.to_arrow()]).take(pa.array(which))
+        which[which == _TALLIED] = np.arange(len(distinct), len(distinct) + len(self._tallies))
+        return pa.concat_arrays([distinct_lists, self._tallies.to_arrow()]).take(pa.array(which))
 
 
 class TallyLog:
-    """Tallies of verdicts, kept as the flat numbers they are."""
+    """Verdict tallies, stored as flat arrays."""
 
     def __init__(self) -> None:
         self._tables: dict[Verdicts, int] = {}
@@ -77,7 +77,6 @@ class TallyLog:
         return len(self._table_of)
 
     def extend(self, tallies: Sequence[Tally]) -> None:
-        """Record some."""
         tables, counts = self._tables, [tally.nodes for tally in tallies]
         self._table_of.extend([tables.setdefault(tally.verdicts, len(tables)) for tally in tallies])
         self._lengths.extend(map(len, counts))
@@ -85,7 +84,7 @@ class TallyLog:
         self._nodes.extend(chain.from_iterable([nodes.values() for nodes in counts]))
 
     def to_arrow(self) -> pa.Array:
-        """list<struct<plugin, reason, nodes>> by tally: in each most nodes first, then by plugin and reason."""
+        """Return list<struct<plugin, reason, nodes>> by tally: in each most nodes first, then by plugin and reason."""
         reasons = _Reasons(list(self._tables))
         tally = np.repeat(np.arange(len(self)), np.array(self._lengths, dtype=np.int64))
         verdict = reasons.base[np.array(self._table_of, dtype=np.int64)[tally]] + np.array(self._ids, dtype=np.int64)
@@ -93,7 +92,7 @@ class TallyLog:
         # A verdict with several reasons counts under each, and several verdicts may share one.
         times = np.where(nodes > 0, reasons.count[verdict], 0)
         tally, nodes = np.repeat(tally, times), np.repeat(nodes, times)
-        reason = reasons.flat[np.repeat(reasons.start[verdict], times) + _places(times)]
+        reason = reasons.flat[np.repeat(reasons.start[verdict], times) + _repeat_indexes(times)]
         tally, reason, nodes = _summed(tally, reason, nodes, len(reasons.whys))
         order = np.argsort(tally * (nodes.max(initial=0) + 1) - nodes, kind="stable")
         ends = np.searchsorted(tally, np.arange(len(self) + 1))  # sorting within tallies moves no end
@@ -104,7 +103,7 @@ class TallyLog:
 
 
 class _Reasons:
-    """What verdicts are counted as, numbered so that numbers sort as (plugin, reason, resolvable) does.
+    """The reasons of verdicts, numbered in (plugin, reason, resolvable) order.
 
     Verdict ``id`` of table ``t`` is number ``base[t] + id``; its reasons are ``count`` ones in ``flat`` from ``start``.
     """
@@ -119,14 +118,14 @@ class _Reasons:
         self.flat: Ints = np.array([number[why] for whys in counted for why in whys], dtype=np.int64)
 
 
-def _places(times: Ints) -> Ints:
-    """0, 1, ... for each of ``times`` repetitions."""
+def _repeat_indexes(times: Ints) -> Ints:
+    """Return 0, 1, ... for each of ``times`` repetitions."""
     places: Ints = np.arange(times.sum()) - np.repeat(np.cumsum(times) - times, times)
     return places
 
 
 def _summed(tally: Ints, reason: Ints, nodes: Ints, reasons: int) -> tuple[Ints, Ints, Ints]:
-    """``nodes``, none of them 0, added up by tally and reason, in that order."""
+    """Sum the non-zero counts ``nodes`` by tally and reason, sorted in that order."""
     total = np.bincount(tally * max(reasons, 1) + reason, nodes)
     keys = total.nonzero()[0]
     return keys // max(reasons, 1), keys % max(reasons, 1), total[keys].astype(np.int64)
@@ -148,10 +147,10 @@ TOP_TYPE = pa.struct(
 
 
 def main_reason(rejections: tuple[Rejection, ...]) -> str | None:
-    """Why a pod was not placed, in one phrase that can be counted.
+    """Return the main reason why a pod was not placed.
 
-    The reason given for most nodes, among those that could go away (a node that does not match the pod's selector
-    never could); equal counts by name.
+    Resolvable reasons come first (a selector mismatch is not one), then those that cover most nodes. Ties are broken
+    by name.
     """
     if not rejections:
         return None
@@ -165,21 +164,20 @@ def main_reason(rejections: tuple[Rejection, ...]) -> str | None:
 class DecisionLog:
     """Decisions as flat columns; nested ones (top, rejections, victims) as values and offsets.
 
-    Decisions are appended in blocks (see :mod:`ksched.runs.recording.columns`). With a ``file``, ROWS of them at a time are
+    Decisions are appended in blocks (see :mod:`ksched.runs.recording.columns`). With a ``file``, groups of ROWS are
     written there once more follow.
 
-    ``nominated_node`` is where preemption makes room for the pod, ``victims`` ("namespace/name") are evicted for that;
-    their own rows in the table ``pods`` have the outcome "preempted".
+    ``nominated_node`` is the node chosen by preemption, ``victims`` ("namespace/name") are evicted for that; their
+    own rows in the table ``pods`` have the outcome "preempted".
     """
 
     def __init__(self, file: TableFile | None = None) -> None:
         self._file = file
-        self._filed = 0
+        self._flushed = 0
         self._unwritten: list[Decision] = []
-        self._empty()
+        self._reset_columns()
 
-    def _empty(self) -> None:
-        """Begin the columns."""
+    def _reset_columns(self) -> None:
         self._t_us = array("q")
         self._pods: list[str] = []
         self._workloads: list[str] = []
@@ -207,12 +205,12 @@ class DecisionLog:
         if len(self._unwritten) == BLOCK:
             if self._file is not None and len(self._pods) >= ROWS:
                 self._file.append(self._columns())
-                self._filed += len(self._pods)
-                self._empty()
+                self._flushed += len(self._pods)
+                self._reset_columns()
             self._write()
 
     def _write(self) -> None:
-        """Append what is unwritten to the columns."""
+        """Flush buffered decisions to the columns."""
         decisions, self._unwritten = self._unwritten, []
         pods = [decision.pod for decision in decisions]
         for number, decision in enumerate(decisions, start=len(self._pods)):
@@ -244,8 +242,8 @@ class DecisionLog:
         self._score_value.extend(chain.from_iterable([of_plugins.values() for of_plugins in scores]))
 
     def finished(self) -> pa.Table | TableFile:
-        """The table ``decisions`` once all are made: in memory, or on disk if it is long."""
-        if not self._filed or self._file is None:
+        """Return the complete table ``decisions``: in memory, or as a file if it is long."""
+        if not self._flushed or self._file is None:
             return self.to_arrow()
         self._write()
         self._file.append(self._columns())
@@ -253,7 +251,7 @@ class DecisionLog:
         return self._file
 
     def to_arrow(self) -> pa.Table:
-        """The table ``decisions``, as far as it is in memory."""
+        """Return the rows that are still in memory."""
         self._write()
         return self._columns()
 
@@ -261,7 +259,7 @@ class DecisionLog:
         decisions = range(len(self._pods))
         return pa.table(
             {
-                "seq": pa.array(np.arange(self._filed, self._filed + len(self._pods))),
+                "seq": pa.array(np.arange(self._flushed, self._flushed + len(self._pods))),
                 "t_us": integers(self._t_us),
                 "pod": pa.array(self._pods, pa.string()),
                 "workload": pa.array(self._workloads, pa.string()),
@@ -302,7 +300,7 @@ class EventLog:
             row[1] += 1
 
     def to_arrow(self) -> pa.Table:
-        """The table ``events``, in order of first occurrence."""
+        """Return the table ``events``, in order of first occurrence."""
         keys = list(self._rows)
         values = list(self._rows.values())
 

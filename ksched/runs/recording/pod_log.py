@@ -25,12 +25,12 @@ from ksched.units import SECOND
 Ints = npt.NDArray[np.int64]
 
 
-_ROOM = 1024
+_GROWTH = 1024
 """Rows by which columns that are filled in later grow at once: a multiple of BLOCK."""
-_NEVER = array("q", [NEVER]) * _ROOM
-_ZERO = array("i", [0]) * _ROOM
-_NO_WORK = array("q", [0]) * _ROOM
-_NO_REPLICA = array("i", [-1]) * _ROOM
+_NEVER = array("q", [NEVER]) * _GROWTH
+_ZERO = array("i", [0]) * _GROWTH
+_NO_WORK = array("q", [0]) * _GROWTH
+_NO_REPLICA = array("i", [-1]) * _GROWTH
 
 _Requests = tuple[int, int, int, int, int]
 """Millicores, bytes, milli-GPU, GPUs and priority."""
@@ -50,7 +50,7 @@ class FirstPods(NamedTuple):
 
 
 class PodLog:
-    """One row per pod, in order of creation. Only living pods are in the index from uid to row.
+    """One row per pod, in order of creation. Only existing pods are in the index from uid to row.
 
     Names and specs are appended a block of pods at a time. Columns that are filled in later grow by many rows at once,
     so that a new pod costs nothing there. The job ledger fills in replicas, work and completions by row.
@@ -66,7 +66,7 @@ class PodLog:
         self._t_create = array("q")
         self._requests = array("i")
         self._codes: dict[_Requests, int] = {}
-        """What pods request, numbered as it first occurs; ``_requests`` has the number of each pod's."""
+        """Codes of distinct requests in first-seen order; ``_requests`` holds each pod's code."""
         self._t_scheduled = array("q")
         self._t_running = array("q")
         self._t_finished = array("q")
@@ -86,7 +86,7 @@ class PodLog:
         self._room = 0
         self._row: dict[str, int] = {}
         self.cut_off: set[tuple[str, int]] = set()
-        """Workload and index of pods of whose run time the trace knows only a part."""
+        """Workload and index of pods whose run time is censored in the trace."""
         self.pending = 0
         """Pods that exist and have no node."""
         self.running = 0
@@ -103,13 +103,13 @@ class PodLog:
         return len(self._tried)
 
     def added(self, pod: Pod, t_us: int) -> None:
-        """A pod was created."""
+        """Record that a pod was created."""
         spec = pod.spec
         row = len(self._t_create)
         if not row % BLOCK:
             self._write()
             if row == self._room:
-                self._make_room()
+                self._grow()
         self._row[pod.metadata.uid or pod.key] = row
         self._t_create.append(t_us)
         self._unwritten.append(pod)
@@ -130,9 +130,9 @@ class PodLog:
         codes, requests = self._codes, [_requests_of(compile_spec(pod.spec)) for pod in pods]
         self._requests.extend([codes.setdefault(request, len(codes)) for request in requests])
 
-    def _make_room(self) -> None:
-        self._room += _ROOM
-        for times_of in (
+    def _grow(self) -> None:
+        self._room += _GROWTH
+        for time_column in (
             self._t_scheduled,
             self._t_running,
             self._t_finished,
@@ -140,17 +140,17 @@ class PodLog:
             self._t_end,
             self._t_stopped,
         ):
-            times_of.extend(_NEVER)
+            time_column.extend(_NEVER)
         self._attempts.extend(_ZERO)
         self._replica.extend(_NO_REPLICA)
         self._useful_ns.extend(_NO_WORK)
         self._wasted_ns.extend(_NO_WORK)
-        self._node.fill(None, _ROOM)
-        self._reason.fill(None, _ROOM)
-        self._outcome.fill("pending", _ROOM)
+        self._node.fill(None, _GROWTH)
+        self._reason.fill(None, _GROWTH)
+        self._outcome.fill("pending", _GROWTH)
 
     def changed(self, pod: Pod, t_us: int) -> None:
-        """A pod was bound, or its status moved on."""
+        """Record a binding or status change."""
         meta = pod.metadata
         row = self._row.get(meta.uid or "")
         if row is None:
@@ -200,7 +200,7 @@ class PodLog:
         self._t_stopped[row] = NEVER if stopped_ns is None else stopped_ns // 1000
 
     def deleted(self, pod: Pod, t_us: int) -> None:
-        """A pod is gone from the api-server."""
+        """Record a pod's removal from the api-server."""
         row = self._row.pop(pod.metadata.uid or "", None)
         if row is None:
             return
@@ -218,7 +218,7 @@ class PodLog:
             self.running -= 1
 
     def attempted(self, pod: PodView, attempt: int, reason: str | None) -> None:
-        """The scheduler tried to place a pod; ``reason`` says why it could not."""
+        """Record a scheduling attempt and, if it failed, its ``reason``."""
         row = self._row.get(pod.uid)
         if row is None:
             return
@@ -235,30 +235,30 @@ class PodLog:
         return Groups.of(self._workload.to_arrow(), numbers(self._index).astype(np.int64)).ranks()
 
     def to_arrow(self, *, can_end: bool) -> pa.Table:
-        """Build the table. ``can_end``: whether pods of this run end at all, so that living ones are censored."""
-        before, here = self._incarnations(), slice(len(self))
-        ended = times(self._t_end[here])
+        """Build the table. ``can_end``: whether pods of this run end at all, so that unfinished ones are censored."""
+        before, rows = self._incarnations(), slice(len(self))
+        ended = times(self._t_end[rows])
         censored = pc.and_(pc.is_null(ended), can_end)
         if self.cut_off:
-            of = zip(self._workload.to_arrow()[here].to_pylist(), self._index[here], strict=True)
+            of = zip(self._workload.to_arrow()[rows].to_pylist(), self._index[rows], strict=True)
             censored = pc.or_(censored, pa.array([pod in self.cut_off for pod in of]))
         i32 = pa.int32()
-        requests = self._requested(numbers(self._requests[here]))
+        requests = self._requested(numbers(self._requests[rows]))
         return pa.table(
             {
-                "pod": self._names.to_arrow()[here],
-                "workload": self._workload.to_arrow()[here],
-                "index": integers(self._index[here], i32),
-                "incarnation": pa.array(before[here]).cast(i32),
-                "t_create_us": integers(self._t_create[here]),
-                "t_scheduled_us": times(self._t_scheduled[here]),
-                "t_running_us": times(self._t_running[here]),
-                "t_finished_us": times(self._t_finished[here]),
-                "t_deleted_us": times(self._t_deleted[here]),
-                "node": self._node.to_strings(here),
-                "outcome": self._outcome.to_arrow(here),
-                "reason": self._reason.to_strings(here),
-                "attempts": integers(self._attempts[here], i32),
+                "pod": self._names.to_arrow()[rows],
+                "workload": self._workload.to_arrow()[rows],
+                "index": integers(self._index[rows], i32),
+                "incarnation": pa.array(before[rows]).cast(i32),
+                "t_create_us": integers(self._t_create[rows]),
+                "t_scheduled_us": times(self._t_scheduled[rows]),
+                "t_running_us": times(self._t_running[rows]),
+                "t_finished_us": times(self._t_finished[rows]),
+                "t_deleted_us": times(self._t_deleted[rows]),
+                "node": self._node.to_strings(rows),
+                "outcome": self._outcome.to_arrow(rows),
+                "reason": self._reason.to_strings(rows),
+                "attempts": integers(self._attempts[rows], i32),
                 "cpu_milli": pa.array(requests[:, 0]),
                 "memory_b": pa.array(requests[:, 1]),
                 "gpu_milli": pa.array(requests[:, 2]),
@@ -266,35 +266,35 @@ class PodLog:
                 "priority": pa.array(requests[:, 4]).cast(i32),
                 "censored": censored,
                 "job": self._job.to_arrow(),
-                "replica": integers(self._replica[here], i32),
+                "replica": integers(self._replica[rows], i32),
                 "t_end_us": ended,
-                "t_stopped_us": times(self._t_stopped[here]),
-                "useful_s": numbers(self._useful_ns)[here] / SECOND,
-                "wasted_s": numbers(self._wasted_ns)[here] / SECOND,
+                "t_stopped_us": times(self._t_stopped[rows]),
+                "useful_s": numbers(self._useful_ns)[rows] / SECOND,
+                "wasted_s": numbers(self._wasted_ns)[rows] / SECOND,
             }
         )
 
     def _requested(self, codes: Ints) -> Ints:
-        """int64[pods, 5]: what the pods of these codes request (_Requests)."""
+        """Decode request codes to int64[pods, 5] (see _Requests)."""
         requests: Ints = np.array(list(self._codes), dtype=np.int64).reshape(-1, 5)
         return requests.take(codes, axis=0)
 
     def row(self, uid: str) -> int | None:
-        """The row of a pod that exists."""
+        """Return the row of a pod that exists."""
         return self._row.get(uid)
 
     def names(self) -> pa.ChunkedArray:
-        """Namespace and name of every pod."""
+        """Return namespace and name of every pod."""
         self._write()
         return self._names.to_arrow()
 
     def start_times(self) -> tuple[Ints, Ints, Ints]:
-        """When each pod was created, bound and running, in us or NEVER."""
+        """Return when each pod was created, bound and running, in us or NEVER."""
         count = len(self)
         return numbers(self._t_create), numbers(self._t_scheduled)[:count], numbers(self._t_running)[:count]
 
     def first_incarnations(self) -> FirstPods:
-        """Columns of all pods, and which of them are the first of their workload and index."""
+        """Return columns of all pods, and which of them are the first of their workload and index."""
         count = len(self)
         created, bound, running = self.start_times()
         left = numbers(self._t_end)[:count]
@@ -303,9 +303,9 @@ class PodLog:
         return FirstPods(self._workload.to_arrow(), first, created, bound, running, left, attempts)
 
     def demand(self, *, as_tried: bool = False) -> Ints:
-        """What the first k pods request together, int64[pods + 1, 3] by k: millicores, bytes and milli-GPU.
+        """Return the cumulative requests of the first k pods, int64[pods + 1, 3]: millicores, bytes and milli-GPU.
 
-        The first to be created, or ``as_tried`` the first that the scheduler tried to place.
+        Pods are ordered by creation or, with ``as_tried``, by first scheduling attempt.
         """
         self._write()
         codes = numbers(self._requests)
@@ -324,7 +324,7 @@ class _Specs:
         self._numbers = np.fromiter(map(self._distinct.__getitem__, infos), dtype=np.intp, count=len(infos))
 
     def read(self, read: Callable[[SpecInfo], int | tuple[int, ...]]) -> Ints:
-        """int64[pods] or int64[pods, k]: ``read`` of every pod's spec."""
+        """Apply ``read`` to every pod's spec; return int64[pods] or int64[pods, k]."""
         return np.array([read(info) for info in self._distinct], dtype=np.int64)[self._numbers]
 
 
@@ -337,7 +337,7 @@ class NodeLog:
         self._row: dict[str, int] = {}
 
     def added(self, node: Node, t_us: int) -> None:
-        """A node joined."""
+        """Record that a node joined."""
         self._row[node.name] = len(self._rows)
         self._rows.append((node, t_us))
 
@@ -349,13 +349,13 @@ class NodeLog:
             self.added(node, t_us)
 
     def deleted(self, node: Node, t_us: int) -> None:
-        """A node left."""
+        """Record that a node left."""
         row = self._row.pop(node.name, None)
         if row is not None:
             self._removed[row] = t_us
 
     def to_arrow(self, table: NodeTable) -> pa.Table:
-        """The table ``nodes``; what is requested at the end comes from the scheduler's ``table``."""
+        """Build the table ``nodes``, with final requests from the scheduler's ``table``."""
         nodes = [node for node, _ in self._rows]
         allocatable = [allocatable_amounts(node.status) for node in nodes]
         devices = [node_devices(node) for node in nodes]
@@ -383,7 +383,7 @@ class NodeLog:
         )
 
     def _final(self, table: NodeTable) -> Ints:
-        """Requested cpu, memory, pods and milli-GPU at the end, int64[nodes, 4]; zero for a node that left."""
+        """Return requested cpu, memory, pods and milli-GPU at the end, int64[nodes, 4]; zero for a node that left."""
         rows: list[int] = []
         infos: list[SpecInfo] = []
         for name, row in self._row.items():
@@ -407,6 +407,6 @@ def requested(info: SpecInfo) -> tuple[int, int, int]:
 
 
 def _held(info: SpecInfo) -> tuple[int, int, int, int]:
-    """What a pod counts for on its node: cpu, memory, pods and milli-GPU."""
+    """Return a pod's cpu, memory, pod slot and milli-GPU."""
     cpu, memory, gpu_milli = requested(info)
     return cpu, memory, 1, gpu_milli

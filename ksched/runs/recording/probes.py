@@ -1,4 +1,4 @@
-"""Probes: measures of the cluster that only some experiments need, taken often and so kept current step by step.
+"""Probes: optional cluster measurements that are taken often and therefore updated incrementally.
 
 An experiment file names them (``probes: [fragmentation]``); each becomes a result table of its own name. In mode
 inflate they measure after every arrival, else with every sample.
@@ -27,10 +27,9 @@ _NO_NODE = 0
 
 
 class Probe(Protocol):
-    """One measure of the cluster; ``columns`` names its numbers.
+    """A cluster measurement whose values are named by ``columns``.
 
-    ``note()`` notes what they follow from at this moment, ``values()`` are those of all moments noted,
-    float64[moments, columns].
+    ``note()`` records a sample; ``values()`` returns all samples, float64[samples, columns].
     """
 
     @property
@@ -42,10 +41,10 @@ class Probe(Protocol):
 
 
 class FragmentationProbe:
-    """GPU milli used, and the idle ones by bucket as the workload's usual pods see them; all milli of devices.
+    """Used milli-GPU, and idle milli-GPU by fragmentation bucket for the workload's typical pods.
 
-    A node's numbers follow from its look: the state of its devices and its level of free cpu. Thousands of nodes and
-    moments share few looks, which are numbered; of each moment only the nodes are kept whose look changed.
+    A node's values depend only on its state: its devices and its level of free cpu. There are few distinct states,
+    so they are numbered, and a sample stores only the nodes whose state changed.
     """
 
     columns = ("used", *BUCKETS)
@@ -55,40 +54,39 @@ class FragmentationProbe:
         self._cpu = table.resource_row(CPU)
         self._fragmentation = fragmentation(typical_pods(expected))
         self._changes = Watermark(table, NODE | USAGE)
-        self._looks: dict[tuple[DeviceState, int], int] = {}
-        self._of_nodes: list[int] = []
-        """By row, the number of its present look."""
+        self._state_ids: dict[tuple[DeviceState, int], int] = {}
+        self._node_states: list[int] = []
+        """Current state id by row."""
         self._before, self._after = array("q"), array("q")
-        """Looks of changed rows before and after each change; _NO_NODE where the node came or went."""
+        """State ids of changed rows before and after each change; _NO_NODE for an added or removed node."""
         self._ends = array("q")
-        """Where each moment ends in them."""
+        """End offset of each sample in ``_before`` and ``_after``."""
 
     def note(self) -> None:
-        """See :class:`Probe`."""
         rows = self._changes.changed_rows()
         if rows is None:
-            before = self._of_nodes
-            self._of_nodes = after = [self._look(row) for row in range(self._table.n)]
+            before = self._node_states
+            self._node_states = after = [self._state_id(row) for row in range(self._table.n)]
             self._before.extend([*before, *[_NO_NODE] * len(after)])
             self._after.extend([*[_NO_NODE] * len(before), *after])
         else:
             for row in rows if isinstance(rows, list) else rows.tolist():
-                self._before.append(self._of_nodes[row])
-                self._of_nodes[row] = look = self._look(row)
-                self._after.append(look)
+                self._before.append(self._node_states[row])
+                self._node_states[row] = state_id = self._state_id(row)
+                self._after.append(state_id)
         self._ends.append(len(self._after))
 
-    def _look(self, row: int) -> int:
-        table, cpu, looks = self._table, self._cpu, self._looks
+    def _state_id(self, row: int) -> int:
+        table, cpu, state_ids = self._table, self._cpu, self._state_ids
         level = self._fragmentation.level(table.allocatable.item(cpu, row) - table.requested.item(cpu, row))
-        return looks.setdefault((table.devices.state(row), level), 1 + len(looks))
+        return state_ids.setdefault((table.devices.state(row), level), 1 + len(state_ids))
 
     def values(self) -> Floats:
-        """See :class:`Probe`. Sums are of whole numbers, so no error builds up from step to step."""
-        masses = [(state.used, *self._fragmentation.buckets(state, level)) for state, level in self._looks]
-        of_looks = np.array([(0,) * len(self.columns), *masses], dtype=np.int64)
+        """Return all samples. Integer sums prevent accumulated rounding error."""
+        masses = [(state.used, *self._fragmentation.buckets(state, level)) for state, level in self._state_ids]
+        by_state = np.array([(0,) * len(self.columns), *masses], dtype=np.int64)
         sums = np.zeros((len(self._after) + 1, len(self.columns)), dtype=np.int64)
-        np.cumsum(of_looks[self._after] - of_looks[self._before], axis=0, out=sums[1:])
+        np.cumsum(by_state[self._after] - by_state[self._before], axis=0, out=sums[1:])
         values = sums[self._ends].astype(np.float64)
         values[:, 1:] /= max(self._fragmentation.pods, 1)
         return values
@@ -98,10 +96,10 @@ PROBES: dict[str, Callable[[NodeTable, Sequence[ExpectedPod]], Probe]] = {"fragm
 
 
 def probe_table(probe: Probe, arrived_pods: array[int], gpu_demand: Ints) -> pa.Table:
-    """The result table of one probe: columns ``seq``, ``arrived_pods``, ``arrived_gpu_milli`` (demand so far), then the
-    probe's own as float64.
+    """Build the result table of one probe: columns ``seq``, ``arrived_pods``, ``arrived_gpu_milli`` (demand so far),
+    then the probe's own as float64.
 
-    ``arrived_pods`` at each moment it noted; ``gpu_demand``: milli-GPU that the first k pods request together,
+    ``arrived_pods`` has one entry per sample; ``gpu_demand``: milli-GPU that the first k pods request together,
     int64[pods + 1] by k.
     """
     columns: Mapping[str, pa.Array] = {

@@ -1,4 +1,4 @@
-"""The recorder: watches the api-server and the scheduler, changes nothing, and makes the result tables.
+"""The recorder: a passive observer of the api-server and the scheduler that builds the result tables.
 
 It listens at the api-server's own watch cache. So it sees every change at the moment it is committed, without the
 latency of clients, and costs the simulated cluster nothing.
@@ -31,7 +31,7 @@ from ksched.traces.specs import object_name
 from ksched.traces.times import first_submission
 from ksched.traces.trace import column, valid
 
-_WORDS_KEPT = 4096
+_MAX_CACHED_MESSAGES = 4096
 
 
 class SampleLog:
@@ -48,7 +48,7 @@ class SampleLog:
         self._sampler.sample()
 
     def to_arrow(self, demand: Ints) -> pa.Table:
-        """The table ``samples``. ``demand``: see PodLog.demand."""
+        """Return the table ``samples``. ``demand``: see PodLog.demand."""
         states = self._sampler.states()
         columns = {"seq": pa.array(np.arange(len(states)))}
         columns |= {name: integers(column) for name, column in self._counts.items()}
@@ -87,11 +87,11 @@ class Recorder:
         self.events = EventLog()
         self.samples = SampleLog(StateSampler(table, shapes))
         self._attempts = 0
-        self._words: dict[tuple[int, tuple[Rejection, ...], tuple[str, ...]], tuple[str, str]] = {}
+        self._messages: dict[tuple[int, tuple[Rejection, ...], tuple[str, ...]], tuple[str, str]] = {}
         self._last_sample = (-1, 0, 0)
         self._probes = probes
         self._probed = array("q")
-        """How many pods had arrived each time the probes measured."""
+        """Number of arrived pods at each probe sample."""
         self._last_probe = (-1, 0, 0)
         self._final_nodes: pa.Table | None = None
         self.ledger: JobLedger | None = None
@@ -101,7 +101,7 @@ class Recorder:
         self.failed = 0
         """Pods given up after a failed attempt (inflate)."""
         self.arrives_when_tried = False
-        """Whether a pod has arrived once the scheduler tries to place it, where times mean nothing, or once created."""
+        """Whether a pod counts as arrived at its first scheduling attempt (untimed modes) instead of at creation."""
         api.observe(Pod, self._pod_changed)
         api.observe(Node, self._node_changed)
 
@@ -112,7 +112,7 @@ class Recorder:
 
     @property
     def arrived(self) -> int:
-        """How many pods have arrived."""
+        """Number of pods that have arrived."""
         return self.pods.tried if self.arrives_when_tried else len(self.pods)
 
     def _pod_changed(self, event: WatchEvent) -> None:
@@ -135,7 +135,7 @@ class Recorder:
             self.nodes.changed(event.object, t_us)
 
     def decided(self, decision: Decision) -> None:
-        """The scheduler's hook: one scheduling attempt."""
+        """Record a scheduling attempt."""
         self.decisions.append(decision)
         self._attempts += 1
         if decision.node is not None:
@@ -143,16 +143,16 @@ class Recorder:
             return
         # Retries of a waiting pod mostly fail for the same reasons: the texts are made once.
         key = (decision.nodes, decision.rejections, decision.pre_filter_reasons)
-        words = self._words.get(key)
-        if words is None:
-            if len(self._words) >= _WORDS_KEPT:
-                self._words.clear()
-            words = self._words[key] = (main_reason(decision.rejections) or "no node", decision.message())
-        self.pods.attempted(decision.pod, decision.attempt, words[0])
-        self.events.append(decision.time_ns // 1000, "Pod", decision.pod.key, "FailedScheduling", words[1])
+        messages = self._messages.get(key)
+        if messages is None:
+            if len(self._messages) >= _MAX_CACHED_MESSAGES:
+                self._messages.clear()
+            messages = self._messages[key] = (main_reason(decision.rejections) or "no node", decision.message())
+        self.pods.attempted(decision.pod, decision.attempt, messages[0])
+        self.events.append(decision.time_ns // 1000, "Pod", decision.pod.key, "FailedScheduling", messages[1])
 
     def finish(self) -> None:
-        """Measure the cluster at the end, unless the last sample saw just that; from now on it is not needed."""
+        """Take the final sample, unless it would repeat the last one. The cluster may be released afterwards."""
         if self._last_sample != (self.now_us, self._attempts, self.pods.running):
             self.sample()
         self._final_nodes = self.nodes.to_arrow(self._table)
@@ -174,7 +174,7 @@ class Recorder:
         self.probe()
 
     def probe(self) -> None:
-        """Let the experiment's probes measure now, unless they just did."""
+        """Sample the probes, unless nothing has changed since their last sample."""
         if not self._probes:
             return
         arrived = self.arrived
@@ -189,7 +189,7 @@ class Recorder:
         return None if self._folder is None else TableFile(self._folder / f"{table}.parquet")
 
     def tables(self, *, can_end: bool) -> dict[str, pa.Table | TableFile]:
-        """The result tables by name, after :meth:`finish`. ``can_end``: see PodLog.to_arrow."""
+        """Return the result tables by name, after :meth:`finish`. ``can_end``: see PodLog.to_arrow."""
         demand = self.pods.demand(as_tried=self.arrives_when_tried)
         return {
             "pods": self.pods.to_arrow(can_end=can_end),
@@ -201,12 +201,11 @@ class Recorder:
         }
 
 
-# Table ``submitters``: whose each workload is, as the trace says.
 _SUBMITTERS = ("user", "tenant", "queue")
 
 
 def submitter_table(trace: Trace) -> pa.Table | None:
-    """One row a workload, named as in the table ``pods``; None where the trace knows neither submitters nor deadlines.
+    """Build the table ``submitters``, one row per workload; None if the trace has no submitters or deadlines.
 
     Deadlines are virtual time of a replay by the trace's own times.
     """

@@ -30,7 +30,7 @@ _BATCH = 40_000
 
 
 class Shape(NamedTuple):
-    """What a pod requests: cpu in millicores, memory in bytes, GPUs as devices x milli of each, models allowed."""
+    """A pod's requests: cpu in millicores, memory in bytes, GPUs as devices x milli of each, models allowed."""
 
     cpu_milli: int
     memory_b: int
@@ -42,8 +42,8 @@ class Shape(NamedTuple):
 class ClusterState(NamedTuple):
     """The state of the cluster at one moment, per resource of RESOURCES.
 
-    ``capacity`` of all nodes in millicores, bytes and milli-GPU; of it are the others shares, each 0..1 (imbalance:
-    standard deviation over nodes). An empty cluster, or one without a resource, has zeros.
+    ``capacity`` of all nodes in millicores, bytes and milli-GPU; the other fields are fractions of it, each 0..1
+    (imbalance: standard deviation over nodes). An empty cluster, or one without a resource, has zeros.
     """
 
     capacity: tuple[int, ...]
@@ -52,8 +52,8 @@ class ClusterState(NamedTuple):
     stranded: tuple[float, ...]
 
 
-class _Noted(NamedTuple):
-    """One sample: the ``rows`` that changed since the one before, and what pods hold there."""
+class _Delta(NamedTuple):
+    """One sample: the ``rows`` that changed since the previous one, and their usage."""
 
     rows: npt.NDArray[np.intp]
     requested: Ints
@@ -78,7 +78,7 @@ class StateSampler:
         self._counts: Floats = np.array([count for _, count in common], dtype=np.float64)
         self._pods = max(sum([count for _, count in common]), 1)
         self._changes = Watermark(table, NODE | USAGE)
-        self._noted: list[_Noted] = []
+        self._deltas: list[_Delta] = []
         self._states: list[ClusterState] = []
         self._nodes = _Nodes(table)
 
@@ -87,30 +87,30 @@ class StateSampler:
         table, changes = self._table, self._changes
         rows = changes.advance()
         if rows is None or changes.moved & NODE:
-            self._work_out()
+            self._compute_states()
             self._nodes = _Nodes(table)
             rows = np.arange(table.n, dtype=np.intp)
         requested = table.requested[_cpu_and_memory(table)]
-        self._noted.append(_Noted(rows, requested[:, rows], table.devices.free[:, rows]))
-        if len(self._noted) * table.n >= _BATCH:
-            self._work_out()
+        self._deltas.append(_Delta(rows, requested[:, rows], table.devices.free[:, rows]))
+        if len(self._deltas) * table.n >= _BATCH:
+            self._compute_states()
 
     def states(self) -> list[ClusterState]:
-        """The state at each sample."""
-        self._work_out()
+        """Return the state at each sample."""
+        self._compute_states()
         return self._states
 
-    def _work_out(self) -> None:
-        """Compute the states of the samples that are only copies of rows so far."""
-        noted, self._noted = self._noted, []
-        if not noted:
+    def _compute_states(self) -> None:
+        """Compute the states of the buffered samples."""
+        deltas, self._deltas = self._deltas, []
+        if not deltas:
             return
         nodes = self._nodes
-        used, measures = self._of_rows(noted)
-        used_then = np.empty((len(noted), *nodes.used.shape), dtype=np.int64)
-        measures_then = np.empty((len(noted), *nodes.measures.shape))
+        used, measures = self._measure_rows(deltas)
+        used_then = np.empty((len(deltas), *nodes.used.shape), dtype=np.int64)
+        measures_then = np.empty((len(deltas), *nodes.measures.shape))
         end = 0
-        for sample, (rows, *_) in enumerate(noted):
+        for sample, (rows, *_) in enumerate(deltas):
             start, end = end, end + len(rows)
             nodes.used[:, rows], nodes.measures[..., rows] = used[:, start:end], measures[..., start:end]
             used_then[sample], measures_then[sample] = nodes.used, nodes.measures
@@ -122,17 +122,19 @@ class StateSampler:
         for taken, imbalance, wasted in sums:
             self._states.append(ClusterState(totals, _shares(taken, totals), imbalance, _shares(wasted, totals)))
 
-    def _of_rows(self, noted: list[_Noted]) -> tuple[Ints, Floats]:
-        """By changed row of one sample after the other: what is used int64[resources, rows], and which share of the
-        row's capacity that is and what the row strands, float64[2, resources, rows]."""
-        rows = np.concatenate([sample.rows for sample in noted])
+    def _measure_rows(self, deltas: list[_Delta]) -> tuple[Ints, Floats]:
+        """Measure the changed rows of consecutive samples.
+
+        Return usage int64[resources, rows], and the used share and stranded amount, float64[2, resources, rows].
+        """
+        rows = np.concatenate([sample.rows for sample in deltas])
         capacity, models = self._nodes.amounts[:, rows], self._nodes.models[rows]
-        devices_free = np.concatenate([sample.devices_free for sample in noted], axis=1)
+        devices_free = np.concatenate([sample.devices_free for sample in deltas], axis=1)
         free = capacity.copy()
-        free[:GPU] -= np.concatenate([sample.requested for sample in noted], axis=1)
+        free[:GPU] -= np.concatenate([sample.requested for sample in deltas], axis=1)
         free[GPU] = np.maximum(devices_free, 0).sum(axis=0)
         unfit = np.empty(len(rows))
-        # In blocks, so that many nodes times many shapes never stand in memory at once.
+        # Process in blocks to bound the size of the nodes-by-shapes matrix.
         for start in range(0, len(rows), 256):
             block = slice(start, start + 256)
             unfit[block] = self._shapes.unfit(free[:GPU, block], devices_free[:, block], models[block]) @ self._counts
@@ -142,10 +144,10 @@ class StateSampler:
 
 
 class _Nodes:
-    """What nodes have: ``amounts`` int64[resources, nodes] and ``models``, the ids of their devices' models.
+    """Node capacities: ``amounts`` int64[resources, nodes] and ``models``, the ids of their devices' models.
 
-    As of the last sample that was worked out: what is ``used`` of the amounts int64[resources, nodes], and
-    ``measures`` float64[2, resources, nodes], the share that is used and what is stranded (_SHARE, _WASTE).
+    As of the last computed sample: what is ``used`` of the amounts int64[resources, nodes], and ``measures``
+    float64[2, resources, nodes], the share that is used and what is stranded (_SHARE, _WASTE).
     """
 
     def __init__(self, table: NodeTable) -> None:
@@ -157,13 +159,13 @@ class _Nodes:
         self.measures: Floats = np.zeros((2, *self.amounts.shape))
 
     def imbalance(self, shares: Floats) -> list[tuple[float, ...]]:
-        """By sample, of ``shares`` float64[samples, resources, nodes]."""
+        """Compute the imbalance per sample from ``shares`` float64[samples, resources, nodes]."""
         deviations = [capacity.deviations(shares[:, i]) for i, capacity in enumerate(self.capacities)]
         return list(zip(*deviations, strict=True))
 
 
 class _Capacity(NamedTuple):
-    """Of one resource: ``total``, and which ``nodes`` have any."""
+    """The ``total`` capacity of a resource, and the ``nodes`` that have any."""
 
     total: int
     nodes: npt.NDArray[np.intp]
@@ -173,7 +175,7 @@ class _Capacity(NamedTuple):
         return cls(int(amounts.sum()), np.flatnonzero(amounts > 0))
 
     def deviations(self, shares: Floats) -> list[float]:
-        """By sample, of ``shares`` float64[samples, nodes]."""
+        """Compute the standard deviation per sample from ``shares`` float64[samples, nodes]."""
         if not self.total:
             return [0.0] * len(shares)
         return _deviations(shares if len(self.nodes) == shares.shape[1] else shares.take(self.nodes, axis=1))
@@ -190,11 +192,11 @@ def _shares(amounts: Sequence[float], totals: Sequence[int]) -> tuple[float, ...
 
 
 def _deviations(shares: Floats) -> list[float]:
-    """``np.std`` of every row, equal to the last bit, without its checks of the argument."""
+    """Compute ``np.std`` of every row, equal to the last bit, without its checks of the argument."""
     count = shares.shape[1]
-    apart = shares - (shares.sum(axis=1) / count)[:, np.newaxis]
-    apart *= apart
-    deviations: list[float] = np.sqrt(apart.sum(axis=1) / count).tolist()
+    residuals = shares - (shares.sum(axis=1) / count)[:, np.newaxis]
+    residuals *= residuals
+    deviations: list[float] = np.sqrt(residuals.sum(axis=1) / count).tolist()
     return deviations
 
 
@@ -213,7 +215,7 @@ class _ShapeColumns:
         self._allowed: npt.NDArray[np.bool_] = np.zeros((0, len(demands)), dtype=np.bool_)
 
     def unfit(self, free: Ints, devices_free: Ints, models: npt.NDArray[np.int32]) -> Floats:
-        """1 where a shape does not fit on a node, else 0, float64[rows, shapes].
+        """Return 1 where a shape does not fit on a node, else 0, float64[rows, shapes].
 
         By row: free cpu and memory int64[2, rows], free milli of each device int64[slots, rows], model of devices.
         """
