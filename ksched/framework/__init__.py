@@ -1,4 +1,4 @@
-"""The plugin contract and the pipeline that runs it; knows no policy and no cluster."""
+"""The plugin interfaces and the pipeline that runs them, independent of any policy or cluster."""
 
 from ksched.framework.batch_plan import Batch
 from ksched.framework.cache import SchedulerCache

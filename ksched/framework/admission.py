@@ -1,4 +1,4 @@
-"""Would this one node take the pod at all? The quick look before a node's event wakes a waiting pod.
+"""A fast admission check that runs before a node event requeues a pending pod.
 
 Upstream: pkg/scheduler/eventhandlers.go preCheckForNode and AdmissionCheck, v1.30. The rules are those of
 NodeResourcesFit, NodeAffinity, NodeName, NodePorts and of NoSchedule taints, also where the profile disables them.
@@ -13,7 +13,7 @@ from ksched.tables import NodeTable, NodeView, PodView
 
 
 def admits(table: NodeTable, row: int, pod: PodView) -> bool:
-    """Whether ``pod`` would fit on the node of ``row`` as it is now, preemption aside."""
+    """Return whether ``pod`` would fit on the node of ``row`` as it is now, preemption aside."""
     node, spec = table.nodes[row], pod.spec
     name, labels = node.metadata.name or "", node.metadata.labels
     if spec.node_name and spec.node_name != name:
@@ -35,5 +35,5 @@ def admits(table: NodeTable, row: int, pod: PodView) -> bool:
 
 
 def _devices_serve(resource: str, node: NodeView) -> bool:
-    """Whether the node has devices instead of the resource; whether there are enough is looked at later."""
+    """Return whether the node provides the resource through devices; their number is checked later."""
     return node.served(resource) and not node.allocatable(resource)[0]

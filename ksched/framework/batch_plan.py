@@ -1,4 +1,4 @@
-"""Placing several pods at once: the plan that a profile's Place plugin makes for pods that wait.
+"""Batch placement: plans that a profile's Place plugin makes for several pending pods.
 
 A plan replaces the search for a node and nothing else. Each pod has its own scheduling cycle when its turn comes, with
 every filter, reservation and permit; the filters are asked about the planned node alone. If they reject it, a new
@@ -29,17 +29,17 @@ if TYPE_CHECKING:
     from ksched.framework.framework import Framework
 
 BATCH_SIZE = 100
-"""How many pods a plan is for at most where the plugin has no ``batch_size``."""
+"""Maximum pods per plan, unless the plugin sets ``batch_size``."""
 
 ROOM = (
     EventToRegister(ClusterEvent(POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)),
     EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE)),
 )
-"""What may help a pod that a plan left out, where the plugin does not say: room on a node."""
+"""Default requeueing events for a pod that a plan left out: those that free capacity."""
 
 
 class Batch(QueuedPods):
-    """The pods a plan is asked for: those of ``cycle.queue`` that may be placed now, after the one whose turn it is."""
+    """The pods to plan for: the current pod, then those of ``cycle.queue`` that may be placed now."""
 
     __slots__ = ("_fits", "_fitting")
 
@@ -51,9 +51,9 @@ class Batch(QueuedPods):
         self._fits: dict[int, BoolArray] = {}
 
     def fitting(self, number: int) -> BoolArray:
-        """Which nodes the filters let pod ``number`` run on, if no other pod of the batch were placed, bool[nodes].
+        """Return the feasible nodes of pod ``number``, ignoring the rest of the batch, bool[nodes].
 
-        PreFilter and Filter are asked when this is first called.
+        PreFilter and Filter run on the first call.
         """
         found = self._fits.get(number)
         if found is None:
@@ -70,8 +70,8 @@ class Batch(QueuedPods):
         return np.array([self.fitting(number) for number in range(len(self))], dtype=np.bool_)
 
 
-class _Moment(NamedTuple):
-    """What a plan was made from; the same moment would give the same plan."""
+class _StateVersion(NamedTuple):
+    """The version of a plan's inputs; equal versions give equal plans."""
 
     now: int
     structure: int
@@ -90,45 +90,47 @@ class BatchPlan:
         """By uid, for pods whose turn is still to come: the name of a node, "" for none yet."""
         self._left_out: set[str] = set()
         """Pods that wait for no other reason than that a plan left them out: they are in every later one."""
-        self._moment: _Moment | None = None
-        """When the latest plan was made, with the pods placed by it since."""
+        self._version: _StateVersion | None = None
+        """State version of the latest plan, including the pods it has placed since."""
 
     def resume(self, other: BatchPlan) -> None:
-        """Go on with a copy of another framework's plan."""
-        self._nodes, self._left_out, self._moment = dict(other._nodes), set(other._left_out), other._moment
+        """Continue with a copy of another framework's plan."""
+        self._nodes, self._left_out, self._version = dict(other._nodes), set(other._left_out), other._version
 
     def search(self, evaluation: Evaluation) -> Filtered:
-        """What filters say of the node that is planned for the pod; no node where a plan leaves it out."""
+        """Filter the pod's planned node; no node is feasible if the plan leaves the pod out."""
         uid = evaluation.pod.uid
         self._left_out.discard(uid)
         node_name, misfit = self._nodes.pop(uid, None), False
         if node_name:
-            found = self._ask(evaluation, node_name)
+            found = self._filter_node(evaluation, node_name)
             if found is not None:
                 return found
             misfit = True
-        if node_name is None or misfit or self._moment != self._present(evaluation):
+        if node_name is None or misfit or self._version != self._current_version(evaluation):
             node_name = self._make(evaluation)
-            found = self._ask(evaluation, node_name) if node_name else None
+            found = self._filter_node(evaluation, node_name) if node_name else None
             if found is not None:
                 return found
             misfit = misfit or bool(node_name)
         return self._without_node(evaluation, misfit)
 
-    def _ask(self, evaluation: Evaluation, node_name: str) -> Filtered | None:
-        """The planned node alone, None if it does not fit."""
+    def _filter_node(self, evaluation: Evaluation, node_name: str) -> Filtered | None:
+        """Filter only the planned node; return None if it is infeasible."""
         table, allowed = self._framework.table, evaluation.outcome.node_names
         if node_name not in table.index or (allowed is not None and node_name not in allowed):
             return None
         found = self._framework.filter_rows(evaluation, table.row(node_name))
         if not found.count:
             return None
-        if self._moment is not None:
-            self._moment = self._moment._replace(usage=self._moment.usage + 1)  # by the pod itself, once it is placed
+        if self._version is not None:
+            self._version = self._version._replace(
+                usage=self._version.usage + 1
+            )  # by the pod itself, once it is placed
         return found
 
     def _without_node(self, evaluation: Evaluation, misfit: bool) -> Filtered:
-        """Why the pod gets no node: the filters reject all, or else the plan leaves it out.
+        """Determine why the pod gets no node: the filters reject all, or else the plan leaves it out.
 
         ``misfit``: the filters rejected what was planned. Such a pod waits for an event like any other; in a later plan
         it would only be planned and rejected again.
@@ -151,28 +153,28 @@ class BatchPlan:
         return Filtered(np.arange(n), nowhere, np.zeros(n, dtype=np.bool_), 0, numbers)
 
     def events(self) -> dict[str, list[EventToRegister]]:
-        """What may help the pods that were left out, for a plugin that rejects none in another way."""
+        """Return requeueing events for left-out pods, unless the plugin also rejects pods elsewhere."""
         rejecting = ("pre_enqueue", "pre_filter", "filter", "reserve", "permit")
         return {} if any(hasattr(self.plugin, method) for method in rejecting) else {self.plugin.name: [*ROOM]}
 
     # -- making a plan --------------------------------------------------------------------------------------
 
-    def _present(self, evaluation: Evaluation) -> _Moment:
+    def _current_version(self, evaluation: Evaluation) -> _StateVersion:
         table = self._framework.table
         nodes = sum(table.logs[group].position for group in GROUPS if group != USAGE)
-        return _Moment(evaluation.cycle.time_ns, table.structure, nodes, table.logs[USAGE].position)
+        return _StateVersion(evaluation.cycle.time_ns, table.structure, nodes, table.logs[USAGE].position)
 
     def _make(self, evaluation: Evaluation) -> str:
-        """Ask the plugin for a new plan; the node of the pod whose turn it is."""
+        """Request a new plan and return the current pod's node."""
         cycle, table = evaluation.cycle, self._framework.table
         waiting = self._batch(evaluation)
         pods = Batch(waiting, cycle.time_ns, lambda pod: self._fitting(evaluation, pod))
         cycle.plugin = self.plugin.name
-        answer = call_plugin(self.plugin, "place", cycle, pods, NodeView(table))
-        rows = checked_rows(self.plugin, answer, len(pods), table.n)
+        result = call_plugin(self.plugin, "place", cycle, pods, NodeView(table))
+        rows = checked_rows(self.plugin, result, len(pods), table.n)
         names = [table.nodes[row].name if row >= 0 else "" for row in rows]
         self._nodes = {pod.uid: name for pod, name in zip(pods.pods[1:], names[1:], strict=True)}
-        self._moment = self._present(evaluation)
+        self._version = self._current_version(evaluation)
         cycle.activate(
             [
                 queued.pod.uid
@@ -190,14 +192,13 @@ class BatchPlan:
         if queued is None:
             queued = QueuedPod(pod, cycle.time_ns)
             queued.attempts = cycle.attempt
-        # The pods of a group are decided about together and are not in the queue: a plan with others would part them.
+        # A pod group is scheduled together, outside the queue: planning with other pods would split it.
         size = 1 if GroupName.of(pod) is not None else getattr(self.plugin, "batch_size", BATCH_SIZE)
         others = (one for one in queue.waiting() if self._may_be_placed(one[1], pod)) if queue is not None else ()
         return [("next", queued), *islice(others, max(size - 1, 0))]
 
     def _may_be_placed(self, queued: QueuedPod, first: PodView) -> bool:
-        """Whether it belongs into a plan: not what waits for its gates, for an event or for the end of a back-off after
-        an error, and not the pods of other schedulers."""
+        """Return whether a pod can be planned: it has this scheduler and awaits no gate, event or error back-off."""
         if queued.pod.scheduler_name != first.scheduler_name or queued.pod.uid == first.uid:
             return False
         if queued.place is Place.BACKOFF:
@@ -206,11 +207,11 @@ class BatchPlan:
             queued.place is Place.UNSCHEDULABLE and queued.pod.uid in self._left_out
         )
 
-    def _fitting(self, asking: Evaluation, pod: PodView) -> BoolArray:
-        """bool[n]: nodes that the filters let a pod run on now."""
-        framework, evaluation = self._framework, asking
-        if pod.uid != asking.pod.uid:
-            evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=asking.cycle.time_ns))
+    def _fitting(self, current: Evaluation, pod: PodView) -> BoolArray:
+        """Return the nodes that are currently feasible for a pod, bool[n]."""
+        framework, evaluation = self._framework, current
+        if pod.uid != current.pod.uid:
+            evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=current.cycle.time_ns))
             evaluation.pre_filter()
         outcome = evaluation.outcome
         if outcome.status is not None:
@@ -224,7 +225,7 @@ class BatchPlan:
 
 
 def checked_rows(plugin: Any, answer: Any, pods: int, nodes: int) -> list[int]:
-    """The rows a plugin answered, PluginError unless there is one per pod."""
+    """Validate a Place result; raise PluginError unless it has one valid row per pod."""
     rows = np.asarray(answer)
     if rows.shape != (pods,) or rows.dtype.kind not in "iu":
         got = type(answer).__name__ if rows.dtype == np.object_ else f"{rows.dtype}{list(rows.shape)}"

@@ -1,4 +1,4 @@
-"""The binding cycle: what the plugins of a profile do about one pod once a node is chosen.
+"""The binding cycle: the extension points that run after a node is chosen.
 
 Called by the scheduler, which owns time and the api-server. Upstream: pkg/scheduler/schedule_one.go bindingCycle and
 framework/runtime/framework.go.
@@ -45,18 +45,18 @@ class BindingCycle:
         self._extending = bool(self.extenders)
 
     def plugins_for(self, point: str, pod: PodView) -> tuple[Any, ...]:
-        """The plugins of a point that do not skip pods of this spec."""
+        """Return the plugins of a point that do not skip pods of this spec."""
         return tuple(plugin for plugin in self._at[point] if not always_skips(plugin, point, pod))
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """Run Reserve; on a failure all plugins are told to undo it, as upstream does, and the failure is returned."""
+        """Run Reserve. On failure, unreserve all plugins as upstream does and return the status."""
         plugins = self._reserving.get(pod.info)
         if plugins is None:
             plugins = self._reserving[pod.info] = self.plugins_for("reserve", pod)
         for plugin in plugins:
             cycle.plugin = plugin.name
-            said = call_plugin(plugin, "reserve", cycle, pod, node_name)
-            if said is not None and (status := failure(plugin, "reserve", said)) is not None:
+            result = call_plugin(plugin, "reserve", cycle, pod, node_name)
+            if result is not None and (status := failure(plugin, "reserve", result)) is not None:
                 self.unreserve(cycle, pod, node_name)
                 return status
         return None
@@ -69,15 +69,15 @@ class BindingCycle:
                 call_plugin(plugin, "unreserve", cycle, pod, node_name)
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        """None: go on. A WAIT status carries the shortest timeout asked for, at most upstream's 15 minutes.
+        """Run Permit. Return None to proceed, or WAIT with the shortest timeout (at most upstream's 15 minutes).
 
         Anything else rejects the pod. ``cycle.waits`` has the seconds by plugin.
         """
         waiting: Status | None = None
         for plugin in self._at["permit"]:
             cycle.plugin = plugin.name
-            said = call_plugin(plugin, "permit", cycle, pod, node_name)
-            status = None if said is None else failure(plugin, "permit", said)
+            result = call_plugin(plugin, "permit", cycle, pod, node_name)
+            status = None if result is None else failure(plugin, "permit", result)
             if status is None:
                 continue
             if status.code is not Code.WAIT:
@@ -97,8 +97,8 @@ class BindingCycle:
             plugins = self._pre_binding[pod.info] = self.plugins_for("preBind", pod)
         for plugin in plugins[cycle.pre_bound :]:
             cycle.plugin = plugin.name
-            said = call_plugin(plugin, "pre_bind", cycle, pod, node_name)
-            if said is not None and (status := failure(plugin, "pre_bind", said)) is not None:
+            result = call_plugin(plugin, "pre_bind", cycle, pod, node_name)
+            if result is not None and (status := failure(plugin, "pre_bind", result)) is not None:
                 return status
             cycle.pre_bound += 1
         return None
@@ -115,21 +115,21 @@ class BindingCycle:
             return None
         for plugin in self._at["bind"]:
             cycle.plugin = plugin.name
-            said = call_plugin(plugin, "bind", cycle, pod, node_name, handle)
-            status = None if said is None else failure(plugin, "bind", said)
+            result = call_plugin(plugin, "bind", cycle, pod, node_name, handle)
+            status = None if result is None else failure(plugin, "bind", result)
             if status is None or status.code is not Code.SKIP:
                 return status
         return Status.error("no bind plugin took the pod")
 
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Tell PostBind plugins."""
+        """Run PostBind."""
         for plugin in self._at["postBind"]:
             cycle.plugin = plugin.name
             call_plugin(plugin, "post_bind", cycle, pod, node_name)
 
 
 def failure(plugin: Any, method: str, status: Any) -> Status | None:
-    """The status a plugin returned, None for success."""
+    """Return the status a plugin returned, None for success."""
     if status is None or (isinstance(status, Status) and status.code is Code.SUCCESS):
         return None
     if not isinstance(status, Status):

@@ -12,7 +12,7 @@ from ksched.tables import NodeTable, PodView
 
 
 def node_table(features: Features) -> NodeTable:
-    """An empty table that counts running pods as kube-scheduler of a version does."""
+    """Create an empty table that counts running pods as kube-scheduler of a version does."""
     return NodeTable(sidecar_requests=features.sidecars_in_scores, sidecar_ports=features.sidecar_host_ports)
 
 
@@ -24,15 +24,15 @@ class SchedulerCache:
         self._assumed: dict[str, PodView] = {}
 
     def add_node(self, node: Node) -> None:
-        """A Node appeared."""
+        """Add a node."""
         self.table.add_node(node)
 
     def update_node(self, node: Node) -> None:
-        """A Node changed."""
+        """Update a node."""
         self.table.update_node(node)
 
     def remove_node(self, name: str) -> None:
-        """A Node went away; its pods are counted again should it come back."""
+        """Remove a node; its pods are counted again if it returns."""
         self.table.remove_node(name)
 
     def assume(self, pod: PodView, node_name: str, devices: tuple[int, ...] | None) -> None:
@@ -41,20 +41,20 @@ class SchedulerCache:
         self._assumed[pod.uid] = pod
 
     def forget(self, pod: PodView) -> None:
-        """Take back an assumed pod."""
+        """Remove an assumed pod."""
         if self._assumed.pop(pod.uid, None) is not None:
             self.table.remove_pod(pod.uid)
 
     def is_assumed(self, uid: str) -> bool:
-        """Whether the pod is assumed and not yet confirmed."""
+        """Return whether the pod is assumed and not yet confirmed."""
         return uid in self._assumed
 
     def add_pod(self, pod: Pod) -> None:
-        """The watch shows ``pod`` on a node: confirm it, or move it if it went elsewhere than assumed."""
+        """Add a bound pod: confirm the assumption, or move the pod if it was bound elsewhere."""
         uid, node_name = _uid(pod), pod.spec.node_name or ""
         assumed = self._assumed.pop(uid, None)
         if assumed is not None and not _counts_differently(assumed, pod) and self.table.renew_pod(uid, pod, node_name):
-            return  # What is counted stays. Only the pod is replaced: preemption reads it, and the old one can go.
+            return  # Usage is unchanged. Only the pod object is replaced, because preemption reads it.
         counted_on = self.table.node_of(uid)
         if counted_on == node_name:
             self.update_pod(pod)
@@ -64,28 +64,28 @@ class SchedulerCache:
         self.table.add_pod(PodView(pod), node_name)
 
     def update_pod(self, pod: Pod) -> None:
-        """A pod on a node changed in a way the table counts (labels, requests, deletion)."""
+        """Apply a change that affects the table's columns (labels, requests, deletion)."""
         placed = self.table.remove_pod(_uid(pod))
         self.table.add_pod(PodView(pod), pod.spec.node_name or "", placed.devices or None)
 
     def renew_pod(self, pod: Pod) -> None:
-        """A pod on a node changed in a way that preemption reads and no column (its start, its disruption)."""
+        """Apply a change that only preemption reads (start time, disruption)."""
         self.table.renew_pod(_uid(pod), pod)
 
     def remove_pod(self, uid: str) -> None:
-        """A pod left its node (deleted or finished); unknown pods are ignored."""
+        """Remove a deleted or finished pod; unknown pods are ignored."""
         self._assumed.pop(uid, None)
         if self.table.node_of(uid) is not None:
             self.table.remove_pod(uid)
 
 
 def _counts_differently(assumed: PodView, pod: Pod) -> bool:
-    """Whether a pod was given other labels, or is being deleted, since it was assumed: it is counted by both."""
+    """Return whether a pod's labels or deletion state changed since it was assumed."""
     before, now = assumed.pod.metadata, pod.metadata
     return before.labels != now.labels or (before.deletion_timestamp is None) != (now.deletion_timestamp is None)
 
 
 def _uid(pod: Pod) -> str:
-    """The uid a PodView has, without compiling the spec: most confirmations need no more."""
+    """Return the uid a PodView has, without compiling the spec: most confirmations need no more."""
     meta = pod.metadata
     return meta.uid or f"{meta.namespace or 'default'}/{meta.name}"

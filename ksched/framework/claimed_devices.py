@@ -1,4 +1,4 @@
-"""Which devices claims hold, kept current by what changed in the listers.
+"""Devices allocated to claims, updated incrementally from the listers.
 
 Upstream: pkg/scheduler/framework/plugins/dynamicresources/allocateddevices.go.
 """
@@ -14,7 +14,7 @@ from ksched.objects.apis.devices import DeviceRequestAllocationResult, ResourceC
 
 
 class DeviceId(NamedTuple):
-    """What identifies a device of the cluster."""
+    """The cluster-wide identifier of a device."""
 
     driver: str
     pool: str
@@ -34,13 +34,13 @@ class ClaimedDevices:
         self.consumed: dict[DeviceId, Counter[str]] = {}
         self._held: dict[Key, tuple[DeviceRequestAllocationResult, ...]] = {}
         self.version = -1
-        """That of the claims in the listers that was looked at last."""
+        """Lister version of the claims at the last refresh."""
 
     def __contains__(self, device: DeviceId) -> bool:
         return device in self.whole or device in self.shared
 
     def refresh(self, objects: Listers) -> set[DeviceId]:
-        """Follow the claims in ``objects``; returns the devices that were taken or given back."""
+        """Update from the claims in ``objects``; return the devices that were allocated or released."""
         version = objects.version(ResourceClaim)
         if version == self.version:
             return set()

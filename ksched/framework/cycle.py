@@ -1,4 +1,4 @@
-"""Cycle: what a plugin may know and keep while one pod is being placed."""
+"""The context and state available to plugins during a scheduling cycle."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ K = TypeVar("K", bound=KubeObject)
 
 
 class Api(Protocol):
-    """What a plugin may write to the api-server; the scheduler provides it."""
+    """Write access to the api-server, provided to plugins by the scheduler."""
 
     def update(self, obj: KubeObject, then: Callable[[KubeObject | None, str | None], object]) -> None:
-        """Replace an object, all but its status; answers ``then(as stored, None)`` or ``then(None, why not)`` later."""
+        """Replace an object except for its status; later call ``then(stored, None)`` or ``then(None, error)``."""
         ...
 
     def create(self, obj: KubeObject, then: Callable[[Any, str | None], object]) -> None:
-        """Create an object; answers as :meth:`update` does."""
+        """Create an object; ``then`` is called as in :meth:`update`."""
         ...
 
     def patch_status(self, obj: K, change: Callable[[K], K], then: Callable[[Any, str | None], object]) -> None:
-        """Apply ``change``, a pure function, to the status as then stored; answers as :meth:`update`."""
+        """Apply the pure function ``change`` to the stored status; ``then`` is called as in :meth:`update`."""
         ...
 
     def delete(self, obj: KubeObject) -> None:
@@ -51,21 +51,21 @@ class WaitingPod(Protocol):
 
     @property
     def allow(self) -> Callable[[], None]:
-        """``allow()``: this plugin lets it go on. It is bound once every plugin that held it has."""
+        """``allow()`` approves the pod. It is bound once every plugin that held it has approved."""
 
     @property
     def reject(self) -> Callable[[str], None]:
-        """``reject(why)``: it gives its node back and waits in the queue, rejected by this plugin."""
+        """``reject(why)`` releases the pod's node and requeues it as rejected by this plugin."""
 
 
 class OtherPods(Protocol):
-    """What a plugin may do about other pods; the scheduler provides it."""
+    """Operations on other pods, provided to plugins by the scheduler."""
 
     def waiting(self, plugin: str) -> Sequence[WaitingPod]:
-        """The pods that Permit holds, for ``plugin`` to allow or reject."""
+        """Return the pods that Permit holds, for ``plugin`` to allow or reject."""
 
     def activate(self, uids: Iterable[str]) -> None:
-        """Try pods next that wait in the queue."""
+        """Move pending pods to the active queue."""
 
 
 class Cycle:
@@ -127,11 +127,11 @@ class Cycle:
         self.api: Api | None = None
         """Writes to the api-server, where there is one: for PreBind."""
         self.others: OtherPods | None = None
-        """The other pods of the scheduler, None where a question is asked and nothing may change."""
+        """The scheduler's other pods; None in a dry run."""
         self.awaits_admission = False
         """Set by a plugin that rejects the pod for lack of quota. It then blocks no queue and causes no scale-up."""
         self.pre_bound = 0
-        """How many PreBind plugins are done."""
+        """Number of completed PreBind plugins."""
         self.plugin = ""
         self.state: dict[Any, Any] = {}
         self.devices: tuple[int, ...] | None = None
@@ -139,9 +139,9 @@ class Cycle:
         self.waits: dict[str, float] = {}
         """Permit plugins that hold the pod, and for how many seconds each."""
         self.failure: Any = None
-        """What the framework keeps of a failed attempt for PostFilter."""
+        """Details of a failed attempt, kept for PostFilter."""
         self.retry_at: int | None = None
-        """When the pod is tried again if it finds no node now and still waits then, in ns."""
+        """Retry time in ns, used if this attempt fails and the pod is still pending then."""
 
     @property
     def now(self) -> int:
@@ -155,7 +155,7 @@ class Cycle:
         self.time_ns = time_ns
 
     def branch(self) -> Cycle:
-        """A copy for a what-if: state that has a ``clone()`` is cloned, other state is shared and must not change."""
+        """Copy the cycle for a what-if. State with a ``clone()`` is cloned; the rest is shared and must not change."""
         copy = Cycle(
             self._table, self._pod, self.time_ns, self._seed, self.attempt, self.incarnation, self.objects, self._pods
         )
@@ -168,7 +168,7 @@ class Cycle:
         return NodeView(self._table)
 
     def node(self, name: str) -> NodeView:
-        """The one row of node ``name``."""
+        """Return the one row of node ``name``."""
         return NodeView(self._table, self._table.row(name))
 
     @property
@@ -188,24 +188,24 @@ class Cycle:
         return self._pods
 
     def waiting_pods(self) -> Sequence[WaitingPod]:
-        """The other pods that Permit holds, for this plugin to allow or reject; none where a question is asked."""
+        """Return the pods that Permit holds, for this plugin to allow or reject; none in a dry run."""
         return self.others.waiting(self.plugin) if self.others is not None else ()
 
     def activate(self, uids: Iterable[str]) -> None:
-        """Have these pods, which wait in the queue, tried next, before their back-off ends and without an event."""
+        """Move pending pods to the active queue without waiting for back-off or an event."""
         if self.others is not None:
             self.others.activate(uids)
 
     def retry_after(self, seconds: float) -> None:
-        """Have this pod tried again after so long if it finds no node now; the shortest time counts.
+        """Retry this pod after ``seconds`` if it finds no node now; the shortest delay wins.
 
-        For what time alone brings about, such as the end of a quantum. Events that may help it still do so earlier.
+        Use this for purely time-based conditions, such as the end of a quantum. Events can still requeue it earlier.
         """
         at = self.time_ns + max(round(seconds * SECOND), 1)
         self.retry_at = at if self.retry_at is None else min(self.retry_at, at)
 
     def free_devices(self, node_name: str) -> list[int]:
-        """Free milli of each GPU device of a node: what ``node(name).devices.free`` says, for Reserve."""
+        """Return the free milli of each GPU of a node, like ``node(name).devices.free``; intended for Reserve."""
         return self._table.devices.free_on(self._table.index[node_name])
 
     @property
@@ -219,7 +219,7 @@ class Cycle:
     @overload
     def random(self, counter: randomness.Counters) -> randomness.Draws: ...
     def random(self, counter: int | randomness.Counters = 0) -> int | randomness.Draws:
-        """64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``."""
+        """Return 64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``."""
         return randomness.draw(self._stream, counter)
 
     @property
@@ -229,7 +229,7 @@ class Cycle:
 
 
 class NodeLocalCycle(Cycle):
-    """The cycle of a node-local plugin, whose results other pods reuse: it refuses time, chance and other nodes."""
+    """The cycle of a node-local plugin. Results are reused, so time, randomness and other nodes are inaccessible."""
 
     __slots__ = ()
 
@@ -256,20 +256,20 @@ class LabelsRead:
         self.version = 0
 
     def note(self, key: str) -> None:
-        """``key`` was read, whether or not the pod has it."""
+        """Record that ``key`` was read, whether or not the pod has it."""
         if key not in self.keys:
             self.keys = tuple(sorted((*self.keys, key)))
             self.version += 1
 
     def note_everything(self) -> None:
-        """All labels were looked at."""
+        """Record that all labels were read."""
         if not self.everything:
             self.everything = True
             self.version += 1
 
 
 class NotedLabels(Mapping[str, str]):
-    """A pod's labels, noting which are read."""
+    """A view of a pod's labels that tracks reads."""
 
     __slots__ = ("_labels", "_read")
 
@@ -319,7 +319,7 @@ class NodeLocalPod(PodView):
 
 
 def _refuse(cls: type, what: str, names: tuple[str, ...], why: str) -> None:
-    """Make reading ``names`` on ``cls`` an error that tells the plugin's author what is wrong."""
+    """Make reading ``names`` on ``cls`` raise an explanatory PluginError."""
 
     def refusing(name: str) -> property:
         def get(self: Any) -> Any:

@@ -13,7 +13,7 @@ from ksched.tables import PodView
 
 
 class Outcome(Enum):
-    """How an attempt ended."""
+    """The result of a scheduling attempt."""
 
     SCHEDULED = "scheduled"
     UNSCHEDULABLE = "unschedulable"
@@ -21,13 +21,13 @@ class Outcome(Enum):
 
 
 class Tally(NamedTuple):
-    """How many nodes got each verdict, by its id in ``verdicts``; a decision's ``rejections`` are made of it."""
+    """Node counts by verdict id, from which a decision's ``rejections`` are derived."""
 
     verdicts: Verdicts
     nodes: Mapping[int, int]
 
     def rejections(self) -> tuple[Rejection, ...]:
-        """Most nodes first."""
+        """Return the rejections, most nodes first."""
         return self.verdicts.rejections(self.nodes)
 
 
@@ -42,7 +42,7 @@ class Candidate:
 
 @dataclass(slots=True)
 class Decision:
-    """What was decided for a pod and why.
+    """The scheduling decision for a pod, with its reasons.
 
     ``nodes`` is the number of nodes in the cluster, ``evaluated`` how many were looked at, ``feasible`` how many could
     run the pod, ``tied`` how many shared the best total. ``top`` holds the best candidates, best first.
@@ -60,13 +60,13 @@ class Decision:
     tied: int = 0
     top: tuple[Candidate, ...] = ()
     tally: Tally | None = None
-    """What filters said, None where they were not asked. ``rejections`` are made from it when they are first read."""
+    """Filter results, None if filters did not run. ``rejections`` are derived from it lazily."""
     nominated_node: str | None = None
-    """The node PostFilter wants to make room on."""
+    """The node that PostFilter nominated."""
     pre_filter_reasons: tuple[str, ...] = ()
     """Why PreFilter rejected the pod before any node was looked at, or what went wrong."""
     victims: tuple[str, ...] = ()
-    """Pods ("namespace/name") to be evicted for that."""
+    """Preemption victims ("namespace/name")."""
     post_filter: str = ""
     """Why PostFilter could not help either."""
     _rejections: tuple[Rejection, ...] | None = field(default=None, init=False, repr=False)
@@ -95,13 +95,13 @@ class Decision:
         self._plugins = plugins
 
     def of(self, pod: PodView, attempt: int) -> Decision:
-        """The same decision about a pod that is like this one."""
+        """Copy the decision for an equivalent pod."""
         same = replace(self, pod=pod, attempt=attempt)
         same.rejections, same.plugins = self.rejections, self.plugins
         return same
 
     def message(self) -> str:
-        """Why the pod was not placed, as upstream's FitError: "0/5 nodes are available: 3 Insufficient cpu.\""""
+        """Format the failure like upstream's FitError: ``0/5 nodes are available: 3 Insufficient cpu.``"""
         if not self.nodes:
             return "no nodes available to schedule pods"
         if self.outcome is Outcome.ERROR:
@@ -115,7 +115,7 @@ class Decision:
 
 @lru_cache(maxsize=1024)
 def _fit_error(nodes: int, rejections: tuple[Rejection, ...]) -> str:
-    """Cached, since pods of one template get the same message."""
+    """Format a FitError; cached because pods of one template get the same message."""
     counts: dict[str, int] = {}
     for rejection in rejections:
         counts[rejection.reason] = counts.get(rejection.reason, 0) + rejection.nodes

@@ -1,4 +1,4 @@
-"""The contract of descheduling strategies: plugins that name pods which would be better off elsewhere.
+"""The interface of descheduling strategies: plugins that select pods to evict and reschedule.
 
 A strategy is a class with a ``name`` and one of two methods, both over the table of nodes that policies read:
 
@@ -24,7 +24,7 @@ from ksched.tables.arrays import BoolArray
 
 
 class DeschedulingCycle(Protocol):
-    """What a strategy may know beside the nodes, in one round of the descheduler."""
+    """The context of a strategy in one descheduler round."""
 
     @property
     def now(self) -> int:
@@ -35,31 +35,31 @@ class DeschedulingCycle(Protocol):
         """Services, budgets and all other objects beside nodes and pods."""
 
     def age_s(self, pod: PodView) -> float:
-        """Seconds since the pod was created."""
+        """Return seconds since the pod was created."""
 
     def may_evict(self, pod: PodView) -> bool:
-        """Whether the pod would be evicted if it were named."""
+        """Return whether the pod would be evicted if it were named."""
 
     def fits(self, pod: PodView) -> BoolArray:
-        """Where else the scheduler's filters would let the pod run, bool[n]."""
+        """Return where else the scheduler's filters would let the pod run, bool[n]."""
 
     def pods_on(self, node_name: str) -> Sequence[PodView]:
-        """Pods on a node that have not ended, in the order they came."""
+        """Return a node's unfinished pods in arrival order."""
 
     def failed_pods(self) -> Sequence[PodView]:
-        """Pods that have failed and are still there."""
+        """Return pods that have failed and are still there."""
 
 
 @runtime_checkable
 class DeschedulePlugin(Protocol):
-    """Names pods one by one that must not stay where they are."""
+    """Selects individual pods that must leave their nodes."""
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]: ...
 
 
 @runtime_checkable
 class BalancePlugin(Protocol):
-    """Names pods whose move makes the cluster as a whole better; asked after all that ``deschedule``."""
+    """Selects pods to move for cluster-wide balance; runs after all ``deschedule`` plugins."""
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]: ...
 

@@ -12,7 +12,7 @@ from typing import Any
 
 
 class Action(Flag):
-    """What happened to a resource."""
+    """The kind of change to a resource."""
 
     ADD = auto()
     DELETE = auto()
@@ -41,7 +41,7 @@ class Action(Flag):
 POD = "Pod"
 """An assigned pod (bound to a node)."""
 TARGET_POD = "TargetPod"
-"""The pending pod itself, which was rejected; who waits for updates of a POD waits for these, too. Since v1.32."""
+"""The rejected pod itself. A registration for POD updates covers it too. Since v1.32."""
 UNSCHEDULED_POD = "UnscheduledPod"
 """Another pod that has no node; reported only to schedulers with a plugin that needs it."""
 NODE = "Node"
@@ -63,14 +63,14 @@ WILDCARD = "*"
 
 @dataclass(frozen=True, slots=True)
 class ClusterEvent:
-    """Something that happened in the cluster. ``label`` is how upstream's metrics call it, e.g. "NodeAdd"."""
+    """A change in the cluster. ``label`` is its name in upstream's metrics, e.g. "NodeAdd"."""
 
     resource: str
     action: Action
     label: str = ""
 
     def matches(self, other: ClusterEvent) -> bool:
-        """Whether a registration for ``self`` covers the event ``other``."""
+        """Return whether a registration for ``self`` covers the event ``other``."""
         same = WILDCARD in (self.resource, other.resource) or self.resource == other.resource
         same = same or (self.resource == POD and other.resource == TARGET_POD)
         return same and bool(self.action & other.action)
@@ -82,7 +82,7 @@ QueueingHint = Callable[[Any, Any, Any], bool]
 
 @dataclass(frozen=True, slots=True)
 class EventToRegister:
-    """A plugin's interest in an event, with an optional hint that looks closer."""
+    """A plugin's registration for an event, with an optional queueing hint."""
 
     event: ClusterEvent
     hint: QueueingHint | None = None

@@ -1,6 +1,6 @@
-"""Pods that may be evicted, lined up per row in the order they are spared again, and what they hold as arrays.
+"""Preemption candidates per row, in reprieve order, with their requests as arrays.
 
-A dry run over hundreds of rows then takes a few array operations per place in the line instead of a visit to every pod.
+A dry run over hundreds of rows then takes a few array operations per position instead of a visit to every pod.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ class EvictionOrder:
 
     @property
     def width(self) -> int:
-        """The length of the longest line so far."""
+        """The largest number of candidates on any row so far."""
         return int(self.held.shape[1])
 
     def set(self, row: int, pods: Sequence[PlacedPod]) -> None:
-        """Line up ``pods`` of ``row``: the first is the first to be spared."""
+        """Set the candidates of ``row``, in reprieve order."""
         self.pods[row] = tuple(pods)
         self.count[row] = len(pods)
         held = [self._table.held_by(placed.pod) for placed in pods]
@@ -44,13 +44,13 @@ class EvictionOrder:
         self.has_devices[row] = any(placed.devices for placed in pods)
 
     def hold(self, rows: IntArray, place: int, sign: int) -> None:
-        """Put the pods at ``place`` in the line of distinct ``rows`` back (+1) or take them off (-1)."""
+        """Restore (+1) or remove (-1) the candidate at position ``place`` on each of the distinct ``rows``."""
         self._table.shift(rows, sign * self.held[rows, place])
         for row in rows[self.has_devices[rows]].tolist():
             self._hold_devices(row, self.pods[row][place], sign)
 
     def evict_all(self, rows: IntArray) -> None:
-        """Take every pod in the line of distinct ``rows`` off."""
+        """Remove all candidates from the distinct ``rows``."""
         self._table.shift(rows, -self.held[rows].sum(axis=1))
         for row in rows[self.has_devices[rows]].tolist():
             for placed in self.pods[row]:
@@ -61,7 +61,7 @@ class EvictionOrder:
 
 
 def padded(array: AnyArray, axis: int, size: int) -> AnyArray:
-    """``array`` with zeros up to ``size`` along ``axis``."""
+    """Pad ``array`` with zeros up to ``size`` along ``axis``."""
     missing = size - array.shape[axis]
     if missing <= 0:
         return array

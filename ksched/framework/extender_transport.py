@@ -1,8 +1,8 @@
-"""How an extender is asked: over HTTP, or as a Python function.
+"""Extender transports: HTTP or a Python function.
 
-By HTTP POST of JSON, or, where its ``urlPrefix`` is ``python:module:function``, by calling ``function(verb, args)`` in
-this process with the same JSON as Python values. The source of such a function is part of a run's identity; what stands
-behind a URL cannot be.
+By HTTP POST of JSON, or, where its ``urlPrefix`` is ``python:module:function``, by calling ``function(verb, args)``
+in this process with the same JSON as Python values. The source of such a function is part of a run's identity; the
+code behind a URL cannot be.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ Transport = Callable[[str, dict[str, Any]], Any]
 
 
 class ExtenderError(Exception):
-    """The extender could not be asked, or answered nonsense."""
+    """An extender was unreachable or returned an invalid response."""
 
 
 def transport(spec: ExtenderSpec) -> Transport:
-    """How to ask this extender; InputError if it is a function that cannot be imported."""
+    """Create an extender's transport; raise InputError if its function cannot be imported."""
     if spec.url_prefix.startswith(_PYTHON):
         return _function(spec.url_prefix)
     return _HttpTransport(spec.url_prefix, spec.timeout_s)
@@ -86,6 +86,6 @@ class _HttpTransport:
 
 
 def extender_hashes(specs: Iterable[ExtenderSpec]) -> dict[str, str]:
-    """``urlPrefix`` -> sha256 of the source file, for extenders that are Python functions."""
+    """Map the ``urlPrefix`` of each Python extender to the sha256 of its source."""
     prefixes = sorted(spec.url_prefix for spec in specs if spec.url_prefix.startswith(_PYTHON))
     return {prefix: registry.source_hash(_imported(prefix), f"extender {prefix}") for prefix in prefixes}

@@ -1,7 +1,7 @@
 """Scheduler extenders: webhooks that filter, prioritise, preempt and bind beside the plugins.
 
-Upstream: pkg/scheduler/extender.go and k8s.io/kube-scheduler/extender/v1. What an extender answers is its own affair: a
-run with one is as repeatable as the extender is.
+Upstream: pkg/scheduler/extender.go and k8s.io/kube-scheduler/extender/v1. A run is only as reproducible as its
+extenders.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _MAX_SCORE = 100
 
 
 class Filtered(NamedTuple):
-    """Names of the nodes that remain, and why others do not; nodes in neither are gone without a word."""
+    """The nodes that pass and the reasons for others; unlisted nodes are rejected without a reason."""
 
     names: frozenset[str]
     failed: Mapping[str, str]
@@ -34,7 +34,7 @@ class Filtered(NamedTuple):
 
 
 class Scores(NamedTuple):
-    """What an extender gave each of some nodes: ``raw`` int64, 0..10 where it keeps to the rules."""
+    """An extender's node scores: ``raw`` int64, nominally 0..10."""
 
     name: str
     weight: int
@@ -47,7 +47,7 @@ class Scores(NamedTuple):
 
     @property
     def points(self) -> Int64Array:
-        """What to add to the totals."""
+        """The weighted scores."""
         return self.normalized * self.weight
 
 
@@ -65,7 +65,7 @@ class Extender:
         self._send = transport(spec)
 
     def interested(self, pod: PodView) -> bool:
-        """Whether it is asked about ``pod``: always, or if a container names one of its resources."""
+        """Return whether the extender applies: it manages no resources, or a container names one of them."""
         if not self._managed:
             return True
         containers = (*pod.spec.containers, *pod.spec.init_containers)
@@ -73,29 +73,27 @@ class Extender:
         return any(not self._managed.isdisjoint({*r.requests, *r.limits}) for r in named)
 
     def filter(self, pod: PodView, nodes: Sequence[Node]) -> Filtered:
-        """Which of ``nodes`` can run the pod."""
-        answer = self._call(self.spec.filter_verb, self._args(pod, nodes))
-        if answer.get("error"):
-            raise ExtenderError(str(answer["error"]))
+        """Return which of ``nodes`` can run the pod."""
+        response = self._call(self.spec.filter_verb, self._args(pod, nodes))
+        if response.get("error"):
+            raise ExtenderError(str(response["error"]))
         known = {node.metadata.name or "" for node in nodes}
-        names = frozenset(_names(answer, by_name=self.spec.node_cache_capable))
+        names = frozenset(_names(response, by_name=self.spec.node_cache_capable))
         if not names <= known:
-            stranger = min(names - known)
-            raise ExtenderError(
-                f"extender {self.spec.url_prefix} names node {stranger!r}, which it was not asked about"
-            )
+            unknown = min(names - known)
+            raise ExtenderError(f"extender {self.spec.url_prefix} names node {unknown!r}, which it was not asked about")
         return Filtered(
-            names, dict(answer.get("failednodes") or {}), dict(answer.get("failedandunresolvablenodes") or {})
+            names, dict(response.get("failednodes") or {}), dict(response.get("failedandunresolvablenodes") or {})
         )
 
     def prioritize(self, pod: PodView, nodes: Sequence[Node]) -> dict[str, int]:
-        """Score per node name."""
-        answer = self._send(self.spec.prioritize_verb, self._args(pod, nodes))
-        if not isinstance(answer, list):
-            raise ExtenderError(f"expected a list of hosts and scores, got {type(answer).__name__}")
+        """Return the score per node name."""
+        response = self._send(self.spec.prioritize_verb, self._args(pod, nodes))
+        if not isinstance(response, list):
+            raise ExtenderError(f"expected a list of hosts and scores, got {type(response).__name__}")
         scores: dict[str, int] = {}
-        for entry in answer:
-            fields = _lowered(entry)
+        for entry in response:
+            fields = _lower_keys(entry)
             try:
                 host, score = str(fields["host"]), int(fields["score"])
             except (KeyError, TypeError, ValueError):
@@ -104,7 +102,7 @@ class Extender:
         return scores
 
     def preempt(self, pod: PodView, offered: Mapping[str, Victims], pods_on: PodsOn) -> dict[str, Victims]:
-        """Which of the ``offered`` nodes may be cleared for ``pod``, and the victims there as the extender wants them.
+        """Return the extender's choice of nodes and victims, given the ``offered`` candidates.
 
         Upstream: HTTPExtender.ProcessPreemption. An answer may name other pods of a node, and other nodes.
         """
@@ -124,41 +122,43 @@ class Extender:
         named = self._call(self.spec.preempt_verb, args).get("nodenametometavictims") or {}
         if not isinstance(named, Mapping):
             raise ExtenderError(f"expected NodeNameToMetaVictims to be an object, got {type(named).__name__}")
-        left = {str(name): self._victims(str(name), _lowered(said or {}), pods_on) for name, said in named.items()}
+        left = {
+            str(name): self._victims(str(name), _lower_keys(result or {}), pods_on) for name, result in named.items()
+        }
         for name in sorted(name for name, victims in left.items() if not victims.pods):
             if not self.spec.ignorable:
                 raise ExtenderError(f'expected at least one victim pod on node "{name}"')
             del left[name]
         return left
 
-    def _victims(self, node_name: str, said: Mapping[str, Any], pods_on: PodsOn) -> Victims:
-        there = pods_on(node_name)
-        if there is None:
+    def _victims(self, node_name: str, result: Mapping[str, Any], pods_on: PodsOn) -> Victims:
+        node_pods = pods_on(node_name)
+        if node_pods is None:
             raise ExtenderError(f"extender {self.name} names node {node_name!r}, which does not exist")
-        by_uid = {pod.uid: pod for pod in there}
+        by_uid = {pod.uid: pod for pod in node_pods}
         pods = []
-        for entry in said.get("pods") or ():
-            uid = str(_lowered(entry).get("uid"))
+        for entry in result.get("pods") or ():
+            uid = str(_lower_keys(entry).get("uid"))
             if uid not in by_uid:
                 raise ExtenderError(
                     f"extender {self.name} claims to preempt pod (UID: {uid}) on node {node_name}, "
                     "but the pod is not found on that node"
                 )
             pods.append(by_uid[uid])
-        violations = said.get("numpdbviolations") or 0
+        violations = result.get("numpdbviolations") or 0
         if not isinstance(violations, int):
             raise ExtenderError(f"expected NumPDBViolations to be an integer, got {violations!r}")
         return Victims(tuple(pods), violations)
 
     def bind(self, pod: PodView, node_name: str) -> None:
-        """Tell the extender to bind; it answers when it has."""
+        """Request the binding and wait for the response."""
         args = {"PodName": pod.name, "PodNamespace": pod.namespace, "PodUID": pod.uid, "Node": node_name}
-        answer = self._call(self.spec.bind_verb, args)
-        if answer.get("error"):
-            raise ExtenderError(str(answer["error"]))
+        response = self._call(self.spec.bind_verb, args)
+        if response.get("error"):
+            raise ExtenderError(str(response["error"]))
 
     def _args(self, pod: PodView, nodes: Sequence[Node]) -> dict[str, Any]:
-        """ExtenderArgs; its Go struct has no JSON tags, so the keys are capitalised while the objects' are not."""
+        """Build ExtenderArgs. Its Go struct has no JSON tags, so the top-level keys are capitalised."""
         args: dict[str, Any] = {"Pod": pod.pod.to_dict(), "Nodes": None, "NodeNames": None}
         if self.spec.node_cache_capable:
             args["NodeNames"] = [node.metadata.name for node in nodes]
@@ -167,21 +167,21 @@ class Extender:
         return args
 
     def _call(self, verb: str, args: dict[str, Any]) -> dict[str, Any]:
-        return _lowered(self._send(verb, args))
+        return _lower_keys(self._send(verb, args))
 
 
-def _names(answer: Mapping[str, Any], *, by_name: bool) -> list[str]:
-    if by_name and answer.get("nodenames") is not None:
-        return [str(name) for name in answer["nodenames"]]
-    items = (answer.get("nodes") or {}).get("items") or ()
+def _names(response: Mapping[str, Any], *, by_name: bool) -> list[str]:
+    if by_name and response.get("nodenames") is not None:
+        return [str(name) for name in response["nodenames"]]
+    items = (response.get("nodes") or {}).get("items") or ()
     return [str(item["metadata"]["name"]) for item in items]
 
 
-def _lowered(answer: Any) -> dict[str, Any]:
-    """An object's entries by lower-case key: Go's decoder does not mind the case."""
-    if not isinstance(answer, Mapping):
-        raise ExtenderError(f"expected a JSON object, got {type(answer).__name__}")
-    return {str(key).lower(): value for key, value in answer.items()}
+def _lower_keys(response: Any) -> dict[str, Any]:
+    """Lower-case an object's keys, because Go's decoder is case-insensitive."""
+    if not isinstance(response, Mapping):
+        raise ExtenderError(f"expected a JSON object, got {type(response).__name__}")
+    return {str(key).lower(): value for key, value in response.items()}
 
 
 class Extenders:
@@ -194,28 +194,30 @@ class Extenders:
         return bool(self._extenders)
 
     def narrow(self, pod: PodView, nodes: Sequence[Node]) -> list[Status | None]:
-        """For each of ``nodes``, all of which pass the filters, None or why an extender rejects it (upstream:
-        findNodesThatPassExtenders). ExtenderError where one fails that is not ignorable."""
+        """Return a rejection or None for each feasible node (upstream: findNodesThatPassExtenders).
+
+        Raise ExtenderError if a non-ignorable extender fails.
+        """
         out: list[Status | None] = [None] * len(nodes)
         for extender in self._extenders:
             left = [position for position, status in enumerate(out) if status is None]
             if not left or not extender.spec.filter_verb or not extender.interested(pod):
                 continue
             try:
-                said = extender.filter(pod, [nodes[position] for position in left])
+                result = extender.filter(pod, [nodes[position] for position in left])
             except ExtenderError:
                 if not extender.spec.ignorable:
                     raise
                 continue
             for position in left:
                 name = nodes[position].metadata.name or ""
-                if name not in said.names:
-                    refusal = _refusal(said.failed.get(name), said.unresolvable.get(name))
+                if name not in result.names:
+                    refusal = _refusal(result.failed.get(name), result.unresolvable.get(name))
                     out[position] = refusal.by(extender.name)
         return out
 
     def scores(self, pod: PodView, nodes: Sequence[Node]) -> list[Scores]:
-        """What those that prioritise gave ``nodes``; one that fails gives nothing."""
+        """Collect extender scores for ``nodes``, skipping extenders that fail."""
         found = []
         for extender in self._extenders:
             if not extender.spec.prioritize_verb or not extender.interested(pod):
@@ -229,13 +231,13 @@ class Extenders:
         return found
 
     def preempting(self, pod: PodView) -> bool:
-        """Whether any has a say in preemption for ``pod``."""
+        """Return whether any extender takes part in preemption for ``pod``."""
         return any(extender.spec.preempt_verb and extender.interested(pod) for extender in self._extenders)
 
     def preempt(self, pod: PodView, offered: Mapping[str, Victims], pods_on: PodsOn) -> Mapping[str, Victims]:
-        """What all leave of the ``offered`` nodes and victims, one after another (upstream: Evaluator.callExtenders).
+        """Pass the ``offered`` nodes and victims through each extender (upstream: Evaluator.callExtenders).
 
-        ExtenderError where one fails that is not ignorable.
+        Raise ExtenderError if a non-ignorable extender fails.
         """
         for extender in self._extenders:
             if not offered:
@@ -250,7 +252,7 @@ class Extenders:
         return offered
 
     def bind(self, pod: PodView, node_name: str) -> bool:
-        """Whether an extender took the binding upon itself. ExtenderError if it failed and is not ignorable."""
+        """Return whether an extender bound the pod; raise ExtenderError if a non-ignorable one fails."""
         for extender in self._extenders:
             if not extender.spec.bind_verb or not extender.interested(pod):
                 continue
@@ -265,7 +267,7 @@ class Extenders:
 
 
 def _refusal(failed: str | None, unresolvable: str | None) -> Status:
-    """A node that is gone without a word counts as unresolvable, like any node without a status."""
+    """Build a node's rejection. One without a reason is unresolvable, like any node without a status."""
     if unresolvable is None and failed is not None:
         return Status.unschedulable(failed)
     return Status.unschedulable(*([unresolvable] if unresolvable else []), resolvable=False)

@@ -1,6 +1,6 @@
 """Framework: one profile's plugins run over a NodeTable, in upstream's order.
 
-``schedule`` finds a node; what filtering and scoring are stands in :mod:`ksched.framework.decide.plain`. The binding
+``schedule`` finds a node; filtering and scoring are defined in :mod:`ksched.framework.decide.plain`. The binding
 cycle is inherited. Upstream: pkg/scheduler/schedule_one.go and framework/runtime/framework.go.
 """
 
@@ -53,8 +53,8 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.tables import ExpectedPod, Memo, NodeTable, PodView
 from ksched.tables.arrays import Int32Array, Int64Array, IntArray
 
-_MEMORIES = 8
-"""Memories that PostFilter plugins share between signatures; each may hold a line of pods for every node."""
+_MAX_SHARED_CACHES = 8
+"""Maximum PostFilter caches shared between signatures; each may hold an eviction order for every node."""
 
 
 class Framework(ReleasedFramework):
@@ -86,7 +86,7 @@ class Framework(ReleasedFramework):
         self.algorithm = algorithm
         self.objects = objects if objects is not None else Listers()
         self.pods = pods if pods is not None else OtherPodsView(table)
-        """What plugins are shown of the other pods."""
+        """The plugins' view of other pods."""
         for plugin in self.plugins.values():
             if has_method(plugin, "observe"):
                 call_plugin(plugin, "observe", self.objects)
@@ -94,7 +94,7 @@ class Framework(ReleasedFramework):
             table.served = ServedResources(table, self.objects)
         self.nominator = nominator if nominator is not None else Nominator(table)
         self.order = order if order is not None else NodeOrder(table)
-        """In which order nodes are looked at, and where the next search begins."""
+        """The node search order and the start of the next search."""
         self.verdicts = Verdicts()
         self.deciding = self._deciding_plugins()
         """The plugins that filter and score."""
@@ -102,7 +102,7 @@ class Framework(ReleasedFramework):
         """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
         placing = self._at["place"]
         self.plan = BatchPlan(self, placing[0]) if placing else None
-        """Of the plugin that places several pods at once, if there is one."""
+        """The plan of the Place plugin, if there is one."""
         self._enqueuing: PluginsBySpec = Memo()
         self.queue_sort_key: Callable[[PodView, int], Any] = partial(
             call_plugin, self._at["queueSort"][0], "queue_sort_key"
@@ -123,7 +123,7 @@ class Framework(ReleasedFramework):
         )
 
     def expect(self, pods: Sequence[ExpectedPod]) -> None:
-        """Tell the plugins that want to know which pods are usual; before the first pod is scheduled."""
+        """Pass the workload's typical pods to plugins; call before the first pod is scheduled."""
         for plugin in self.plugins.values():
             if hasattr(plugin, "expect"):
                 call_plugin(plugin, "expect", pods)
@@ -131,7 +131,7 @@ class Framework(ReleasedFramework):
     # -- scheduling cycle -----------------------------------------------------------------------------------
 
     def new_cycle(self, pod: PodView, *, now: int = 0, attempt: int = 1, incarnation: int = 0) -> Cycle:
-        """The cycle handed to plugins for one attempt to place ``pod``."""
+        """Create the cycle handed to plugins for one attempt to place ``pod``."""
         if self.table.served is not None:
             self.table.served.refresh()
         return Cycle(self.table, pod, now, self.seed, attempt, incarnation, self.objects, self.pods)
@@ -163,19 +163,19 @@ class Framework(ReleasedFramework):
                 self._choose(decision, self._score(evaluation, filtered), cycle, top)
         except ExtenderError as error:
             return self._rejected_everywhere(decision, Status.error(str(error)))
-        numbers = filtered.nodes_by_verdict
+        counts = filtered.nodes_by_verdict
         own = None if nominated is None else nominated.rows
         if nominated is not None and own is not None and filtered.rows is not None and own[0] not in filtered.rows:
-            # It is outside what PreFilter left, but was asked.
-            numbers = Counter(numbers) + Counter(nominated.nodes_by_verdict)
-        decision.evaluated = sum(numbers.values())
+            # The nominated node was evaluated although PreFilter excluded it.
+            counts = Counter(counts) + Counter(nominated.nodes_by_verdict)
+        decision.evaluated = sum(counts.values())
         decision.feasible = filtered.count
-        decision.tally = Tally(self.verdicts, numbers)
+        decision.tally = Tally(self.verdicts, counts)
         if not filtered.count:
             cycle.failure = Failure(evaluation, filtered, nominated)
             asked = () if nominated is None else (self.verdicts[int(nominated.first[0])].plugin,)
             if outcome.narrowing:
-                self._note_left_out(decision, (*outcome.narrowing, *asked))
+                self._count_excluded(decision, (*outcome.narrowing, *asked))
             decision.plugins |= {*asked}
         return decision
 
@@ -191,7 +191,7 @@ class Framework(ReleasedFramework):
     # -- finding the nodes that fit -------------------------------------------------------------------------
 
     def search(self, evaluation: Evaluation) -> Filtered:
-        """The nodes that can run the pod, as many as are looked for (upstream: findNodesThatFitPod)."""
+        """Find feasible nodes, up to the search limit (upstream: findNodesThatFitPod)."""
         names = evaluation.outcome.node_names
         if names is None:
             return self.filter_rows(evaluation, None)
@@ -201,12 +201,12 @@ class Framework(ReleasedFramework):
         return self.filter_rows(evaluation, rows)
 
     def filter_nominated_node(self, evaluation: Evaluation) -> Filtered | None:
-        """The node the pod is nominated to, alone; None if there is none (upstream: evaluateNominatedNode)."""
+        """Filter only the pod's nominated node; return None if it has none (upstream: evaluateNominatedNode)."""
         row = self.table.index.get(evaluation.pod.pod.status.nominated_node_name or "")
         return None if row is None else self.filter_rows(evaluation, np.array([row], dtype=np.intp))
 
     def filter_rows(self, evaluation: Evaluation, rows: IntArray | None) -> Filtered:
-        """What filters, nominated pods and extenders leave of ``rows``; None: of all nodes, until enough are found."""
+        """Apply filters, nominated pods and extenders to ``rows`` (None: all nodes, up to the search limit)."""
         filtered = evaluation.filter(rows)
         if self.nominator.concerns(evaluation.pod):
             ids = self.nominated_verdicts(evaluation, rows)
@@ -221,7 +221,7 @@ class Framework(ReleasedFramework):
         return filtered
 
     def _sample(self, filtered: Filtered, wanted: int) -> Filtered:
-        """``filtered`` up to where ``wanted`` nodes are found (percentageOfNodesToScore)."""
+        """Truncate ``filtered`` after ``wanted`` feasible nodes (percentageOfNodesToScore)."""
         seen = self.order.sample(filtered.feasible, wanted)
         feasible = np.zeros(self.table.n, dtype=np.bool_)
         feasible[seen] = filtered.feasible[seen]
@@ -229,16 +229,16 @@ class Framework(ReleasedFramework):
 
     def _narrowed_by_extenders(self, pod: PodView, filtered: Filtered) -> Filtered:
         places = filtered.feasible.nonzero()[0]
-        said = self.extenders.narrow(pod, self._nodes(filtered.feasible_rows()))
+        results = self.extenders.narrow(pod, self._nodes(filtered.feasible_rows()))
         order = len(self.deciding.filters)
         left = [
             PASSES if status is None else self.verdicts.id(Verdict(EXTENDER, status.code, status.reasons, order))
-            for status in said
+            for status in results
         ]
         first = filtered.first.copy()
         first[places] = left
-        numbers = Counter(left) + Counter({v: n for v, n in filtered.nodes_by_verdict.items() if v != PASSES})
-        return Filtered(filtered.rows, first, filtered.feasible & (first == PASSES), numbers[PASSES], numbers)
+        counts = Counter(left) + Counter({v: n for v, n in filtered.nodes_by_verdict.items() if v != PASSES})
+        return Filtered(filtered.rows, first, filtered.feasible & (first == PASSES), counts[PASSES], counts)
 
     def _nodes(self, rows: IntArray) -> list[Node]:
         return [self.table.nodes[row] for row in rows.tolist()]
@@ -292,7 +292,7 @@ class Framework(ReleasedFramework):
     # -- scoring and choosing -------------------------------------------------------------------------------
 
     def _score(self, evaluation: Evaluation, filtered: Filtered) -> Scored:
-        """What Score plugins and extenders give the feasible nodes (upstream: prioritizeNodes)."""
+        """Score the feasible nodes with plugins and extenders (upstream: prioritizeNodes)."""
         scored = evaluation.score(filtered)
         if not self._extending or filtered.count == 1:
             return scored
@@ -302,7 +302,7 @@ class Framework(ReleasedFramework):
         return Scored(scored.rows, totals, [*scored.parts, *parts])
 
     def _choose(self, decision: Decision, scored: Scored, cycle: Cycle, top: int) -> None:
-        """Note the best node in ``decision``, and the ``top`` best with their scores."""
+        """Record the best node in ``decision``, and the ``top`` best with their scores."""
         rows, totals, parts = scored
         tied = best(totals)
         place = tied.item(0 if len(tied) == 1 else self._break_tie(rows[tied], cycle))
@@ -327,7 +327,7 @@ class Framework(ReleasedFramework):
         )
 
     def _break_tie(self, rows: IntArray, cycle: Cycle) -> int:
-        """Which of some equally good ``rows``, by its place among them."""
+        """Choose among tied ``rows`` and return an index into them."""
         if self.tie_break is TieBreak.NAME:
             return int(self.table.name_ranks()[rows].argmin())
         cycle.plugin = "selectHost"
@@ -337,7 +337,7 @@ class Framework(ReleasedFramework):
 
     @ignoring_division_by_zero
     def post_filter(self, cycle: Cycle, pod: PodView, decision: Decision) -> PostFilterResult:
-        """Try to make room for a pod that ``schedule`` found no node for in this ``cycle``; notes it in ``decision``.
+        """Run PostFilter after ``schedule`` failed in this ``cycle``, and record the result in ``decision``.
 
         The first plugin that succeeds, or says that nothing can help, ends it; otherwise all are asked (upstream:
         RunPostFilterPlugins). An ERROR status means that something went wrong.
@@ -348,17 +348,17 @@ class Framework(ReleasedFramework):
         helper = self.preemption_helper(cycle, pod) if plugins and self.table.n else None
         for plugin in plugins if helper is not None else ():
             cycle.plugin = plugin.name
-            answer = call_plugin(plugin, "post_filter", cycle, pod, helper)
-            result = answer if isinstance(answer, PostFilterResult) else PostFilterResult(answer)
+            returned = call_plugin(plugin, "post_filter", cycle, pod, helper)
+            result = returned if isinstance(returned, PostFilterResult) else PostFilterResult(returned)
             status = result.status
             if status is None or status.code is not Code.UNSCHEDULABLE or len(plugins) == 1:
-                return self._noted(decision, result)
+                return self._record_post_filter(decision, result)
             reasons += status.reasons
             if result.nominated_node is not None:
                 nominated = result.nominated_node
-        return self._noted(decision, PostFilterResult(Status.unschedulable(*reasons), nominated))
+        return self._record_post_filter(decision, PostFilterResult(Status.unschedulable(*reasons), nominated))
 
-    def _noted(self, decision: Decision, result: PostFilterResult) -> PostFilterResult:
+    def _record_post_filter(self, decision: Decision, result: PostFilterResult) -> PostFilterResult:
         if result.status is None:
             decision.nominated_node = result.nominated_node
             decision.victims = tuple(victim.key for victim in result.victims)
@@ -368,7 +368,7 @@ class Framework(ReleasedFramework):
         return result
 
     def preemption_helper(self, cycle: Cycle, pod: PodView) -> DryRuns:
-        """Why ``schedule`` found no node for ``pod`` in this ``cycle``, and the means to try what would help."""
+        """Create the PostFilter helper for a ``cycle`` in which ``schedule`` found no node."""
         failure = cycle.failure
         if failure is None:
             raise RuntimeError("PostFilter is for a cycle in which schedule found no node")
@@ -402,13 +402,13 @@ class Framework(ReleasedFramework):
         if found is None:
             found = RowMemory(self.table, self.nominator)
         memories[key] = found  # the last used is last
-        if len(memories) > _MEMORIES:
+        if len(memories) > _MAX_SHARED_CACHES:
             del memories[next(iter(memories))]
         return found
 
     # -- records --------------------------------------------------------------------------------------------
 
-    def _note_left_out(self, decision: Decision, narrowing: tuple[str, ...]) -> None:
+    def _count_excluded(self, decision: Decision, narrowing: tuple[str, ...]) -> None:
         """Count the nodes that the PreFilter plugins ``narrowing`` left out, where kube-scheduler does."""
         text, left_out = self.profile.features.texts.left_out, self.table.n - decision.evaluated
         if text and left_out:
@@ -430,7 +430,7 @@ class Framework(ReleasedFramework):
     # -- other points ---------------------------------------------------------------------------------------
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
-        """What the first PreEnqueue plugin said that did not succeed, None if the pod may be queued."""
+        """Run PreEnqueue; return the first failure, or None if the pod may be queued."""
         plugins = self._enqueuing.get(pod.info)
         if plugins is None:
             plugins = self._enqueuing[pod.info] = self.plugins_for("preEnqueue", pod)
@@ -441,10 +441,10 @@ class Framework(ReleasedFramework):
         return None
 
     def events(self) -> dict[str, list[EventToRegister]]:
-        """Per plugin that says so, the cluster events that may help a pod it rejected."""
-        said = {
+        """Return the requeueing events that each plugin registers."""
+        results = {
             name: list(call_plugin(plugin, "events_to_register"))
             for name, plugin in self.plugins.items()
             if hasattr(plugin, "events_to_register")
         }
-        return said if self.plan is None else self.plan.events() | said
+        return results if self.plan is None else self.plan.events() | results

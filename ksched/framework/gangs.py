@@ -1,4 +1,4 @@
-"""Which members of a gang count toward its quorum.
+"""Tracking of the gang members that count toward the quorum.
 
 This covers gangs declared by the gang annotation, as those of a trace are. A plain PodGroup keeps upstream's rule:
 every pod counts until it ends, and none after that.
@@ -109,5 +109,5 @@ def _member(pod: PodView) -> _Member:
 
 
 def _is_from_trace(pod: PodView) -> bool:
-    """A trace never reuses the name of a gang. Elsewhere the name is free again once no pod has it."""
+    """Return whether the pod is from a trace, where gang names are never reused."""
     return WORKLOAD_ANNOTATION in pod.annotations

@@ -38,7 +38,7 @@ class Listers:
             self.put(obj)
 
     def want_pod_groups(self) -> PodGroups:
-        """Have the pods of groups kept from now on: for a plugin's ``observe``."""
+        """Enable pod group tracking; call from a plugin's ``observe``."""
         if self.pod_groups is None:
             self.pod_groups = PodGroups()
         return self.pod_groups
@@ -60,19 +60,19 @@ class Listers:
             self._changed(cls, key)
 
     def get(self, cls: type[K], namespace: str, name: str) -> K | None:
-        """The object of this kind and name, None if there is none; ``namespace`` "" for a cluster-scoped kind."""
+        """Return an object, or None if it is missing; ``namespace`` is "" for a cluster-scoped kind."""
         found = self._kinds.get(cls, {}).get(namespace, {}).get(name)
         assert found is None or isinstance(found, cls)
         return found
 
     def list(self, cls: type[K], namespace: str | None = None) -> list[K]:
-        """Objects of this kind in the order they came, of one namespace or of all."""
+        """List the objects of a kind in insertion order, in one namespace or in all."""
         spaces = self._kinds.get(cls, {})
         chosen = spaces.values() if namespace is None else (spaces.get(namespace, {}),)
         return [obj for names in chosen for obj in names.values() if isinstance(obj, cls)]
 
     def having(self, cls: type[K], index: Callable[[K], Hashable], value: Hashable) -> Iterable[K]:
-        """Objects of this kind for which ``index(obj)`` is ``value``, in the order they came to be so.
+        """Return the objects of a kind for which ``index(obj)`` equals ``value``, in indexing order.
 
         The index is made on first use and kept current from then on, so ``index`` must be one and the same function
         each time.
@@ -86,12 +86,14 @@ class Listers:
         return found.objects(value)  # type: ignore[return-value]
 
     def version(self, cls: _Kind) -> int:
-        """Counts the changes to objects of this kind: what was derived from them holds while it stays the same."""
+        """Return a kind's change counter, for cache invalidation."""
         changes = self._changes.get(cls)
         return changes.version if changes is not None else 0
 
     def changed_since(self, cls: _Kind, version: int) -> Iterable[Key] | None:
-        """Distinct keys of the objects of this kind that changed after ``version``; None means any of them may have."""
+        """Return distinct keys of the objects of this kind that changed after ``version``; None means any of them may
+        have.
+        """
         changes = self._changes.get(cls)
         return changes.since(version) if changes is not None else ()
 
@@ -107,12 +109,12 @@ class Listers:
 
 
 def key_of(obj: KubeObject) -> Key:
-    """Under which namespace and name an object is kept."""
+    """Return an object's (namespace, name)."""
     return ((obj.namespace or "default") if obj.NAMESPACED else "", obj.name)
 
 
 class _Changes:
-    """The keys of one kind that changed, in order, with a bounded memory."""
+    """A bounded log of the changed keys of one kind."""
 
     __slots__ = ("_keys", "version")
 
@@ -134,7 +136,7 @@ class _Changes:
 
 
 class _Index:
-    """The objects of one kind by what a function says of them."""
+    """The objects of one kind, grouped by a key function."""
 
     __slots__ = ("_by", "_function")
 

@@ -1,4 +1,4 @@
-"""Where the time goes: seconds, calls and rows per plugin and extension point, and how much the caches saved.
+"""Plugin profiling: seconds, calls, rows and cache reuse per plugin and extension point.
 
 A :class:`Meter` gives each plugin a subclass whose methods read the clock. Runs without a meter pay nothing. Times are
 wall clock, so they belong beside results and never into them.
@@ -25,7 +25,7 @@ METHODS = {method: point for point, method in POINTS.items()} | {
     "signature": "signature",
     "skips": "skips",
 }
-"""Method -> what its time is filed under; ``unreserve`` counts with ``reserve``."""
+"""Method -> the point it is reported under; ``unreserve`` counts with ``reserve``."""
 
 
 @dataclass(slots=True)
@@ -91,7 +91,7 @@ class Meter:
         return timed
 
     def decided(self, decision: Decision) -> None:
-        """Hook for every decision: its cached columns were needed for all nodes that were looked at."""
+        """Count the cached rows that a decision needed."""
         framework, n = self._framework, decision.nodes
         if decision.pod.scheduler_name != framework.profile.scheduler_name or not decision.evaluated:
             return
@@ -105,8 +105,7 @@ class Meter:
                 self._cell(part.name, "score").needed += rows
 
     def rows(self) -> list[dict[str, Any]]:
-        """One plain mapping per plugin and point that was called; ``reused`` is the share of rows not recomputed,
-        None where nothing is cached."""
+        """Return a record per plugin and point; ``reused`` is the cache hit rate by rows, None if uncached."""
         return [
             {
                 "profile": self._framework.profile.scheduler_name,

@@ -17,7 +17,7 @@ Happened = tuple[ClusterEvent, Any, Any]
 
 
 class MissedEvents:
-    """What happened since the pod was popped that has been in flight longest; nothing while there is none."""
+    """The events since the oldest in-flight pod was popped; empty if no pod is in flight."""
 
     def __init__(self) -> None:
         self._events: deque[Happened] = deque()
@@ -30,20 +30,20 @@ class MissedEvents:
         return len(self._events)
 
     def note(self, event: ClusterEvent, old: Any, new: Any) -> None:
-        """Something happened."""
+        """Record an event if any pod is in flight."""
         if self._since:
             self._events.append((event, old, new))
 
     def begin(self, uid: str) -> None:
-        """A pod was popped."""
+        """Start tracking a popped pod."""
         self._since[uid] = self._forgotten + len(self._events)
 
     def of(self, uid: str) -> Iterator[Happened]:
-        """What happened since this pod was popped, in order."""
+        """Iterate over the events since the pod was popped."""
         return islice(self._events, self._since.get(uid, self._forgotten) - self._forgotten, None)
 
     def end(self, uid: str) -> None:
-        """The pod is in flight no more, or cannot be rejected any more."""
+        """Stop tracking a pod that is no longer in flight or can no longer be rejected."""
         if self._since.pop(uid, None) is None:
             return
         needed = next(iter(self._since.values())) if self._since else self._forgotten + len(self._events)

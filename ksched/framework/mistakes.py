@@ -1,4 +1,4 @@
-"""What the author of a plugin is told about a mistake: the line it is on, and what to write instead."""
+"""Diagnostics for plugin authors: the location of a mistake and a suggested fix."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeView, PodView
 
 _DECLARED = {"normalizer": "normalizer", "nodelocal": "node_local", "arg": "Args"}
-"""Attributes that a plugin may declare, as :func:`_plain` has them."""
+"""Attributes that a plugin may declare, keyed by :func:`_plain`."""
 _OWN = ("ksched.", "ksched_plugins.")
 
 
 @cache
 def hooks() -> Mapping[str, tuple[str, ...]]:
-    """Every method that a plugin may have and that is called, with its parameters after ``self``."""
+    """Map each plugin hook to its parameter names after ``self``."""
     optional = [p for p in vars(protocols).values() if getattr(p, "_is_runtime_protocol", False)]
     methods = {name: method for p in optional for name, method in vars(p).items() if isinstance(method, FunctionType)}
     return {
@@ -37,19 +37,19 @@ def hooks() -> Mapping[str, tuple[str, ...]]:
 
 
 def definition(method: str) -> str:
-    """How a method begins: "def score(self, cycle, pod, nodes)"."""
+    """Format a hook's signature, such as "def score(self, cycle, pod, nodes)"."""
     return f"def {method}({', '.join(('self', *hooks()[method]))})"
 
 
 def line_of(cls: type, method: str) -> str:
-    """Where a method is defined: " (my_policy.py:12)", "" if that is not known."""
+    """Return where a method is defined: " (my_policy.py:12)", "" if that is not known."""
     function = getattr(cls, method, None)
     code = getattr(inspect.unwrap(function), "__code__", None) if function is not None else None
     return f" ({Path(code.co_filename).name}:{code.co_firstlineno})" if code is not None else ""
 
 
 def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
-    """InputError where a method of a plugin has other parameters than it is called with."""
+    """Raise InputError if a hook of a plugin has the wrong parameters."""
     for method, parameters in hooks().items():
         if not protocols.has_method(cls, method):
             if _is_ignored_hook(cls, method):
@@ -85,17 +85,14 @@ def _is_ignored_hook(cls: type, method: str) -> bool:
 
 
 def misspelt(cls: type) -> Iterator[str]:
-    """Methods and attributes of a plugin that nothing uses, and what they were probably meant to be.
-
-    Methods of such a name that the class calls itself are its own business.
-    """
+    """Yield a suggestion for each unused method or attribute whose name looks like a misspelt hook."""
     for written, meant in _misspelt(cls):
         what = definition(meant) if meant in hooks() else f"{meant} = ..."
         yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {what}"
 
 
 def meant_methods(cls: type) -> str | None:
-    """For a class without any extension point: which of its methods was probably to be one, and how to write it."""
+    """Suggest the intended hook for a class that implements no extension point."""
     for written in _written(cls):
         meant = _hook_like(written) or nearest(written, protocols.POINTS.values())
         if meant is not None and meant in hooks():
@@ -104,7 +101,7 @@ def meant_methods(cls: type) -> str | None:
 
 
 def _written(cls: type) -> Iterator[str]:
-    """Public names that a plugin's author wrote in the class and its bases."""
+    """Yield the public names that a plugin's author wrote in the class and its bases."""
     for base in cls.__mro__[:-1]:
         if not base.__module__.startswith(_OWN):
             yield from (name for name in vars(base) if not name.startswith("_"))
@@ -124,7 +121,7 @@ def _hook_like(written: str) -> str | None:
 
 
 def _plain(name: str) -> str:
-    """A name without what is easily mistaken: case, underscores, plural, British spelling."""
+    """Normalise a name's case, underscores, plural and British spelling."""
     return name.lower().replace("_", "").replace("normalis", "normaliz").rstrip("s")
 
 
@@ -134,7 +131,7 @@ def _used_by(cls: type, name: str) -> bool:
 
 
 def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | None:
-    """What is wrong with a method's parameters, None if it can be called with ``wanted``."""
+    """Describe a parameter mismatch; return None if the method accepts ``wanted``."""
     signature = inspect.signature(function)
     names = [p.name for p in signature.parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
     if names[:1] == list(wanted[:1]):
@@ -150,7 +147,7 @@ def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | 
 
 
 def blamed(plugin: Any, method: str, args: tuple[Any, ...], error: Exception) -> PluginError:
-    """The error for a plugin whose ``method(*args)`` raised ``error``."""
+    """Build the error for a plugin whose ``method(*args)`` raised ``error``."""
     pod = next((arg for arg in args if isinstance(arg, PodView)), None)
     of_pod = f" for pod {pod.pod.metadata.namespace}/{pod.pod.metadata.name}" if type(pod) is PodView else ""
     return PluginError(
@@ -160,14 +157,14 @@ def blamed(plugin: Any, method: str, args: tuple[Any, ...], error: Exception) ->
 
 
 def _last_line(plugin: Any, error: Exception) -> str:
-    """The last line of the plugin's own file on the way to the error."""
+    """Return the innermost traceback location in the plugin's own file."""
     file = getattr(sys.modules.get(type(plugin).__module__), "__file__", None)
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == file]
     return f" ({Path(str(file)).name}:{lines[-1]})" if lines else ""
 
 
 def _hint(error: Exception, method: str) -> str | None:
-    """What to do about the commonest mistakes of a first plugin."""
+    """Suggest a fix for common plugin mistakes."""
     text = str(error)
     if isinstance(error, ValueError) and "read-only" in text:
         return "plugins must not change the nodes they are shown; work on a copy"
@@ -193,16 +190,16 @@ def _hint(error: Exception, method: str) -> str | None:
 
 
 def wrong_answer(plugin: Any, method: str, got: Any, expected: str, otherwise: str) -> PluginError:
-    """The error for what a method returned. ``otherwise`` is the hint where ``got`` does not tell what to write."""
+    """Build the error for an invalid return value ``got``; ``otherwise`` is the fallback hint."""
     shown = f"{got.dtype}{list(got.shape)}" if isinstance(got, np.ndarray) else type(got).__name__
     return PluginError(
         f"plugin {plugin.name}: {method} returned {shown}, expected {expected}{line_of(type(plugin), method)}",
-        hint=_as_array(got, expected) or otherwise,
+        hint=_array_hint(got, expected) or otherwise,
     )
 
 
-def _as_array(got: Any, expected: str) -> str | None:
-    """How to make an array, one entry a node, of what was returned instead."""
+def _array_hint(got: Any, expected: str) -> str | None:
+    """Suggest how to convert ``got`` to an array with one entry per node."""
     if got is None:
         return "a return is missing, or there is a way past it"
     if isinstance(got, GeneratorType):

@@ -1,5 +1,4 @@
-"""Declared normalisers: what they need to know of all feasible nodes is small, and while it stays the same a cached
-total stays valid for every row that did not change."""
+"""Declared normalisers, which keep the cached totals of unchanged rows valid while their inputs are unchanged."""
 
 from __future__ import annotations
 
@@ -22,10 +21,10 @@ class Normalizer(Protocol):
     """A normalisation split into the reduction over feasible nodes and the map of each row."""
 
     def inputs(self, raw: Raw) -> Hashable:
-        """What the map needs, from the raw scores of the feasible nodes (at least one)."""
+        """Reduce the raw scores of the feasible nodes (at least one) to the inputs of :meth:`apply`."""
 
     def apply(self, raw: Raw, inputs: Any) -> Raw:
-        """Normalised scores of some rows given :meth:`inputs`."""
+        """Normalise raw scores, given :meth:`inputs`."""
 
 
 class DefaultNormalizer:
@@ -39,12 +38,12 @@ class DefaultNormalizer:
         self.reverse = reverse
 
     def inputs(self, raw: Raw) -> Hashable:
-        """The maximum, at least 0: upstream's search for it starts there."""
+        """Return the maximum, at least 0: upstream's search for it starts there."""
         highest = raw.item(raw.argmax())  # several times as fast as max
         return 0 if highest <= 0 else highest  # NaN stays NaN: it is reported with the node it came from
 
     def apply(self, raw: Raw, inputs: Any) -> Raw:
-        """``100 * raw // max`` (``/`` for floats) or 100 minus that."""
+        """Return ``100 * raw // max`` (``/`` for floats) or 100 minus that."""
         if inputs == 0:
             return np.full(len(raw), MAX_NODE_SCORE) if self.reverse else raw
         scaled = _scaled(raw, inputs)
@@ -55,11 +54,11 @@ class MinMaxNormalizer:
     """Stretch min..max of the feasible nodes to 0..100, 0 for all when they are equal."""
 
     def inputs(self, raw: Raw) -> Hashable:
-        """(min, max) of the feasible nodes."""
+        """Return (min, max) of the feasible nodes."""
         return raw.item(raw.argmin()), raw.item(raw.argmax())  # NaN is both where there is one
 
     def apply(self, raw: Raw, inputs: Any) -> Raw:
-        """``100 * (raw - min) / (max - min)``, integer division for integers."""
+        """Return ``100 * (raw - min) / (max - min)``, integer division for integers."""
         low, high = inputs
         if low == high:
             return np.zeros_like(raw)
@@ -72,6 +71,6 @@ class MinMaxNormalizer:
 
 
 def _scaled(raw: Raw, highest: Any) -> Raw:
-    """``raw`` as a share of ``highest`` in 0..100; what is not finite is judged afterwards."""
+    """Scale ``raw`` so that ``highest`` becomes 100; non-finite values are reported later."""
     scaled: Raw = _ALL * (raw / highest) if raw.dtype.kind == "f" else _ALL * raw // highest
     return scaled  # floats in this order: the highest is exactly 100

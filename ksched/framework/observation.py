@@ -26,19 +26,17 @@ NODE_COLUMNS = (
     "freest_gpu",
     "whole_gpus",
 )
-"""Of each node: what is free, what it has, how much of its freest GPU is free, and how many GPUs are wholly free (of
-the most that a node has)."""
+"""Per node: free amounts, capacities, the free share of its freest GPU, and idle GPUs relative to the largest node."""
 POD_COLUMNS = ("cpu", "memory", "gpu", "gpu_share")
-"""What the pod asks for; ``gpu_share`` is the part of a single GPU it needs."""
+"""The pod's requests; ``gpu_share`` is the part of a single GPU it needs."""
 
 
 QUEUE_COLUMNS = ("cpu", "memory", "gpu", "pods")
-"""What the other waiting pods ask for, as a share of all that the cluster has; and x / (1 + x) of the waiting pods per
-node."""
+"""Requests of other pending pods as shares of cluster capacity, and x / (1 + x) for x pending pods per node."""
 
 
 def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Array]:
-    """What is known when ``pod`` is placed, as arrays of numbers between 0 and 1.
+    """Return the observation for placing ``pod``, as arrays of numbers between 0 and 1.
 
     ``nodes`` float32[n, 8]: free cpu, memory and GPU, then what the node has of each, how much of its freest GPU is
     free, and how many GPUs are wholly free. ``pod`` float32[4]: the cpu, memory and GPU it asks for, and the part of a
@@ -49,8 +47,8 @@ def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Arr
 
 
 def of_nodes(cycle: Cycle, nodes: NodeView) -> Float32Array:
-    """The part ``nodes`` of :func:`observe`."""
-    largest, devices = _most(cycle.cluster), nodes.devices
+    """Return the part ``nodes`` of :func:`observe`."""
+    largest, devices = _max_capacity(cycle.cluster), nodes.devices
     columns = np.empty((len(NODE_COLUMNS), len(nodes)), dtype=np.float64)
     columns[0:2] = nodes.free_of((CPU, MEMORY))
     columns[2] = devices.milli_free
@@ -63,23 +61,25 @@ def of_nodes(cycle: Cycle, nodes: NodeView) -> Float32Array:
 
 
 def of_pod(cycle: Cycle, pod: PodView) -> Float32Array:
-    """The part ``pod`` of :func:`observe`."""
+    """Return the part ``pod`` of :func:`observe`."""
     gpu = pod.gpu
     milli, share = (gpu.total_milli, gpu.milli / WHOLE) if gpu else (0, 0.0)
-    asked = np.array([pod.request(CPU), pod.request(MEMORY), milli]) / _most(cycle.cluster)
-    return np.array([*asked, share], dtype=np.float32).clip(0, 1)
+    requests = np.array([pod.request(CPU), pod.request(MEMORY), milli]) / _max_capacity(cycle.cluster)
+    return np.array([*requests, share], dtype=np.float32).clip(0, 1)
 
 
 def of_queue(cycle: Cycle) -> Float32Array:
-    """The part ``queue`` of :func:`observe`."""
+    """Return the part ``queue`` of :func:`observe`."""
     queue, cluster = cycle.queue, cycle.cluster
-    asked = [queue.request(CPU).sum(), queue.request(MEMORY).sum(), queue.gpu_milli.sum()] if len(queue) else [0, 0, 0]
-    there = [*cluster.allocatable_of((CPU, MEMORY)).sum(1), cluster.devices.capacity.sum()]
-    shares = np.array(asked) / np.maximum(there, 1)
+    requests = (
+        [queue.request(CPU).sum(), queue.request(MEMORY).sum(), queue.gpu_milli.sum()] if len(queue) else [0, 0, 0]
+    )
+    capacity = [*cluster.allocatable_of((CPU, MEMORY)).sum(1), cluster.devices.capacity.sum()]
+    shares = np.array(requests) / np.maximum(capacity, 1)
     return np.array([*shares, len(queue) / (len(queue) + len(cluster))], dtype=np.float32).clip(0, 1)
 
 
-def _most(cluster: NodeView) -> npt.NDArray[np.float64]:
-    """The most cpu, memory and milli of GPUs that a node has; at least 1."""
+def _max_capacity(cluster: NodeView) -> npt.NDArray[np.float64]:
+    """Return the most cpu, memory and milli of GPUs that a node has; at least 1."""
     most = [*cluster.allocatable_of((CPU, MEMORY)).max(1, initial=1), cluster.devices.capacity.max(initial=1)]
     return np.array(most, dtype=np.float64)

@@ -1,4 +1,4 @@
-"""On which nodes a pod group may be tried, and which of several ways to place it is best.
+"""Generation and scoring of candidate placements for pod groups.
 
 Upstream: RunPlacementGeneratePlugins and RunPlacementScorePlugins in pkg/scheduler/framework/runtime, findBestPlacement
 in pkg/scheduler.
@@ -29,7 +29,7 @@ class Placements:
         self._scorers = [(plugins[e.plugin.name], e.weight) for e in profile.points["placementScore"]]
 
     def generate(self, cycle: Cycle, group: PodGroupInfo) -> dict[str, frozenset[str] | None] | Status:
-        """The names of the nodes of each placement, None for all nodes; or why there is none."""
+        """Return the node names of each placement (None: all nodes), or a rejecting status."""
         if not self._generators:
             return {"": None}
         (plugin,) = self._generators
@@ -43,7 +43,7 @@ class Placements:
         return {name: None if mask.all() else frozenset(nodes.names[mask].tolist()) for name, mask in found.items()}
 
     def best(self, cycle: Cycle, group: PodGroupInfo, ways: Sequence[PodGroupAssignments]) -> int:
-        """The place of the best of several ``ways`` to place the group; chance decides between equals."""
+        """Return the index of the best placement in ``ways``, breaking ties at random."""
         totals = np.zeros(len(ways), dtype=np.int64)
         for plugin, weight in self._scorers if len(ways) > 1 else ():
             cycle.plugin = plugin.name

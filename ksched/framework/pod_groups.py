@@ -1,4 +1,4 @@
-"""Pods by the group they are scheduled with, and what plugins are told of a group.
+"""Pod group membership, and the group types passed to plugins.
 
 Upstream: PodGroupManager and PodGroupState in pkg/scheduler/backend/cache, Placement and PodGroupAssignments in
 k8s.io/kube-scheduler/framework.
@@ -27,7 +27,7 @@ class GroupName(NamedTuple):
 
     @classmethod
     def of(cls, pod: Pod | PodView) -> GroupName | None:
-        """The group that the pod's spec names, None for a pod that is scheduled alone."""
+        """Return the group that the pod's spec names, None for a pod that is scheduled alone."""
         group = pod.spec.scheduling_group
         if group is not None and group.pod_group_name:
             return cls(pod.namespace, group.pod_group_name)
@@ -50,22 +50,22 @@ class GroupPods:
         """The nodes of those that have one or for which one is reserved, by uid."""
 
     def without_node(self) -> list[str]:
-        """Uids of the others."""
+        """Return the uids of pods without a node."""
         return [uid for uid in self.pods if uid not in self.nodes]
 
 
 class PodGroups:
-    """The pods of every group. The scheduler says which there are, plugins what they reserved for them."""
+    """The pods of every group. The scheduler reports pods; plugins report reservations."""
 
     def __init__(self) -> None:
         self._groups: dict[GroupName, GroupPods] = {}
 
     def pods_of(self, name: GroupName) -> GroupPods:
-        """The pods of a group; not to be changed."""
+        """Return a group's pods, which must not be modified."""
         return self._groups.get(name) or GroupPods()
 
     def put(self, pod: Pod) -> None:
-        """A pod came, or has changed."""
+        """Add or update a pod."""
         name = GroupName.of(pod)
         if name is None:
             return
@@ -76,7 +76,7 @@ class PodGroups:
             group.nodes[view.uid] = pod.spec.node_name
 
     def remove(self, pod: Pod) -> None:
-        """A pod has ended, or was deleted."""
+        """Remove a finished or deleted pod."""
         name = GroupName.of(pod)
         group = self._groups.get(name) if name is not None else None
         if name is None or group is None:
@@ -88,7 +88,7 @@ class PodGroups:
             del self._groups[name]
 
     def reserved(self, pod: PodView, node_name: str) -> None:
-        """A pod of a group has a node, "" for none any more."""
+        """Record a member's reserved node; "" clears the reservation."""
         name = GroupName.of(pod)
         group = self._groups.get(name) if name is not None else None
         if group is not None and node_name:
@@ -99,7 +99,7 @@ class PodGroups:
 
 @dataclass(frozen=True, slots=True)
 class PodGroupInfo:
-    """A group whose turn it is (upstream: PodGroupInfo): the ``pods`` that need a node, in the order they are tried.
+    """The group being scheduled (upstream: PodGroupInfo): the ``pods`` that need a node, in the order they are tried.
 
     ``nodes`` are those of its other pods, by uid. ``needs_post_filter``: a PostFilter plugin acts on groups that lack
     free capacity whatever their priority, so their pods have to be tried.
@@ -112,7 +112,7 @@ class PodGroupInfo:
 
 
 class PlacementProgress(NamedTuple):
-    """How far a group has come: pods with a node, and pods that are yet to be tried."""
+    """The numbers of a group's pods that have a node and that remain to be tried."""
 
     scheduled: int
     remaining: int

@@ -4,17 +4,17 @@ A policy is a class with a ``name`` and a method per extension point it takes pa
 framework looks at which methods exist. These protocols are the specification; the points, their names and order are
 kube-scheduler's (upstream: pkg/scheduler/framework/interface.go), the arrays are ours.
 
-The constructor takes the validated ``Args`` if the class has a pydantic model of that name, and nothing otherwise; it
-should only store them. One instance is made per run and profile, so state in ``self`` lives and dies with a run; it
-must bear ``copy.deepcopy``, because explanations and what-ifs of a run ask a copy.
+The constructor takes the validated ``Args`` if the class has a pydantic model of that name, and nothing otherwise;
+it should only store them. One instance is made per run and profile, so state in ``self`` lasts for one run; it must
+support ``copy.deepcopy``, because explanations and what-ifs of a run ask a copy.
 
 A method that is given a ``cycle`` finds the other pods in ``cycle.queue`` and ``cycle.running``. PreEnqueue and
-QueueSort have none: what they say of a pod decides the very order that could be looked at.
+QueueSort have none: their results determine the queue itself.
 
 Arrays have one entry per row of the ``nodes`` they were given. ``node_local = True`` promises that a row's result
-depends on that row and on the pod's signature alone; such a plugin's results are cached, and its pod and cycle refuse
-what would break the promise. It may keep a :class:`~ksched.tables.Memo`, whose results follow from their keys alone.
-Without it a plugin is asked again every time: slower, never wrong.
+depends on that row and on the pod's signature alone; such a plugin's results are cached, and its pod and cycle
+refuse what would break the promise. It may keep a :class:`~ksched.tables.Memo`, whose results follow from their keys
+alone. Without it a plugin is called for every pod, which is slower but always correct.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ FilterResult: TypeAlias = BoolArray | Mapping[str, BoolArray] | Sequence[Reject]
 
 
 class Plugin(Protocol):
-    """What every plugin has.
+    """The attributes common to all plugins.
 
     A class may declare requirements, as attributes or properties, which are checked before a run starts.
     ``cluster_wide_state = True`` says that its state (quotas, shares, reservations) must cover all pods, so several
@@ -110,7 +110,7 @@ class QueueSortPlugin(Protocol):
 
 @runtime_checkable
 class EventsPlugin(Protocol):
-    """Which cluster events may make a pod schedulable that this plugin rejected."""
+    """Lists the cluster events that may make a pod rejected by this plugin schedulable."""
 
     def events_to_register(self) -> Sequence[EventToRegister]: ...
 
@@ -128,7 +128,7 @@ class PreFilterPlugin(Protocol):
 
 @runtime_checkable
 class PreFilterExtensions(Protocol):
-    """Keeps what PreFilter computed true while preemption and nominated pods add and remove pods in a what-if.
+    """Updates PreFilter state when a what-if for preemption or nominated pods adds or removes a pod.
 
     Called after the table changed, on a copy of the cycle: state objects these methods change need a ``clone()``.
     A plugin without them has its PreFilter run again instead.
@@ -145,10 +145,10 @@ class PlacePlugin(Protocol):
 
     ``pods`` are those that may be placed now, the one whose turn it is first, at most ``batch_size`` of them (an
     attribute of the plugin, 100 without one); a pod of a PodGroup comes alone. The answer has the row of a node for
-    each, or -1 for none yet: that pod waits until there is room (a pod ends, a node comes or changes) or what
-    ``events_to_register`` says, and it is in every plan until then. Each planned pod has its own cycle after that, in
-    which the filters are asked about the planned node alone; if they reject it, a new plan is made. A pod that no node
-    can run is treated as without a plan: it may preempt others.
+    each, or -1 for none yet: that pod waits for free capacity (a pod ends, a node is added or changes) or an event
+    from ``events_to_register``, and it is in every plan until then. Each planned pod has its own cycle after that,
+    in which the filters are asked about the planned node alone; if they reject it, a new plan is made. A pod that no
+    node can run is treated as without a plan: it may preempt others.
     """
 
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray: ...
@@ -156,14 +156,16 @@ class PlacePlugin(Protocol):
 
 @runtime_checkable
 class FilterPlugin(Protocol):
-    """Which of ``nodes`` (the rows PreFilter left) cannot run the pod, and why; judged by ``nodes``, not by memory."""
+    """Rejects those of ``nodes`` (the rows PreFilter left) that cannot run the pod, with reasons. Node state must be
+    read from ``nodes``, not from a saved copy.
+    """
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FilterResult: ...
 
 
 @runtime_checkable
 class RemedyPlugin(Protocol):
-    """What would have to change for the pod to pass this plugin's Filter on ``node``, one row that it rejects.
+    """Suggests changes that would let the pod pass this plugin's Filter on ``node``, a single rejected row.
 
     Asked for explanations only, after ``filter`` in the same cycle. A list of sentences with the numbers and names
     needed to act: what is missing, which key, which value. Empty: nothing better than the filter's reason.
@@ -174,12 +176,12 @@ class RemedyPlugin(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PostFilterResult:
-    """What PostFilter could do for a pod that fits nowhere.
+    """The result of PostFilter for a pod that fits nowhere.
 
-    Without a ``status`` it succeeded: once ``victims`` are gone the pod should fit on ``nominated_node``; ``message``
-    is added to why the pod is pending. Otherwise ``nominated_node`` "" withdraws an earlier nomination and None leaves
-    it as it is. ``for_whole_job`` says that the victims make room for the pod's whole gang: they are evicted without
-    trying its other pods.
+    Without a ``status`` it succeeded: once ``victims`` are gone the pod should fit on ``nominated_node``;
+    ``message`` is added to why the pod is pending. Otherwise ``nominated_node`` "" withdraws an earlier nomination
+    and None leaves it as it is. ``for_whole_job`` says that the victims free capacity for the pod's whole gang: they
+    are evicted without trying its other pods.
     """
 
     status: Status | None = None
@@ -197,7 +199,7 @@ class Victims(NamedTuple):
 
 
 class Trials(NamedTuple):
-    """What came of evicting pods from some rows, aligned with the rows.
+    """The results of a preemption dry run, one per row.
 
     ``verdicts`` int32 is why the pod does not fit even so, 0 if it does; ``evicted`` bool[rows, width] are then the
     places in the row's eviction order whose pods cannot be spared.
@@ -208,7 +210,7 @@ class Trials(NamedTuple):
 
 
 class RowMemory(Protocol):
-    """What a plugin found out about single rows, forgotten row by row as they change.
+    """A plugin's cache of per-row results, invalidated as rows change.
 
     ``known`` bool[n]: rows whose findings in ``found`` (arrays and lists of n entries, the plugin's own) still hold.
     """
@@ -221,7 +223,7 @@ class RowMemory(Protocol):
 
 
 class PreemptionHelper(Protocol):
-    """What PostFilter is given: why each node rejected the pod, and dry runs of evicting others.
+    """The helper passed to PostFilter: why each node rejected the pod, and dry runs of evicting others.
 
     Nodes are rows, 0 to ``n``. Nothing a plugin does with it changes the cluster.
     """
@@ -240,52 +242,52 @@ class PreemptionHelper(Protocol):
 
     @property
     def memory(self) -> RowMemory:
-        """For findings that follow from a row and the pod's signature; later pods of the signature get them too."""
+        """A cache for results that depend on a row and the pod's signature, shared by pods of that signature."""
 
     def shared_memory(self, key: Hashable) -> RowMemory:
-        """For findings that follow from a row and ``key``; pods of all signatures share it."""
+        """Return a cache for results that depend on a row and ``key``, shared by all signatures."""
 
     def row(self, node_name: str) -> int | None:
-        """The row of a node, None if there is no such node."""
+        """Return the row of a node, None if there is no such node."""
 
     def name(self, row: int) -> str:
-        """The name of a row's node."""
+        """Return the name of a row's node."""
 
     def status(self, row: int) -> Status:
-        """Why the node of ``row`` was rejected; nodes left out of the search count as unresolvable."""
+        """Return why the node of ``row`` was rejected; nodes left out of the search count as unresolvable."""
 
     def skipped(self, plugin: str) -> bool:
-        """Whether a plugin's PreFilter had nothing to do for the pod."""
+        """Return whether a plugin's PreFilter skipped the pod."""
 
     def status_of(self, verdict: int) -> Status:
-        """The status behind one of :class:`Trials`' verdicts."""
+        """Return the status behind one of :class:`Trials`' verdicts."""
 
     def pods_on(self, row: int) -> Iterable[PlacedPod]:
-        """Pods on a node in the order they came."""
+        """Return a node's pods in arrival order."""
 
     def lower_priority_anywhere(self, priority: int) -> bool:
-        """Whether any pod on any node has a lower priority."""
+        """Return whether any pod on any node has a lower priority."""
 
     def eviction_order(self, n: int) -> EvictionOrder:
-        """An empty order for ``n`` rows, to be filled for :meth:`dry_run`."""
+        """Create an empty order for ``n`` rows, to be filled for :meth:`dry_run`."""
 
     def dry_run(self, rows: IntArray, order: EvictionOrder) -> Trials:
         """Evict the pods in ``order`` from ``rows``; where the pod then fits, put back in turn those it can spare."""
 
     def choose(self, rows: IntArray) -> int:
-        """One of several equally good rows, by the profile's way to break ties."""
+        """Choose among equally good rows with the profile's tie-break rule."""
 
     @property
     def has_extenders(self) -> bool:
         """Whether an extender takes part in preemption for this pod."""
 
     def ask_extenders(self, offered: Mapping[str, Victims]) -> Mapping[str, Victims]:
-        """What extenders leave of the victims ``offered`` by node name. ExtenderError where one fails for good."""
+        """Pass the victims ``offered`` by node name through the extenders; raise ExtenderError on a fatal failure."""
 
 
 @runtime_checkable
 class PostFilterPlugin(Protocol):
-    """Called when no node fits. ``helper`` tells per node why, and can try what would fit if pods were gone.
+    """Called when no node fits. ``helper`` provides per-node reasons and preemption dry runs.
 
     Must not change anything: the scheduler evicts the victims and nominates the pod. Pods that Permit holds may be
     rejected. ``skips_hopeless_groups = True`` in the class saves the call for a pod group that lacks free capacity
@@ -304,7 +306,8 @@ class PreScorePlugin(Protocol):
 
 @runtime_checkable
 class ScorePlugin(Protocol):
-    """int64 or float64 per row. A node-local plugin is given any rows, every other exactly the feasible ones.
+    """Returns an int64 or float64 per row. A node-local plugin is given any rows, every other exactly the feasible
+    ones.
 
     After normalisation the score of every feasible node must be finite and within 0..100.
     """
@@ -359,7 +362,7 @@ class PreBindPlugin(Protocol):
 
 
 class Handle(Protocol):
-    """What a Bind plugin may do to the cluster; the scheduler provides it."""
+    """Cluster access for Bind plugins, provided by the scheduler."""
 
     def bind(self, pod: PodView, node_name: str) -> None: ...
 
@@ -380,7 +383,8 @@ class PostBindPlugin(Protocol):
 
 @runtime_checkable
 class SignPlugin(Protocol):
-    """What of a pod this plugin's answers depend on, beside its spec and labels; None: pods cannot be compared.
+    """Returns the pod data, beyond spec and labels, that this plugin's results depend on; None if pods are not
+    comparable.
 
     Of pods of a group that are alike, only the first that finds no node is looked at. Node-local plugins need not sign.
     """
@@ -390,7 +394,7 @@ class SignPlugin(Protocol):
 
 @runtime_checkable
 class PlacementFeasiblePlugin(Protocol):
-    """Says whether a group may start, before its first pod is tried and after each. A profile that has such a plugin
+    """Decides whether a group may start, before its first pod is tried and after each. A profile that has such a plugin
     decides about pod groups as a whole, since v1.36; it is no point of the configuration.
 
     None: it may. ``Status.wait()``: not yet, go on with the next pod. A rejecting status: it cannot any more.
@@ -401,7 +405,7 @@ class PlacementFeasiblePlugin(Protocol):
 
 @runtime_checkable
 class PlacementGeneratePlugin(Protocol):
-    """On which nodes a group may be tried, each way by a name: bool[n] of ``nodes``. At most one plugin of a profile.
+    """Returns a group's candidate placements: name -> bool[n] over ``nodes``. At most one per profile.
 
     A group is tried on the nodes of one placement after the other, as if there were no others; an empty mapping
     rejects it.
@@ -412,7 +416,7 @@ class PlacementGeneratePlugin(Protocol):
 
 @runtime_checkable
 class PlacementScorePlugin(Protocol):
-    """How good a placement is on which the group can start; asked where there are several.
+    """Scores a feasible placement of a group; called only if there are several.
 
     ``normalize_placement_score(cycle, group, scores)``, if the plugin has it, turns the scores of all placements into
     0..100, where they must be otherwise.
@@ -423,7 +427,7 @@ class PlacementScorePlugin(Protocol):
 
 @runtime_checkable
 class PodEndedPlugin(Protocol):
-    """Is told of every pod that had a node and is over, to learn from it.
+    """Notified of the outcome of every pod that had a node and has ended.
 
     ``phase`` is "Succeeded" or "Failed", and "Running" or "Pending" for a pod that was deleted before it ended. Pods
     on a node that died fail when they have been evicted, or when it is back. ``pod_gone`` comes earlier, but does not
@@ -435,7 +439,7 @@ class PodEndedPlugin(Protocol):
 
 @runtime_checkable
 class SkippingPlugin(Protocol):
-    """Says, for a plugin that is not node-local, that it has nothing to say about pods with this signature, ever.
+    """Declares that a plugin which is not node-local always skips pods with this signature.
 
     ``point`` is "preFilter" or "preScore", which would answer ``Status.skip()`` each time; then they are not asked.
     A plugin without PreScore that skips it has 0 points for every node.
@@ -447,16 +451,16 @@ class SkippingPlugin(Protocol):
 
 @runtime_checkable
 class ObservingPlugin(Protocol):
-    """Is given, before anything else, the objects that later stand in ``cycle.objects``: PreEnqueue has no cycle."""
+    """Receives the listers behind ``cycle.objects`` before any other call, because PreEnqueue has no cycle."""
 
     def observe(self, objects: Listers) -> None: ...
 
 
 @runtime_checkable
 class ExpectingPlugin(Protocol):
-    """Is told, once and before the first pod, which shapes of pods are usual in the workload; () if that is not known.
+    """Receives the workload's typical pod shapes once, before the first pod; () if they are unknown.
 
-    Counts and requests only: what a pod will do or how long it runs is never told.
+    Only counts and requests are provided, never a pod's behaviour or run time.
     """
 
     def expect(self, pods: Sequence[ExpectedPod]) -> None: ...
@@ -464,10 +468,10 @@ class ExpectingPlugin(Protocol):
 
 @runtime_checkable
 class AccountingPlugin(Protocol):
-    """Is told at once when a pod has finished or was deleted, whether it had a node or waited; ``now`` in ns.
+    """Notified immediately when a pod has finished or was deleted, whether it had a node or waited; ``now`` in ns.
 
-    With Reserve and Unreserve it knows what is in use at any time, such as how much each user has. How a pod ended is
-    what ``pod_ended`` says.
+    With Reserve and Unreserve it knows what is in use at any time, such as how much each user has. ``pod_ended``
+    reports the outcome.
     """
 
     def pod_gone(self, pod: PodView, now: int) -> None: ...
@@ -519,7 +523,7 @@ _LATER: dict[str, tuple[str, ...]] = {
 
 
 def has_method(plugin: object, method: str) -> bool:
-    """Whether a plugin (class or instance) has a method of the contract."""
+    """Return whether a plugin (class or instance) has a method of the contract."""
     found = getattr(plugin, method, None)
     if method not in _LATER:
         return callable(found)
@@ -528,10 +532,10 @@ def has_method(plugin: object, method: str) -> bool:
 
 @cache
 def _parameters(function: Callable[..., Any]) -> tuple[str, ...]:
-    """The names of a method's parameters after ``self``."""
+    """Return the names of a method's parameters after ``self``."""
     return tuple(inspect.signature(function).parameters)[1:]
 
 
 def implements(plugin: object, point: str) -> bool:
-    """Whether a plugin (class or instance) takes part in an extension point."""
+    """Return whether a plugin (class or instance) takes part in an extension point."""
     return has_method(plugin, POINTS[point])

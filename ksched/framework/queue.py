@@ -21,13 +21,13 @@ from ksched.tables import PodView
 from ksched.units import SECOND
 
 UNSCHEDULABLE_FLUSH_PERIOD = 30 * SECOND
-"""How often the unschedulable pool is looked through (upstream: flushUnschedulablePodsLeftover)."""
+"""Flush interval of the unschedulable pool (upstream: flushUnschedulablePodsLeftover)."""
 BACKOFF_FLUSH_PERIOD = SECOND
-"""How often upstream looks for pods whose back-off has run out."""
+"""Upstream's flush interval of the back-off queue."""
 
 
 class Place(Enum):
-    """Where the queue has a pod."""
+    """The location of a pod in the queue."""
 
     ACTIVE = "active"
     BACKOFF = "backoff"
@@ -41,7 +41,7 @@ _Entry = tuple[Any, int, "QueuedPod"]
 """(key, sequence number, pod) in a heap: no two sequence numbers are equal."""
 
 _Interest = dict[str, tuple[QueueingHint, ...]]
-"""Plugins that wait for an event -> their hints, one of which says yes if it helps a pod; none if it always may."""
+"""Queueing hints by registered plugin. A pod is requeued if any hint is true or there are none."""
 
 _NO_PLUGINS: frozenset[str] = frozenset()
 
@@ -49,7 +49,7 @@ _NO_PLUGINS: frozenset[str] = frozenset()
 class QueuedPod:
     """A pod in the queue: ``attempts`` made so far, ``queued_at`` of the last time it was added (ns).
 
-    ``plugins`` rejected it last time. All further ones are the queue's own.
+    ``plugins`` rejected it last time. The other attributes are internal to the queue.
     """
 
     __slots__ = (
@@ -85,13 +85,13 @@ class QueuedPod:
         """When a plugin asked to have it tried again after its last attempt (ns)."""
         self.place: Place | None = None
         self.entry: _Entry | None = None
-        """Where it waits in a heap."""
+        """Its current heap entry."""
         self.cycle = 0
-        """How many pods had been popped when it was."""
+        """The number of the scheduling cycle that popped it."""
         self.changed = False
         """Whether it changed since it was popped in a way that may help it."""
         self.updates: list[Happened] = []
-        """Its own changes since it was popped, of which the plugins that reject it say whether they help."""
+        """Its own updates while in flight, to be checked against the hints of rejecting plugins."""
 
     @property
     def waits(self) -> bool:
@@ -129,7 +129,7 @@ class _Heap:
         self.size = 0
         self._entries: list[_Entry] = []
         self.entered = 0
-        """How many pods ever came here; also the number of the last."""
+        """Total number of pushes, which is also the latest sequence number."""
 
     def push(self, key: Any, queued: QueuedPod) -> None:
         self.entered = sequence = self.entered + 1
@@ -167,7 +167,7 @@ class _Heap:
             self.push(key, queued)
 
     def sort_again(self, key_of: Callable[[PodView, int], Any]) -> bool:
-        """Ask for every key anew; whether any changed."""
+        """Recompute all keys and return whether any changed."""
         entries: list[_Entry] = []
         changed = False
         for old in self._entries:
@@ -226,14 +226,14 @@ class SchedulingQueue:
         self._cycle = 0
         self._move_cycle = -1
         self._replaced = 0
-        """How often a pod that waits was replaced by a newer version."""
-        self._alarms: list[tuple[int, int, QueuedPod]] = []
+        """Number of updates to queued pods."""
+        self._timed_retries: list[tuple[int, int, QueuedPod]] = []
         """A heap of (when, number of the attempt, pod) for pods that are to be tried again at a given time."""
 
     # -- in and out -----------------------------------------------------------------------------------------
 
     def add(self, pod: PodView, now: int) -> None:
-        """A new pending pod: into the active queue, or aside if a PreEnqueue plugin holds it."""
+        """Add a pending pod to the active queue, or gate it if PreEnqueue rejects it."""
         uid = pod.uid
         if uid in self._pods:
             self.delete(uid)
@@ -241,7 +241,7 @@ class SchedulingQueue:
         self._activate(queued)
 
     def pop(self) -> QueuedPod | None:
-        """The next pod to schedule, None if there is none. Counts as an attempt."""
+        """Pop the next pod to schedule, None if there is none. Counts as an attempt."""
         if self._active.size:
             if self._order_changes and self._active.size > 1 and self._active.sort_again(self._sort_key):
                 self._replaced += 1
@@ -253,7 +253,7 @@ class SchedulingQueue:
         return self._begin(queued)
 
     def take(self, uid: str) -> QueuedPod | None:
-        """This very pod, as if its turn had come; None if it does not wait, or a PreEnqueue plugin holds it."""
+        """Pop a specific pod; return None if it is unknown, in flight or gated."""
         queued = self._pods.get(uid)
         if queued is None or queued.place in (Place.IN_FLIGHT, Place.GATED):
             return None
@@ -261,7 +261,7 @@ class SchedulingQueue:
         return self._begin(queued)
 
     def _begin(self, queued: QueuedPod) -> QueuedPod:
-        """An attempt to place a pod that has left the queue begins."""
+        """Start a scheduling attempt for a popped pod."""
         queued.attempts += 1
         queued.changed = False
         queued.updates.clear()
@@ -272,18 +272,18 @@ class SchedulingQueue:
         return queued
 
     def binding(self, uid: str) -> None:
-        """The popped pod passed Permit. Only an error can bring it back, so no events are kept for it from here on."""
+        """Stop keeping events for a pod that passed Permit: only an error can requeue it."""
         if self._missed is not None:
             self._missed.end(uid)
 
     def done(self, uid: str) -> None:
-        """The popped pod needs the queue no more (bound, or deleted)."""
+        """Remove an in-flight pod that was bound or deleted."""
         queued = self._pods.get(uid)
         if queued is not None and queued.place is Place.IN_FLIGHT:
             self.delete(uid)
 
     def requeue(self, queued: QueuedPod, now: int, *, plugins: frozenset[str], retry_at: int | None = None) -> None:
-        """A popped pod could not be placed (upstream: AddUnschedulableIfNotPresent).
+        """Requeue a pod after a failed attempt (upstream: AddUnschedulableIfNotPresent).
 
         ``plugins`` rejected it; none means an error, which is retried after back-off without waiting for an event. So
         is a pod that changed during its attempt, or that an event may help which came too late for the attempt.
@@ -310,18 +310,18 @@ class SchedulingQueue:
         else:
             self._parked.put(queued)
         if retry_at is not None:
-            heappush(self._alarms, (retry_at, queued.cycle, queued))
+            heappush(self._timed_retries, (retry_at, queued.cycle, queued))
         if self._missed is not None:
             self._missed.end(uid)
 
     def _missed_help(self, queued: QueuedPod) -> bool:
-        """Whether an event during the attempt may help the pod; without hints any event counts."""
+        """Return whether an event during the attempt may help the pod; without hints any event counts."""
         if self._missed is None:
             return self._move_cycle >= queued.cycle
         return any(self._worth_retrying(queued, *happened) for happened in self._missed.of(queued.pod.uid))
 
     def update(self, pod: PodView, now: int, *, may_help: bool, change: Happened | None = None) -> None:
-        """A pending pod changed; a parked one is retried if that ``may_help`` (its spec, labels or gates changed).
+        """Update a pending pod; a parked one is retried if that ``may_help`` (its spec, labels or gates changed).
 
         With a ``change``, that is up to the plugins that rejected it.
         """
@@ -344,7 +344,7 @@ class SchedulingQueue:
             self._retry(queued, now)
 
     def delete(self, uid: str) -> None:
-        """A pending pod is gone."""
+        """Remove a pending pod."""
         queued = self._pods.pop(uid, None)
         if queued is not None and queued.place is not Place.IN_FLIGHT:
             self._leave(queued)
@@ -375,10 +375,10 @@ class SchedulingQueue:
         new: Any = None,
         check: Callable[[PodView, Any], bool] | None = None,
     ) -> int:
-        """An event: move the parked and gated pods it may help to the active or back-off queue; returns how many.
+        """Move the parked and gated pods that ``event`` may help to the active or back-off queue; return the count.
 
-        ``check(pod, new)`` says whether a pod is worth a thought at all (upstream: preCheck). Costs nothing while no
-        pod waits because of a plugin this event interests.
+        ``check(pod, new)`` preselects pods (upstream: preCheck). Costs nothing while no pod waits because of a
+        plugin this event interests.
         """
         self._move_cycle = self._cycle
         if self._missed is not None:
@@ -402,14 +402,14 @@ class SchedulingQueue:
         return bool(self._interest(event))
 
     def flush(self, now: int) -> None:
-        """Do what time alone brings about: end back-offs, retry pods when asked to or that were parked too long."""
-        while self._alarms and self._alarms[0][0] <= now:
-            _, cycle, queued = heappop(self._alarms)
+        """Move pods whose back-off, requested retry delay or unschedulable timeout has expired."""
+        while self._timed_retries and self._timed_retries[0][0] <= now:
+            _, cycle, queued = heappop(self._timed_retries)
             if queued.cycle == cycle and queued.place in (Place.BACKOFF, Place.UNSCHEDULABLE):
                 self._leave(queued)
                 self._activate(queued)
         for backing_off in (self._backoff, self._errors):
-            while backing_off.size and _next_look(backing_off.first_key()[0], BACKOFF_FLUSH_PERIOD) <= now:
+            while backing_off.size and _next_flush(backing_off.first_key()[0], BACKOFF_FLUSH_PERIOD) <= now:
                 queued = backing_off.pop()
                 # Where a pod may be tried before its back-off ends, PreEnqueue was asked when it began.
                 if self._options.pop_from_backoff or not self._held(queued):
@@ -420,16 +420,16 @@ class SchedulingQueue:
             self._move_cycle = self._cycle  # upstream does this as a move by an event of its own
 
     def next_wakeup(self) -> int | None:
-        """When :meth:`flush` would next move a pod, in ns; None if nothing waits for time."""
+        """Return when :meth:`flush` would next move a pod, in ns; None if nothing waits for time."""
         times = [
-            _next_look(backing_off.first_key()[0], BACKOFF_FLUSH_PERIOD)
+            _next_flush(backing_off.first_key()[0], BACKOFF_FLUSH_PERIOD)
             for backing_off in (self._backoff, self._errors)
             if backing_off.size
         ]
         if self._parked.by_uid:
             times.append(self._leaves_pool(self._parked.oldest()))
-        if self._alarms:
-            times.append(self._alarms[0][0])
+        if self._timed_retries:
+            times.append(self._timed_retries[0][0])
         return min(times, default=None)
 
     def next_attempt(self, queued: QueuedPod, now: int, *, periodic: bool) -> int | None:
@@ -442,23 +442,23 @@ class SchedulingQueue:
         if queued.place is Place.UNSCHEDULABLE:
             due = self._leaves_pool(queued) if periodic else None
         elif queued.place is Place.BACKOFF and not (self._options.pop_from_backoff and queued.plugins):
-            due = _next_look(self._backoff_ends(queued), BACKOFF_FLUSH_PERIOD)
+            due = _next_flush(self._backoff_ends(queued), BACKOFF_FLUSH_PERIOD)
         else:
             return now
         return min((max(time, now) for time in (due, queued.retry_at) if time is not None), default=None)
 
     def _leaves_pool(self, queued: QueuedPod) -> int:
-        """The first look at which the pod has been parked for more than the timeout."""
-        return _next_look(queued.queued_at + self._options.unschedulable * SECOND + 1, UNSCHEDULABLE_FLUSH_PERIOD)
+        """Return the first flush time after the pod's unschedulable timeout."""
+        return _next_flush(queued.queued_at + self._options.unschedulable * SECOND + 1, UNSCHEDULABLE_FLUSH_PERIOD)
 
     def _failures(self, queued: QueuedPod) -> int:
-        """How many attempts count for the back-off."""
+        """Return how many attempts count for the back-off."""
         if self._options.errors_keep_backoff:
             return queued.errors or queued.rejections
         return queued.attempts
 
     def _backoff_ends(self, queued: QueuedPod) -> int:
-        """When the pod's back-off ends (ns): it doubles with each failure (upstream: calculateBackoffDuration)."""
+        """Return when the exponential back-off ends, in ns (upstream: calculateBackoffDuration)."""
         doublings = min(max(self._failures(queued) - 1, 0), 40)
         seconds = min(self._options.initial_backoff << doublings, self._options.max_backoff)
         ends = queued.queued_at + seconds * SECOND
@@ -470,7 +470,7 @@ class SchedulingQueue:
     # -- inner ----------------------------------------------------------------------------------------------
 
     def _interest(self, event: ClusterEvent) -> _Interest:
-        """The plugins that wait for this event: pods only others rejected are not looked at."""
+        """Return the plugins registered for an event, with their hints."""
         found = self._interested.get(event)
         if found is None:
             found = self._interested[event] = {}
@@ -518,7 +518,7 @@ class SchedulingQueue:
             self._active.push(self._sort_key(queued.pod, queued.queued_at), queued)
 
     def _held(self, queued: QueuedPod) -> bool:
-        """Put the pod aside if a PreEnqueue plugin wants that."""
+        """Run PreEnqueue and return whether it gated the pod."""
         status = self._pre_enqueue(queued.pod)
         if status is None:
             return False
@@ -528,14 +528,14 @@ class SchedulingQueue:
         return True
 
     def _leave(self, queued: QueuedPod) -> None:
-        """Take a pod from where it waits."""
+        """Remove a pod from its sub-queue."""
         after_error = queued.place is Place.BACKOFF and not queued.plugins
         (self._errors if after_error else self._waiting_at[queued.place]).remove(queued)
 
     # -- looking in -----------------------------------------------------------------------------------------
 
     def find(self, uid: str) -> QueuedPod | None:
-        """The pod with this uid, if it waits or is in flight."""
+        """Return the pod with this uid, if it waits or is in flight."""
         return self._pods.get(uid)
 
     def pending(self) -> Iterable[QueuedPod]:
@@ -546,7 +546,7 @@ class SchedulingQueue:
         return sum(queued.place is not Place.IN_FLIGHT for queued in self._pods.values())
 
     def lengths(self) -> tuple[int, int, int]:
-        """Pods in the active queue, backing off, and waiting for an event."""
+        """Count the pods in the active queue, backing off, and waiting for an event."""
         backing_off = self._backoff.size + (self._errors.size if self._errors is not self._backoff else 0)
         return self._active.size, backing_off, len(self._parked.by_uid)
 
@@ -556,13 +556,13 @@ class SchedulingQueue:
         return self._active.size > 0 or (self._options.pop_from_backoff and self._backoff.size > 0)
 
     def version(self) -> tuple[Hashable, int]:
-        """The same while :meth:`waiting` is; the second number alone falls as pods leave the active queue."""
+        """Return a version of :meth:`waiting`. Popping an active pod only decrements its second element."""
         places = (self._backoff, self._errors, self._parked, self._gated)
         rest = tuple([(place.entered, place.size) for place in places])
         return (self._active.entered, self._replaced, rest), self._active.size
 
     def waiting(self) -> Iterator[tuple[str, QueuedPod]]:
-        """Every pod that waits, next first, with where: active, backoff, unschedulable or gated."""
+        """Yield (location, pod) for every queued pod, next first: active, backoff, unschedulable or gated."""
         groups = (
             (Place.ACTIVE, self._active.pods()),
             (Place.BACKOFF, self._backing_off()),
@@ -572,11 +572,11 @@ class SchedulingQueue:
         return ((place.value, queued) for place, pods in groups for queued in pods)
 
     def active(self) -> list[PodView]:
-        """Pods in the active queue, next first."""
+        """Return pods in the active queue, next first."""
         return [queued.pod for queued in self._active.pods()]
 
     def backing_off(self) -> list[PodView]:
-        """Pods whose back-off has not run out, soonest first."""
+        """Return pods whose back-off has not run out, soonest first."""
         return [queued.pod for queued in self._backing_off()]
 
     def _backing_off(self) -> list[QueuedPod]:
@@ -584,11 +584,11 @@ class SchedulingQueue:
         return pods if self._errors is self._backoff else sorted([*pods, *self._errors.pods()], key=self._backoff_ends)
 
     def unschedulable(self) -> list[PodView]:
-        """Pods waiting for an event, longest first."""
+        """Return pods waiting for an event, longest first."""
         return [queued.pod for queued in self._parked.pods()]
 
     def gated(self) -> list[PodView]:
-        """Pods a PreEnqueue plugin holds, longest first."""
+        """Return pods a PreEnqueue plugin holds, longest first."""
         return [queued.pod for queued in self._gated.pods()]
 
 
@@ -598,7 +598,7 @@ class _Pool:
     def __init__(self, place: Place) -> None:
         self.place = place
         self.entered = 0
-        """How many pods ever came here."""
+        """Total number of insertions."""
         self.by_uid: dict[str, QueuedPod] = {}
         self._by_plugin: dict[str, dict[str, QueuedPod]] = {}
 
@@ -618,7 +618,7 @@ class _Pool:
             del self._by_plugin[plugin][uid]
 
     def rejected_by_others_than(self, plugins: Set[str]) -> list[QueuedPod]:
-        """Pods that some plugin not among ``plugins`` rejected, longest parked first."""
+        """Return pods that some plugin not among ``plugins`` rejected, longest parked first."""
         wanted = [pods for plugin, pods in self._by_plugin.items() if pods and plugin not in plugins]
         if not wanted:
             return []
@@ -638,7 +638,7 @@ class _Pool:
 
 
 def _with_taint_updates(registered: Iterable[EventToRegister]) -> tuple[EventToRegister, ...]:
-    """Who waits for new nodes also waits for changed taints.
+    """Add taint updates to a registration for new nodes.
 
     A node often appears with a taint that keeps the pod from being woken by it (``check`` of
     :meth:`SchedulingQueue.move`); when the taint goes, that is the event it needs (upstream: buildQueueingHintMap).
@@ -653,6 +653,6 @@ def _with_taint_updates(registered: Iterable[EventToRegister]) -> tuple[EventToR
     return events
 
 
-def _next_look(time: int, period: int) -> int:
-    """The first of upstream's periodic looks at or after ``time``."""
+def _next_flush(time: int, period: int) -> int:
+    """Return the first periodic flush time at or after ``time``."""
     return -(-time // period) * period

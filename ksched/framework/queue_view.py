@@ -1,6 +1,6 @@
-"""What a plugin sees of the other pods: those that wait (``cycle.queue``) and those that run (``cycle.running``).
+"""Plugin views of pending pods (``cycle.queue``) and assigned pods (``cycle.running``).
 
-Both are made when a plugin reads them, and kept until a pod comes, goes or changes.
+Both are built lazily and cached until a pod is added, removed or changed.
 """
 
 from __future__ import annotations
@@ -32,28 +32,28 @@ class QueuedPods(PodColumns):
         self._keep("since", [queued.first_seen for _, queued in waiting], np.int64)
 
     def _at(self, now: int) -> QueuedPods:
-        """The same pods at another time."""
-        return self if now == self._now else self._but(self.pods, now, self._made)
+        """Return the same pods at another time."""
+        return self if now == self._now else self._copy_with(self.pods, now, self._made)
 
     def _after_first(self, count: int) -> QueuedPods:
-        """Without the first ``count`` pods."""
+        """Return a view without the first ``count`` pods."""
         rest = {name: column[count:] for name, column in self._made.items()}
-        return self._but(self.pods[count:], self._now, rest)
+        return self._copy_with(self.pods[count:], self._now, rest)
 
     def _without(self, uid: str) -> QueuedPods:
-        """Without one pod."""
+        """Return a view without one pod."""
         keep = np.array([pod.uid != uid for pod in self.pods], dtype=np.bool_)
         pods = tuple(pod for pod in self.pods if pod.uid != uid)
-        return self._but(pods, self._now, {name: column[keep] for name, column in self._made.items()})
+        return self._copy_with(pods, self._now, {name: column[keep] for name, column in self._made.items()})
 
-    def _but(self, pods: tuple[PodView, ...], now: int, made: dict[str, Any]) -> QueuedPods:
+    def _copy_with(self, pods: tuple[PodView, ...], now: int, columns: dict[str, Any]) -> QueuedPods:
         other = QueuedPods.__new__(QueuedPods)
-        other.pods, other._now, other._made = pods, now, made
+        other.pods, other._now, other._made = pods, now, columns
         return other
 
     @property
     def place(self) -> StrArray:
-        """Where in the queue, U[n]: active, backoff, unschedulable (until an event may help) or gated."""
+        """Location in the queue, U[n]: active, backoff, unschedulable (until an event may help) or gated."""
         return self._made["place"]
 
     @property
@@ -83,7 +83,7 @@ class RunningPods(PodColumns):
         self._keep("rows", [row for row, _ in placed], np.intp)
 
     def _at(self, now: int) -> RunningPods:
-        """The same pods at another time."""
+        """Return the same pods at another time."""
         if now == self._now:
             return self
         other = RunningPods.__new__(RunningPods)
@@ -111,12 +111,12 @@ class RunningPods(PodColumns):
 
     @property
     def estimated_left_s(self) -> FloatArray:
-        """What is left of the expected run time, float64[n]: 0 where a pod runs longer, NaN where it is unknown."""
+        """Estimated remaining run time, float64[n]: 0 where a pod runs longer, NaN where it is unknown."""
         return (self.estimated_run_s - self.ran_s).clip(min=0)
 
 
 class OtherPodsView:
-    """Gives every cycle of a scheduler its picture of the other pods.
+    """Provides each scheduling cycle with its view of the other pods.
 
     Without a ``queue`` no pod waits. ``started`` reads the time at which a pod started, in ns of the scheduler's clock.
     """
@@ -132,13 +132,13 @@ class OtherPodsView:
         self._running_version: Hashable = None
 
     def queued(self, now: int, placing: str) -> QueuedPods:
-        """The pods that wait, without the one of uid ``placing``."""
+        """Return the pods that wait, without the one of uid ``placing``."""
         if self.queue is None:
             return self._queued
         self._refresh(self.queue, now)
-        asked = self.queue.find(placing)
+        current = self.queue.find(placing)
         found = self._queued._at(now)
-        return found._without(placing) if asked is not None and asked.waits else found
+        return found._without(placing) if current is not None and current.waits else found
 
     def _refresh(self, queue: SchedulingQueue, now: int) -> None:
         before, (rest, active) = self._queue_version, queue.version()
@@ -157,7 +157,7 @@ class OtherPodsView:
         self._queued = QueuedPods(waiting, now)
 
     def running(self, now: int) -> RunningPods:
-        """The pods that have a node."""
+        """Return the pods that have a node."""
         version = self._table.pods_version
         if self._running is None or version is None or version != self._running_version:
             self._running = RunningPods(self._table, now, self.started)

@@ -1,4 +1,4 @@
-"""Extended resources that devices serve: which there are, and how many devices each node has of them.
+"""Extended resources backed by devices, with device counts per node.
 
 A pod may ask for devices of a class as for an extended resource (DeviceClass.extendedResourceName). Nodes whose
 allocatable has none of the resource serve it with their devices. Upstream:
@@ -20,11 +20,11 @@ from ksched.tables import NODE, USAGE, NodeTable
 from ksched.tables.arrays import Int64Array
 
 CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
-"""With a class's name behind it the resource that every class serves."""
+"""Prefix of the implicit extended resource of each device class."""
 
 
 def classes_by_resource(objects: Listers) -> dict[str, DeviceClass]:
-    """The class that serves each resource; of several with one name the newest, then the first by name."""
+    """Return the class that serves each resource; of several with one name the newest, then the first by name."""
     found: dict[str, DeviceClass] = {}
     by_name = sorted(objects.list(DeviceClass), key=lambda device_class: device_class.name, reverse=True)
     for device_class in sorted(by_name, key=lambda device_class: device_class.metadata.creation_timestamp or ""):
@@ -35,7 +35,7 @@ def classes_by_resource(objects: Listers) -> dict[str, DeviceClass]:
 
 
 class ServedResources:
-    """What the node table knows of devices: ``classes`` by the resource they serve, and counts by node on demand."""
+    """The node table's view of devices: ``classes`` by the resource they serve, and counts by node on demand."""
 
     def __init__(self, table: NodeTable, objects: Listers) -> None:
         self.classes: Mapping[str, DeviceClass] = {}
@@ -47,7 +47,7 @@ class ServedResources:
         self._basis: tuple[int, ...] = ()
 
     def refresh(self) -> None:
-        """Follow the listers, and touch the rows for which something changed; before a pod is looked at."""
+        """Update from the listers and mark changed rows; call before evaluating a pod."""
         version = self._objects.version(DeviceClass)
         if version != self._version:
             self._version = version
@@ -64,7 +64,7 @@ class ServedResources:
                     self._table.logs[USAGE].touch(row)
 
     def devices(self, resource: str) -> Int64Array:
-        """How many devices serve a resource, and how many of them are taken, int64[2, n]."""
+        """Return how many devices serve a resource, and how many of them are taken, int64[2, n]."""
         counts = self._counts.get(resource)
         if counts is None:
             self._basis = self._now()

@@ -1,4 +1,4 @@
-"""The signature by which pods are alike: those that share it get the same answers from every plugin.
+"""Pod signatures: pods with equal signatures get the same results from every plugin.
 
 Upstream: SignPod in k8s.io/kube-scheduler/framework (KEP-5598). There every plugin that filters or scores has to sign.
 Here node-local ones need not, since they see the spec and the labels alone, nor do those that skip the pod.
@@ -15,7 +15,7 @@ from ksched.tables import PodView
 
 
 def sign_pod(plugins: DecidingPlugins, pod: PodView) -> Hashable | None:
-    """What the pod's placement depends on beside the cluster; None if a plugin cannot say."""
+    """Return the pod's signature, or None if a plugin cannot sign it."""
     filtering = {plugin.name: plugin for plugin in (*plugins.pre_filters, *(one for _, one in plugins.filters))}
     scoring = {plugin.name: plugin for plugin, _ in plugins.scores}
     fragments: list[Hashable] = []

@@ -23,7 +23,7 @@ class Code(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What an extension point returns when it is not plain success (which is ``None``)."""
+    """The result of an extension point, other than plain success (``None``)."""
 
     code: Code
     reasons: tuple[str, ...] = ()
@@ -33,27 +33,27 @@ class Status:
 
     @classmethod
     def skip(cls) -> Status:
-        """Nothing to do for this pod: the coupled Filter (or Score) is not run."""
+        """Skip this pod: the plugin's Filter (or Score) is not run."""
         return _SKIP
 
     @classmethod
     def unschedulable(cls, *reasons: str, resolvable: bool = True) -> Status:
-        """The pod cannot be placed; ``resolvable=False`` says that evicting pods would not help."""
+        """Reject the pod; ``resolvable=False`` means that preemption would not help."""
         code = Code.UNSCHEDULABLE if resolvable else Code.UNSCHEDULABLE_AND_UNRESOLVABLE
         return cls(code, reasons)
 
     @classmethod
     def error(cls, *reasons: str) -> Status:
-        """Something went wrong; the pod is retried."""
+        """Report an error; the pod is retried."""
         return cls(Code.ERROR, reasons)
 
     @classmethod
     def wait(cls, timeout_s: float) -> Status:
-        """Permit: hold the pod for at most ``timeout_s`` seconds of simulated time. PreBind: ask again after them."""
+        """Wait ``timeout_s`` simulated seconds: the longest hold for Permit, the retry delay for PreBind."""
         return cls(Code.WAIT, timeout_s=timeout_s)
 
     def by(self, plugin: str) -> Status:
-        """The same status, naming the plugin that returned it."""
+        """Return a copy attributed to ``plugin``."""
         return Status(self.code, self.reasons, plugin, self.timeout_s)
 
     @property

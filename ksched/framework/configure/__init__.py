@@ -1,1 +1,1 @@
-"""From a KubeSchedulerConfiguration to plugins: the file, the profiles in it, where plugins are found."""
+"""Loading of a KubeSchedulerConfiguration, its profiles and their plugins."""

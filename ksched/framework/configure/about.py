@@ -1,4 +1,4 @@
-"""What a plugin's docstring says of it, for `ksched plugins list` and the gallery of policies.
+"""Plugin descriptions parsed from docstrings, for `ksched plugins list` and the policy gallery.
 
     class BestFit:
         '''The node on which the least remains free once the pod is there.
@@ -25,7 +25,7 @@ _FIELD = re.compile(rf"^({'|'.join(FIELDS)}):[ \t]*", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class About:
-    """What a plugin says of itself; "" for what it does not say."""
+    """A plugin's description; missing fields are empty."""
 
     idea: str
     source: str = ""
@@ -33,11 +33,11 @@ class About:
     claimed: str = ""
     use: str = ""
     more: str = ""
-    """What else the docstring says."""
+    """The rest of the docstring."""
 
 
 def about(cls: type) -> About:
-    """What the docstring of a plugin class says."""
+    """Parse the docstring of a plugin class."""
     text = inspect.cleandoc(cls.__doc__ or "")
     idea, _, rest = text.partition("\n\n")
     fields: dict[str, str] = {}
@@ -45,7 +45,7 @@ def about(cls: type) -> About:
     for paragraph in rest.split("\n\n"):
         before, *found = _FIELD.split(paragraph)
         more.append(before.strip("\n"))
-        fields |= {name.lower(): _line(said) for name, said in zip(found[::2], found[1::2], strict=True)}
+        fields |= {name.lower(): _line(value) for name, value in zip(found[::2], found[1::2], strict=True)}
     return About(_line(idea), **fields, more="\n\n".join(filter(None, more)))
 
 

@@ -46,7 +46,7 @@ class PluginEntry(_Strict):
 
 
 class PluginSet(_Strict):
-    """What a profile changes at one extension point: ``enabled`` plugins come after the defaults, in this order; those
+    """A profile's changes at one extension point: ``enabled`` plugins come after the defaults, in this order; those
     under ``disabled`` are taken out of the defaults, "*" takes out all.
     """
 
@@ -81,7 +81,7 @@ class Plugins(_Strict):
     pod_group_post_filter: PluginSet = PluginSet()
 
     def at(self, point: str) -> PluginSet:
-        """The set of an extension point by its name in the file, e.g. "preFilter"."""
+        """Return the set of an extension point by its name in the file, e.g. "preFilter"."""
         for name, field in type(self).model_fields.items():
             if field.alias == point:
                 found = getattr(self, name)
@@ -91,7 +91,7 @@ class Plugins(_Strict):
 
 
 class PluginConfig(_Strict):
-    """Arguments of one plugin: ``args`` as its own model says, ``name`` the plugin's own, wherever its file is."""
+    """Arguments of one plugin: ``args`` as defined by its model, ``name`` the plugin's own, wherever its file is."""
 
     name: str
     args: dict[str, Any] = Field(default={})
@@ -99,15 +99,15 @@ class PluginConfig(_Strict):
     @field_validator("args")
     @classmethod
     def _without_type(cls, args: dict[str, Any]) -> dict[str, Any]:
-        # Genuine files carry the type of the args; the plugin's own model says all there is to check.
+        # Upstream files include the type of the args; the plugin's model is enough to validate them.
         return {key: value for key, value in args.items() if key not in ("apiVersion", "kind")}
 
 
 class ProfileSpec(_Strict):
     """One entry of ``profiles``, as written.
 
-    ``schedulerName``: pods whose spec says so are placed by this profile. ``percentageOfNodesToScore``: over that of
-    the whole file. ``pluginConfig``: arguments, one entry a plugin.
+    ``schedulerName``: pods with this scheduler name are placed by this profile. ``percentageOfNodesToScore``:
+    overrides the top-level value. ``pluginConfig``: arguments, one entry a plugin.
     """
 
     scheduler_name: str = DEFAULT_SCHEDULER
@@ -133,13 +133,14 @@ class ManagedResource(_Strict):
 
 
 class ExtenderSpec(_Strict):
-    """A webhook beside the plugins (upstream: Extender in config/v1/types.go; extenders.py says how it is asked).
+    """A scheduler extender webhook (upstream: Extender in config/v1/types.go).
 
     ``urlPrefix`` is ``http://host:port/path`` or ``python:module:function``. ``httpTimeout`` as Go writes durations;
-    0 means 5 s. ``filterVerb``, ``prioritizeVerb`` and ``bindVerb`` are put behind the prefix; an empty one is not
-    asked. ``weight`` multiplies what it prioritises. ``nodeCacheCapable``: it is told names of nodes, not nodes.
-    ``ignorable``: a pod can be placed when it does not answer. ``managedResources``: it is asked about pods that name
-    one of them only. ``preemptVerb``, ``enableHTTPS`` and ``tlsConfig`` are refused: there is no support for them.
+    0 means 5 s. ``filterVerb``, ``prioritizeVerb`` and ``bindVerb`` are appended to the prefix; an empty one is not
+    called. ``weight`` multiplies what it prioritises. ``nodeCacheCapable``: it receives node names instead of nodes.
+    ``ignorable``: a pod can be placed when it does not answer. ``managedResources``: it is asked about pods that
+    name one of them only. ``preemptVerb``, ``enableHTTPS`` and ``tlsConfig`` are refused: there is no support for
+    them.
     """
 
     url_prefix: str
@@ -229,7 +230,7 @@ class ConfigurationSpec(_Strict):
 
 
 def parse(document: Document) -> ConfigurationSpec:
-    """The configuration of a document; InputError names file, line, value and key of what is wrong."""
+    """Parse a configuration; InputError names the file, line, key and value of a problem."""
     if not isinstance(document.data, dict):
         found = "nothing" if document.data is None else described(document.data)
         raise InputError(f"expected a {KIND}, found {found}", where=document.place())
@@ -249,7 +250,7 @@ def parse(document: Document) -> ConfigurationSpec:
 
 
 def read(path: Path) -> Document:
-    """The one document of a configuration file, or the configuration in a ConfigMap, where clusters keep it."""
+    """Return the one document of a configuration file, or the configuration in a ConfigMap, where clusters keep it."""
     document = read_document(path, "scheduler configuration")
     if isinstance(document.data, dict) and document.data.get("kind") == "ConfigMap":
         for name, text in (document.data.get("data") or {}).items():

@@ -1,4 +1,4 @@
-"""The source that modules consist of: their files, those they import, and the data files of packages that they name.
+"""Static discovery of a module's sources: its files, its imports and the package data it names.
 
 Found without running anything. Imports inside functions count; those for type checkers only do not. A package that
 imports its public names when they are first used (``__getattr__``) lists them for type checkers: of these the ones that
@@ -23,7 +23,7 @@ _DATA_FILE = re.compile(rb"""["']([\w./{}-]+\.(?:csv|json|npz?|parquet|toml|txt|
 
 
 def read_source(path: Path) -> bytes | None:
-    """What is in a file, None where there is none."""
+    """Read a file; return None if it does not exist."""
     return path.read_bytes() if path.is_file() else None
 
 
@@ -35,28 +35,28 @@ def imported_sources(
     *,
     without: Container[str] = (),
 ) -> dict[str, bytes]:
-    """The files by their path below the folder that imports start from, such as ``ksched/tables/devices.py``.
+    """Collect sources by path relative to the import root, such as ``ksched/tables/devices.py``.
 
-    ``root`` is that folder for ``files``. ``folder_of`` tells it for a top-level name, None where the name does not
-    count because it is of another distribution. Files in ``without`` are left out, with what only they import.
+    ``root`` is that folder for ``files``. ``folder_of`` returns it for a top-level name, None where the name does
+    not count because it is of another distribution. Files in ``without`` are left out, with what only they import.
     """
     found: dict[str, bytes] = {}
-    late: dict[Name, Name] = {}
-    looked_at: set[Path] = set()
-    waiting: list[Name] = []
+    lazy: dict[Name, Name] = {}
+    visited: set[Path] = set()
+    pending: list[Name] = []
 
     def look_at(path: Path, root: Path) -> None:
-        source = None if path in looked_at else read(path)
-        looked_at.add(path)
+        source = None if path in visited else read(path)
+        visited.add(path)
         if source is None:
             return
         key = path.relative_to(root)
         imports = _imports(source, key.parts[:-1]) if path.suffix == ".py" else _NO_IMPORTS
-        late.update(imports.late)
+        lazy.update(imports.late)
         if key.as_posix() not in without:
             found[key.as_posix()] = source
-            waiting.extend(imports.names)
-            # Beside a module that is in no package may lie files that it writes.
+            pending.extend(imports.names)
+            # Files next to a standalone module may be its own output.
             if imports.data and (path.parent / "__init__.py").is_file():
                 for pattern in imports.data:
                     for data in path.parent.glob(pattern):
@@ -65,32 +65,32 @@ def imported_sources(
     for file in files:
         look_at(file, root)
     used: set[Name] = set()
-    while waiting:
-        name = waiting.pop()
+    while pending:
+        name = pending.pop()
         start = folder_of(name[0])
         if start is None or name in used:
             continue
         used.add(name)
-        for place in _places(start, name):
+        for place in _candidate_files(start, name):
             look_at(place, start)
-        if name in late:
-            waiting.append(late[name])
+        if name in lazy:
+            pending.append(lazy[name])
     return found
 
 
 @lru_cache(maxsize=1 << 14)
-def _places(root: Path, name: Name) -> tuple[Path, ...]:
-    """The files that importing ``name`` runs, where they exist: the packages on the way, and the module itself."""
-    before = _places(root, name[:-1]) if len(name) > 1 else ()
+def _candidate_files(root: Path, name: Name) -> tuple[Path, ...]:
+    """List the files that importing ``name`` runs, where they exist: the packages on the way, and the module itself."""
+    before = _candidate_files(root, name[:-1]) if len(name) > 1 else ()
     place = root.joinpath(*name)
     return (*before, place / "__init__.py", place.with_name(f"{name[-1]}.py"))
 
 
 class _Imports(NamedTuple):
     names: tuple[Name, ...]
-    """What is imported; a name may be a module or something in a module."""
+    """Imported modules and module attributes."""
     late: dict[Name, Name]
-    """What is imported for type checkers, by the name it has here: where it comes from."""
+    """Imports for type checkers: local name -> origin."""
     data: tuple[str, ...]
     """Data files that are named, as patterns: ``{...}`` of an f-string may be anything."""
 
@@ -100,17 +100,17 @@ _NO_IMPORTS = _Imports((), {}, ())
 
 @lru_cache(maxsize=2048)
 def _imports(source: bytes, package: Name) -> _Imports:
-    """What the source of a module in ``package`` imports and names."""
+    """Find the imports and data files of a module in ``package``."""
     names: list[Name] = []
-    late: dict[Name, Name] = {}
-    waiting: list[tuple[ast.AST, bool]] = [(_parsed(source), False)]
-    while waiting:
-        node, for_types = waiting.pop()
+    lazy: dict[Name, Name] = {}
+    pending: list[tuple[ast.AST, bool]] = [(_parse_imports(source), False)]
+    while pending:
+        node, for_types = pending.pop()
         if isinstance(node, ast.ImportFrom):
             base = package[: len(package) - node.level + 1] if node.level else ()
             module = (*base, *(node.module.split(".") if node.module else ()))
             if for_types:
-                late |= {(*package, alias.asname or alias.name): (*module, alias.name) for alias in node.names}
+                lazy |= {(*package, alias.asname or alias.name): (*module, alias.name) for alias in node.names}
             else:
                 names += [module, *((*module, alias.name) for alias in node.names)]
         elif isinstance(node, ast.Import) and not for_types:
@@ -118,15 +118,15 @@ def _imports(source: bytes, package: Name) -> _Imports:
                 module = tuple(alias.name.split("."))
                 names += [module, *((*module, used) for used in _attributes(source, alias.asname or alias.name))]
         elif isinstance(node, ast.If) and ast.unparse(node.test) in ("TYPE_CHECKING", "typing.TYPE_CHECKING"):
-            waiting += [(child, True) for child in node.body] + [(child, for_types) for child in node.orelse]
+            pending += [(child, True) for child in node.body] + [(child, for_types) for child in node.orelse]
         elif not isinstance(node, ast.expr):
-            waiting += [(child, for_types) for child in ast.iter_child_nodes(node)]
+            pending += [(child, for_types) for child in ast.iter_child_nodes(node)]
     data = [re.sub(r"(\{.*?\})+", "*", name.decode()) for name in _DATA_FILE.findall(source)]
-    return _Imports(tuple(names), late, tuple(name for name in data if not name.startswith("/")))
+    return _Imports(tuple(names), lazy, tuple(name for name in data if not name.startswith("/")))
 
 
-def _parsed(source: bytes) -> ast.AST:
-    """The source as far as its last import: most often a tenth of it, and parsing is what takes the time."""
+def _parse_imports(source: bytes) -> ast.AST:
+    """Parse up to the last import, typically a tenth of the source: parsing dominates the cost."""
     last = _IMPORT.match(source, max(source.rfind(b"import"), 0))
     for end in (last.end() if last else 0, len(source)):
         try:
@@ -137,5 +137,5 @@ def _parsed(source: bytes) -> ast.AST:
 
 
 def _attributes(source: bytes, module: str) -> set[str]:
-    """What is taken from a module that was imported as a whole."""
+    """Find the attributes used on an imported module."""
     return {name.decode() for name in re.findall(rb"\b" + re.escape(module.encode()) + rb"\.(\w+)", source)}

@@ -12,26 +12,26 @@ from ksched.errors import InputError, nearest
 
 
 class _Marker:
-    """Tells :data:`InputFile` from other texts."""
+    """Distinguishes :data:`InputFile` from other strings."""
 
 
 InputFile = Annotated[str, _Marker()]
 """The type of an argument in a plugin's ``Args`` that names a file.
 
-The path is relative to the file that the argument is written in, and the plugin gets it whole. A run is known by the
-file's content: another content is another policy, wherever the file is.
+The path is relative to the file that the argument is written in, and the plugin receives it as an absolute path. The
+file's content, not its location, is part of a run's identity.
 """
 
 
 def file_arguments(plugin: type) -> Iterator[tuple[str, str]]:
-    """The arguments of a plugin class that name files: each as attribute and as it is written."""
+    """Yield (attribute, configuration key) for each file argument of a plugin class."""
     for name, field in getattr(getattr(plugin, "Args", None), "model_fields", {}).items():
         if any(isinstance(one, _Marker) for one in field.metadata):
             yield name, field.alias or name
 
 
 def located(plugin: type, args: Mapping[str, Any], base: Path | None) -> dict[str, Any]:
-    """``args`` with whole paths; relative ones are looked up in ``base`` (default: here)."""
+    """Resolve the paths in ``args`` against ``base`` (default: the working directory)."""
     files = {name for names in file_arguments(plugin) for name in names}
     folder = (base or Path()).resolve()
     return {
@@ -40,7 +40,7 @@ def located(plugin: type, args: Mapping[str, Any], base: Path | None) -> dict[st
 
 
 def check_files(plugin: type, written: Document, base: Path | None) -> None:
-    """InputError, with the line, for a file that is not there."""
+    """Raise InputError, with the line, for a missing file."""
     for key, value in located(plugin, written.data, base).items():
         if any(key in names for names in file_arguments(plugin)) and not Path(value).is_file():
             path = Path(value)
@@ -53,13 +53,13 @@ def check_files(plugin: type, written: Document, base: Path | None) -> None:
 
 
 def file_hashes(plugin: type, args: Mapping[str, Any] | None) -> dict[str, str]:
-    """Argument -> sha256 of the file it names, with the defaults of those that are not given."""
+    """Map each file argument, including defaults, to the sha256 of its file."""
     names = [*file_arguments(plugin)]
     if not names:
         return {}
-    made = plugin.Args.model_validate(dict(args or {}))  # type: ignore[attr-defined]
+    parsed = plugin.Args.model_validate(dict(args or {}))  # type: ignore[attr-defined]
     return {
-        written: hashlib.sha256(Path(getattr(made, name)).read_bytes()).hexdigest()
+        written: hashlib.sha256(Path(getattr(parsed, name)).read_bytes()).hexdigest()
         for name, written in names
-        if getattr(made, name)
+        if getattr(parsed, name)
     }

@@ -1,4 +1,4 @@
-"""Importing the module a plugin is in: one that Python finds, or a file, with the modules that lie beside it."""
+"""Import plugin modules by name or from a file, together with their sibling modules."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from ksched.errors import InputError
 from ksched.framework.configure.imported import imported_sources
 
 FILE_MODULE = "ksched_user_plugin_"
-"""How the names of modules begin that were loaded from a file."""
+"""Name prefix of modules loaded from a file."""
 
 
 class StartsExperiment(BaseException):
@@ -28,7 +28,7 @@ _imported_for_plugins: list[str] = []
 
 
 def check_no_plugin_import() -> None:
-    """To be called before an experiment is started; raises StartsExperiment."""
+    """Raise StartsExperiment during a plugin import; call before starting an experiment."""
     if _imported_for_plugins:
         raise StartsExperiment
 
@@ -43,7 +43,7 @@ def _import_for_plugin(name: str) -> Iterator[None]:
 
 
 def import_module(name: str, where: str | None) -> ModuleType:
-    """The module ``name``, as Python finds it."""
+    """Import a module by name; raise InputError on failure."""
     try:
         with _import_for_plugin(name):
             return importlib.import_module(name)
@@ -62,7 +62,7 @@ def import_module(name: str, where: str | None) -> ModuleType:
 
 
 def load_file(target: str, base: Path | None, where: str | None) -> ModuleType:
-    """The module in the file ``target``, relative to ``base`` (default: here)."""
+    """Return the module in the file ``target``, relative to ``base`` (default: here)."""
     path = ((base or Path.cwd()) / target).resolve()
     if not path.is_file():
         raise InputError(f"plugin file {target!r} does not exist", where=where, hint=f"looked for {path}")
@@ -88,7 +88,7 @@ def _run(name: str, path: Path) -> ModuleType:
         with _import_for_plugin(name):
             spec.loader.exec_module(module)
     except StartsExperiment:
-        return module  # with all that stands above that call
+        return module  # with everything defined before that call
     except Exception as error:
         del sys.modules[name]
         raise InputError(
@@ -100,7 +100,7 @@ def _run(name: str, path: Path) -> ModuleType:
 
 
 def _place(path: Path, error: Exception) -> str:
-    """The line of the plugin's file that the error is in, or came through."""
+    """Return the innermost location of the error in the plugin's file."""
     if isinstance(error, SyntaxError):
         return f"{error.filename or path}:{error.lineno}"
     lines, trace = [], error.__traceback__
@@ -120,23 +120,22 @@ def _hint(path: Path, error: Exception) -> str | None:
 
 
 def _with_neighbours(path: Path) -> dict[str, bytes]:
-    """The sources of a file and of what it imports from its own folder, by their path there."""
+    """Collect the sources of a file and of what it imports from its own folder, by their path there."""
     folder = path.parent
     known = sys.stdlib_module_names | {"ksched", "ksched_plugins"}
     return imported_sources([path], folder, lambda name: None if name in known else folder)
 
 
 class _SourceLoader(SourceFileLoader):
-    """Reads no bytecode: Python takes it for current where a file was saved twice in a second with the same length."""
+    """A loader that ignores bytecode, which can be stale if a file is saved twice in a second with the same length."""
 
     def get_code(self, fullname: str) -> CodeType:
-        """Compiled from the source."""
         code: CodeType = self.source_to_code(self.get_data(self.path), self.path)
         return code
 
 
 class _Neighbours:
-    """Finds the modules beside plugins' files, which Python itself looks for beside the program alone."""
+    """An import finder for modules next to plugin files, which are not on ``sys.path``."""
 
     def __init__(self) -> None:
         self._folders: dict[str, Path] = {}
@@ -145,7 +144,7 @@ class _Neighbours:
         """Top-level name -> its files as last seen."""
 
     def offer(self, folder: Path, sources: Mapping[str, bytes]) -> None:
-        """Have ``sources``, by their path in ``folder``, found from now on, and imported anew if they changed.
+        """Make ``sources`` (by path in ``folder``) importable, and unload those that changed.
 
         A module of the same name that was imported from elsewhere, numpy for example, stays what it is.
         """
@@ -165,7 +164,7 @@ class _Neighbours:
         importlib.invalidate_caches()
 
     def find_spec(self, name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
-        """Where a module is; None for any that no plugin has beside it."""
+        """Find a plugin's sibling module; return None for any other module."""
         folder = self._folders.get(name.partition(".")[0])
         found = None if folder is None else PathFinder.find_spec(name, path if path is not None else [str(folder)])
         if found is not None and type(found.loader) is SourceFileLoader:

@@ -1,4 +1,4 @@
-"""What is executed in a run, as hashes: ksched's own source, and the source of each plugin.
+"""Hashes of the code that a run executes: ksched's source and that of each plugin.
 
 An edited policy is another policy, and so is one of which only a helper was edited. What a plugin imports from ksched
 counts for the plugin where it is not executed in every run anyway. Other distributions count for neither: they are as
@@ -20,13 +20,13 @@ _OURS = ("ksched", "ksched_plugins")
 
 @cache
 def run_digest() -> str:
-    """sha256 over the source of ksched that every run executes."""
+    """Compute sha256 over the source of ksched that every run executes."""
     return hashlib.sha256(_listing(run_sources())).hexdigest()
 
 
 @cache
 def run_sources(read: Read = read_source) -> dict[str, bytes]:
-    """The files of ksched that every run executes, by path: ``ksched.runs``, the features and their imports."""
+    """Return the files of ksched that every run executes, by path: ``ksched.runs``, the features and their imports."""
     root = _folder_of_ours("ksched")
     assert root is not None
     patterns = ("runs/*.py", "features/*/__init__.py", "features/*/feature.py")
@@ -35,10 +35,10 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
 
 
 def source_digest(module: str, file: Path, read: Read = read_source) -> str:
-    """sha256 over the source of ``module`` in ``file`` and of all it imports from its own project and from ksched.
+    """Hash the source of ``module`` in ``file`` and of all it imports from its own project and from ksched.
 
     The project is the top-level package, or the folder of a module that is in no package. Where several plugins are
-    hashed at once, ``read`` may remember: they import much the same.
+    hashed at once, ``read`` may cache: they import much the same.
     """
     root, top = _project(module, file)
 
@@ -53,7 +53,7 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
 
 
 def _listing(sources: Mapping[str, bytes]) -> bytes:
-    """Names and hashes of files."""
+    """Serialize names and hashes of files."""
     return "".join(f"\n{name}\0{hashlib.sha256(data).hexdigest()}" for name, data in sorted(sources.items())).encode()
 
 
@@ -64,10 +64,10 @@ def _folder_of_ours(name: str) -> Path | None:
 
 
 def _project(module: str, file: Path) -> tuple[Path, str | None]:
-    """The folder that imports start from, and the one top-level name that counts (None: any found in the folder)."""
+    """Return the import root and the top-level name to include (None: any in that folder)."""
     parts = module.split(".")
     folder = file.parent if file.name != "__init__.py" else file.parent.parent
     if len(parts) == 1:
-        # Beside an installed module lie those of other distributions.
+        # The siblings of an installed module belong to other distributions.
         return folder, parts[0] if "site-packages" in folder.parts or file.name == "__init__.py" else None
     return folder.parents[len(parts) - 2], parts[0]

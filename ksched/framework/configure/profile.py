@@ -1,4 +1,4 @@
-"""From configuration to profiles: which plugins run at which point, in which order, with which weight and arguments.
+"""Profile resolution: the plugins of each extension point, with their order, weights and arguments.
 
 The merge of defaults and file and the expansion of ``multiPoint`` follow upstream's mergePluginSet
 (pkg/scheduler/apis/config/v1/default_plugins.go) and expandMultiPointPlugins (framework/runtime/framework.go).
@@ -52,19 +52,19 @@ class Profile:
     args: Mapping[str, Mapping[str, Any]]
     where: str | None = None
     extenders: tuple[ExtenderSpec, ...] = ()
-    """Asked beside the plugins; the same for all profiles of a configuration."""
+    """Extenders, shared by all profiles of a configuration."""
     features: Features = DEFAULT.features
-    """What kube-scheduler of the configuration's Kubernetes version does."""
+    """Scheduler behaviour of the configured Kubernetes version."""
     listed: Mapping[str, tuple[Enabled, ...]] = field(default_factory=dict)
-    """``points`` as kube-scheduler has them: also with plugins that have a part there in kube-scheduler alone."""
+    """``points`` plus the plugins that implement a point only in kube-scheduler."""
 
     def plugins(self) -> list[PluginClass]:
-        """Every plugin of the profile once, sorted by name."""
+        """Return every plugin of the profile once, sorted by name."""
         by_name = {enabled.plugin.name: enabled.plugin for point in self.points.values() for enabled in point}
         return [by_name[name] for name in sorted(by_name)]
 
     def instances(self) -> dict[str, Any]:
-        """One new instance per plugin by name; InputError if arguments are wrong."""
+        """Create one new instance per plugin by name; InputError if arguments are wrong."""
         return {
             plugin.name: plugin.make(
                 self.args.get(plugin.name), features=self.features, where=self._where_args(plugin.name)
@@ -76,7 +76,7 @@ class Profile:
         return f"{self.where or self.scheduler_name}: pluginConfig args of {plugin}"
 
     def effective(self, version: Version = DEFAULT) -> dict[str, Any]:
-        """The profile as an entry of a KubeSchedulerConfiguration that kube-scheduler of ``version`` accepts.
+        """Return the profile as an entry of a KubeSchedulerConfiguration that kube-scheduler of ``version`` accepts.
 
         Nothing is left implicit.
         """
@@ -118,11 +118,11 @@ class SchedulerConfiguration:
     """The version whose kube-scheduler is modelled."""
 
     def profile(self, scheduler_name: str) -> Profile | None:
-        """The profile that places pods with this schedulerName."""
+        """Return the profile that places pods with this schedulerName."""
         return next((p for p in self.profiles if p.scheduler_name == scheduler_name), None)
 
     def effective(self) -> dict[str, Any]:
-        """The configuration with all defaults spelled out, ready for YAML."""
+        """Return the configuration with all defaults spelled out, ready for YAML."""
         return {
             "apiVersion": configuration.API_VERSION,
             "kind": configuration.KIND,
@@ -138,13 +138,13 @@ class SchedulerConfiguration:
         return {"extenders": dumped} if dumped else {}
 
     def source_hashes(self) -> dict[str, str]:
-        """Plugin, file it is given, or ``urlPrefix`` of a Python extender -> sha256: part of a run's identity."""
+        """Hash each plugin, file argument and Python extender (by ``urlPrefix``) for the run's identity."""
         read = cache(read_source)
         plugins = {plugin.name: plugin.source_hash(read) for profile in self.profiles for plugin in profile.plugins()}
         return plugins | self.file_hashes() | extender_hashes(self.profiles[0].extenders)
 
     def file_hashes(self) -> dict[str, str]:
-        """``Plugin.argument`` -> sha256 of the file that the argument names."""
+        """Map ``Plugin.argument`` to the sha256 of the file it names."""
         return {
             f"{plugin.name}.{argument}": digest
             for profile in self.profiles
@@ -158,7 +158,7 @@ def _default_plugins(version: Version) -> PluginSet:
 
 
 def default_configuration(kubernetes: str | None = None) -> SchedulerConfiguration:
-    """kube-scheduler's default profile in a version of Kubernetes, all nodes scored."""
+    """Return kube-scheduler's default profile in a version of Kubernetes, all nodes scored."""
     return load_configuration({}, kubernetes=kubernetes)
 
 
@@ -247,7 +247,7 @@ def _profile(
 
 
 def _check_names(profile: Profile, where: str | None) -> None:
-    """One name, one plugin: there is one instance per name."""
+    """Reject different plugins with the same name: there is one instance per name."""
     known: dict[str, PluginClass] = {}
     for enabled in (entry for point in profile.points.values() for entry in point):
         plugin = enabled.plugin
@@ -261,7 +261,7 @@ def _check_names(profile: Profile, where: str | None) -> None:
 
 
 def _merge(defaults: PluginSet, custom: PluginSet) -> PluginSet:
-    """Defaults that are not disabled, replaced in place by the file's entry of that name; then the file's others."""
+    """Merge plugin sets: drop disabled defaults, override others in place and append new entries."""
     disabled = {entry.name for entry in custom.disabled}
     last = {entry.name: position for position, entry in enumerate(custom.enabled)}
     enabled: list[PluginEntry] = []
@@ -282,7 +282,7 @@ def _merge(defaults: PluginSet, custom: PluginSet) -> PluginSet:
 def _expand(
     point: str, multi: PluginSet, own: PluginSet, find: Any, version: Version, where: str | None
 ) -> tuple[Enabled, ...]:
-    """Plugins of one point: those of multiPoint that the point configures itself, the rest of multiPoint, the rest."""
+    """Order a point's plugins: overridden multiPoint entries, other multiPoint entries, then the rest."""
 
     def takes_part(plugin: PluginClass) -> bool:
         if point in version.also_at.get(plugin.name, ()):
@@ -319,7 +319,7 @@ def _expand(
 
 
 def _without_removed(plugins: PluginSet, point: str, version: Version, where: str | None) -> PluginSet:
-    """``plugins`` without those that upstream removed in this version or earlier: others do their work.
+    """Drop, with a warning, plugins that upstream removed in this version or earlier.
 
     kube-scheduler refuses to start with them. Here a configuration of an older version keeps working.
     """
@@ -332,7 +332,7 @@ def _without_removed(plugins: PluginSet, point: str, version: Version, where: st
 
 
 def _check_disabled(sets: Mapping[str, PluginSet], known: set[str], where: str | None) -> None:
-    """Disabling what does not exist is a typo, not a wish."""
+    """Reject unknown names under ``disabled``, which are probably typos."""
     for point, plugin_set in sets.items():
         for entry in plugin_set.disabled:
             if entry.name in known or entry.name == EVERYTHING or entry.name in registry.registered():
@@ -346,7 +346,7 @@ def _check_disabled(sets: Mapping[str, PluginSet], known: set[str], where: str |
 
 
 def _without_ignored(args: dict[str, dict[str, Any]], extenders: Iterable[ExtenderSpec]) -> dict[str, dict[str, Any]]:
-    """NodeResourcesFit does not look at resources of which an extender says so (upstream: scheduler.New)."""
+    """Make NodeResourcesFit skip resources marked ``ignoredByScheduler`` (upstream: scheduler.New)."""
     ignored = [r.name for extender in extenders for r in extender.managed_resources if r.ignored_by_scheduler]
     if ignored:
         fit = args.setdefault("NodeResourcesFit", {})

@@ -35,34 +35,34 @@ class Family(NamedTuple):
 
 
 PLUGINS = Family("ksched.plugins", POINTS)
-"""What a scheduler's profile names."""
+"""Scheduler plugins."""
 STRATEGIES = Family("ksched.strategies", STRATEGY_POINTS)
-"""What the descheduler runs."""
+"""Descheduler plugins."""
 FAMILIES = (PLUGINS, STRATEGIES)
 
 
 def points_of(cls: type) -> list[str]:
-    """The extension points a plugin of any family takes part in."""
+    """Return the extension points a plugin of any family takes part in."""
     return [point for point, method in (POINTS | STRATEGY_POINTS).items() if callable(getattr(cls, method, None))]
 
 
 @dataclass(frozen=True, slots=True)
 class PluginClass:
-    """A plugin class that was found, and where."""
+    """A resolved plugin class."""
 
     name: str
     cls: type
     reference: str
-    """How it was named: an entry point, ``module:Class`` or ``file.py:Class``."""
+    """An entry point, ``module:Class`` or ``file.py:Class``."""
 
     def source_hash(self, read: Read = read_source) -> str:
-        """sha256 of the source the class consists of: an edited policy is another policy."""
+        """Return the sha256 of the class's source, so that an edit changes the policy's identity."""
         return source_hash(self.cls, f"plugin {self.name}", where=self.reference, read=read)
 
     def make(
         self, args: Mapping[str, Any] | None, *, features: Features | None = None, where: str | None = None
     ) -> Any:
-        """An instance with validated ``args``; InputError names what is wrong with them.
+        """Create an instance; raise InputError if ``args`` are invalid.
 
         ``features`` (default: of the default version) reaches plugins whose constructor has a parameter of that name.
         """
@@ -94,7 +94,7 @@ def _takes_features(cls: type) -> bool:
 
 
 def source_hash(found: Any, what: str, *, where: str | None = None, read: Read = read_source) -> str:
-    """sha256 of the source a class or function consists of (:mod:`ksched.framework.configure.plugin_sources`).
+    """Hash the source of a class or function (:mod:`ksched.framework.configure.plugin_sources`).
 
     InputError calls it ``what``.
     """
@@ -113,14 +113,14 @@ def _entry_points(group: str) -> dict[str, importlib.metadata.EntryPoint]:
 
 
 def registered(family: Family = PLUGINS) -> list[str]:
-    """Names of all plugins installed through the entry point group of their family, sorted."""
+    """Return names of all plugins installed through the entry point group of their family, sorted."""
     return sorted(_entry_points(family.group))
 
 
 def find(
     reference: str, *, base: Path | None = None, where: str | None = None, family: Family = PLUGINS
 ) -> PluginClass:
-    """The plugin class behind ``reference``; relative files are looked up in ``base`` (default: here)."""
+    """Resolve a plugin reference; files are relative to ``base`` (default: the working directory)."""
     if ":" in reference:
         cls = load_class(reference, base=base, where=where)
     else:
@@ -146,7 +146,7 @@ def find(
 
 
 def load_class(reference: str, *, base: Path | None = None, where: str | None = None) -> type:
-    """The class behind ``module:Class`` or ``path/to/file.py:Class``, whatever it is for."""
+    """Load any class named ``module:Class`` or ``path/to/file.py:Class``."""
     target, _, attribute = reference.rpartition(":")
     module = load_file(target, base, where) if target.endswith(".py") else import_module(target, where)
     cls = getattr(module, attribute, None)
@@ -160,7 +160,7 @@ def load_class(reference: str, *, base: Path | None = None, where: str | None = 
 
 
 def of_class(cls: type) -> PluginClass:
-    """The entry for a plugin class that is already imported, with the same checks."""
+    """Validate and wrap a plugin class that is already imported."""
     reference = f"{cls.__module__}:{cls.__qualname__}"
     return PluginClass(_checked_name(cls, reference, None, PLUGINS), cls, reference)
 

@@ -1,1 +1,1 @@
-"""How a node is chosen: filter, score, normalise, choose."""
+"""Node selection: filter, score, normalise and select."""

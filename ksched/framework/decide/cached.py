@@ -1,7 +1,7 @@
-"""The decision of :mod:`.plain` with a memory: what node-local plugins said is kept per signature and node.
+"""Cached evaluation: like :mod:`.plain`, with node-local results cached per signature and node.
 
-Between two decisions few nodes change, mostly the one the last pod went to. Node-local plugins are asked again about
-those only; all other plugins are asked every time, about all nodes.
+Few nodes change between two decisions, usually only the last one chosen. Node-local plugins run again on those
+alone; other plugins always run on all nodes.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 class CachedEvaluation(PlainEvaluation):
     """An :class:`~.evaluation.Evaluation` that brings the entry of the pod's signature up to date.
 
-    Where a search is narrowed to some rows they are asked about as in the plain one: they are few.
+    A search that is restricted to a few rows bypasses the cache.
     """
 
     kept: SignatureEntry
@@ -43,8 +43,8 @@ class CachedEvaluation(PlainEvaluation):
         self._node_local = self.kept.node_local
         self._labels_read = cache.labels_read.version
 
-    def _start_again(self) -> None:
-        """A node-local plugin just read a label for the first time: pods with other values of it shared the entry."""
+    def _reset_cache(self) -> None:
+        """Reset the cache after a plugin first reads a label: pods with different values of it shared the entry."""
         self._cache.forget()
         self.kept = self._cache.entry(self.pod)
         self._node_local = self.kept.node_local
@@ -53,25 +53,25 @@ class CachedEvaluation(PlainEvaluation):
     # -- pre filter -----------------------------------------------------------------------------------------
 
     def pre_filter(self) -> PreFilterOutcome:
-        """Ask the PreFilters whose answer does not follow from the signature, and merge all answers.
+        """Run the uncached PreFilters and merge all results.
 
-        What the answers come to is kept as long as plugins only skip: 5 % of a decision in SchedulingBasic
+        The merged result is cached as long as plugins only skip: 5 % of a decision in SchedulingBasic
         (tests/benchmarks/test_scheduler_perf.py).
         """
         entry = self.kept
-        answers: dict[str, Any] = {}
+        results: dict[str, Any] = {}
         skipping: tuple[str, ...] = ()
         if entry.outcome.status is None:
             for plugin in entry.uncached_pre_filters:
-                answer = answers[plugin.name] = call_plugin(plugin, "pre_filter", *self.args(plugin))
-                if isinstance(answer, Status) and answer.code is Code.SKIP:
+                result = results[plugin.name] = call_plugin(plugin, "pre_filter", *self.args(plugin))
+                if isinstance(result, Status) and result.code is Code.SKIP:
                     skipping += (plugin.name,)
-                elif answer is not None:
+                elif result is not None:
                     break
             else:
                 self.outcome = entry.outcome_without(skipping)
                 return self.outcome
-        self.outcome = merge(self._pre_filter_answers(entry.pre_filter_answers | answers))
+        self.outcome = merge(self._pre_filter_answers(entry.pre_filter_answers | results))
         return self.outcome
 
     def _pre_filter_answers(self, known: dict[str, Any]) -> Iterator[tuple[Any, Any]]:
@@ -84,14 +84,14 @@ class CachedEvaluation(PlainEvaluation):
     # -- filter ---------------------------------------------------------------------------------------------
 
     def filter(self, rows: IntArray | None = None) -> Filtered:
-        """The entry's verdicts, joined with those of the filters that are asked every time."""
+        """Combine the cached verdicts with those of the uncached filters."""
         try:
             found = self._filter() if rows is None else super().filter(rows)
         except BaseException:
             self._cache.forget()  # a plugin failed: columns may be half refreshed
             raise
         if self._cache.labels_read.version != self._labels_read:
-            self._start_again()
+            self._reset_cache()
             return self.filter(rows)
         return found
 
@@ -107,12 +107,12 @@ class CachedEvaluation(PlainEvaluation):
         return Filtered(None, first, entry.feasible, entry.count, dict(entry.nodes_by_verdict))
 
     def _join(self, first: Int32Array, filters: list[tuple[int, Any]]) -> Int32Array:
-        """``first`` with the verdicts of ``filters``; of several that reject a node the first in the profile counts."""
-        latest = None  # the order of the last filter with a say in ``first``
+        """Merge the verdicts of ``filters`` into ``first``; the earliest rejection in profile order wins."""
+        latest = None  # position of the last filter that contributed to ``first``
         nodes, verdicts = NodeView(self.plugins.table), self.plugins.verdicts
         for order, plugin in filters:
-            answer = call_plugin(plugin, "filter", *self.args(plugin), nodes)
-            codes = verdicts.encode(plugin, order, answer, len(nodes))
+            result = call_plugin(plugin, "filter", *self.args(plugin), nodes)
+            codes = verdicts.encode(plugin, order, result, len(nodes))
             if codes is None:
                 continue
             if latest is None:
@@ -130,20 +130,20 @@ class CachedEvaluation(PlainEvaluation):
     # -- score ----------------------------------------------------------------------------------------------
 
     def score(self, filtered: Filtered) -> Scored:
-        """The entry's totals, with the points of the plugins that are asked every time."""
+        """Add the scores of uncached plugins to the cached totals."""
         try:
             found = self._score(filtered.feasible) if filtered.rows is None else super().score(filtered)
         except BaseException:
             self._cache.forget()
             raise
         if self._cache.labels_read.version != self._labels_read:
-            self._start_again()
+            self._reset_cache()
             return self.score(filtered)
         return found
 
     def _score(self, feasible: BoolArray) -> Scored:
         if not self.kept.count:
-            self.kept.filter()  # the entry is new, see _start_again
+            self.kept.filter()  # the entry is new, see _reset_cache
         rows, totals, parts = self.kept.score(feasible)
         if not self.kept.uncached_scores:
             return Scored(rows, totals, parts)

@@ -1,7 +1,7 @@
 """Cached results of node-local plugins, one column per plugin and signature, refreshed row by row.
 
-A column remembers which column groups its plugin read and where the change logs stood; refreshing asks the plugin
-again only about rows that were touched since in one of those groups.
+A column tracks the column groups its plugin read and the change log positions. A refresh calls the plugin only for
+rows that have changed since in one of those groups.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from ksched.tables import ALL_GROUPS, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, No
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 Positions = tuple[int, int, int]
-"""Where the change logs of all column groups stood, in the order of GROUPS."""
+"""Change log positions of all column groups, in the order of GROUPS."""
 
 
 class Watermark:
-    """Where the change logs stood when something was computed from some column groups.
+    """The change log positions at which a result was computed.
 
     ``groups``: bit set of the groups watched. ``moved``: those that had changed at the last :meth:`changed_rows`.
-    ``before`` and ``positions``: where the logs stood before and after the last time any of them moved. ``nodes``: the
+    ``before`` and ``positions``: log positions before and after the last time any of them moved. ``nodes``: the
     nodes touched in between; a signature's entry keeps them for its columns.
     """
 
@@ -42,7 +42,7 @@ class Watermark:
         self.nodes: NodeView
 
     def changed_rows(self) -> list[int] | IntArray | None:
-        """Rows touched in the watched groups since the last call, as the logs tell them; None means all rows."""
+        """Return the rows changed in the watched groups since the last call; None means all rows."""
         node, usage, images = self._logs
         before, after = self.positions, (node.position, usage.position, images.position)
         self.moved = 0
@@ -50,7 +50,7 @@ class Watermark:
             return []
         self.before, self.positions = before, after
         if before[0] == after[0] and before[2] == after[2]:
-            # Only pods came or went, as mostly: 19 % of a decision in SchedulingBasic (test_scheduler_perf.py).
+            # Fast path when only usage changed: 19 % of a decision in SchedulingBasic (test_scheduler_perf.py).
             self.moved = USAGE & self.groups
             return usage.touched(before[1]) if self.moved else []
         rows: list[int] | IntArray | None = []
@@ -63,13 +63,13 @@ class Watermark:
         return rows
 
     def advance(self) -> IntArray | None:
-        """:meth:`changed_rows` as an array, intp[k]."""
+        """Return :meth:`changed_rows` as an array, intp[k]."""
         rows = self.changed_rows()
         return None if rows is None else np.asarray(rows, dtype=np.intp)
 
 
 class CachedColumn(Watermark):
-    """What filter and score columns share: when to recompute which rows.
+    """Base class of filter and score columns; tracks the rows to recompute.
 
     ``groups`` are those the plugin was seen to read: while none of them moves there is nothing to refresh.
     """
@@ -86,7 +86,7 @@ class CachedColumn(Watermark):
         self._reads = 0
 
     def _changed(self, entry: Watermark | None) -> NodeView:
-        """The nodes that changed since the last call.
+        """Return the nodes that changed since the last call.
 
         Mostly they are those that the signature's ``entry`` just found, and its view of them is used: 8 % of a decision
         in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
@@ -131,7 +131,7 @@ class FilterColumn(CachedColumn):
         self.rejects = False
 
     def refresh(self, entry: Watermark | None = None) -> None:
-        """Ask the plugin again about nodes that changed; ``entry`` as for :meth:`_changed`."""
+        """Filter the changed nodes again; see :meth:`_changed` for ``entry``."""
         nodes = self._changed(entry)
         if not nodes.n:
             return
@@ -186,7 +186,7 @@ class ScoreColumn(CachedColumn):
         moved: int = ALL_GROUPS,
         among: NodeView | None = None,
     ) -> None:
-        """Ask the plugin again about ``feasible`` rows that changed; only the groups ``moved`` can have changed.
+        """Rescore ``feasible`` rows that changed; only the groups ``moved`` can have changed.
 
         ``among``: a part of the feasible rows with all stale ones among them; None: any may be stale.
         """
@@ -227,7 +227,7 @@ class ScoreColumn(CachedColumn):
 
 
 def relevant_labels(labels: Mapping[str, str], read: LabelsRead) -> tuple[tuple[str, str], ...]:
-    """Those of ``labels`` that belong to a signature, sorted by key."""
+    """Return those of ``labels`` that belong to a signature, sorted by key."""
     if read.everything:
         return tuple(sorted(labels.items()))
     if not read.keys:

@@ -1,6 +1,6 @@
-"""Evaluation: how a framework has the nodes filtered and scored for one pod, and the form of the answers.
+"""The interface and result types for filtering and scoring nodes for one pod.
 
-:mod:`.plain` is the algorithm. :mod:`.cached` gives the same answers from what it remembers of earlier decisions.
+:mod:`.plain` is the reference implementation; :mod:`.cached` gives the same results incrementally.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ CallArgs: TypeAlias = tuple[Cycle, PodView]
 
 @dataclass(frozen=True, slots=True)
 class DecidingPlugins:
-    """The plugins of one profile that decide, in its order, over one table.
+    """A profile's PreFilter, Filter and Score plugins, in order, with their table.
 
     ``filters`` are (order, plugin), ``scores`` (plugin, weight) with node-local plugins first: in this order a decision
     records their points. ``node_local`` are the names of the node-local ones.
@@ -43,7 +43,7 @@ class DecidingPlugins:
 
 @dataclass(slots=True)
 class Filtered:
-    """What the filters say of ``rows`` of the table (None: all nodes). The arrays must not be written to.
+    """Filter results for ``rows`` of the table (None: all nodes). The arrays are read-only.
 
     ``first`` int32: verdict id of the first filter that rejects a node, ``PASSES`` where none does. ``feasible`` bool:
     nodes that can run the pod and were looked at; ``count`` of them. ``nodes_by_verdict``: how many of the nodes looked
@@ -58,18 +58,18 @@ class Filtered:
 
     @classmethod
     def of(cls, rows: IntArray | None, first: Int32Array) -> Filtered:
-        """All ``rows`` looked at."""
+        """Build a result in which all ``rows`` were evaluated."""
         numbers = counts_of(first)
         return cls(rows, first, first == PASSES, numbers.get(PASSES, 0), numbers)
 
     def feasible_rows(self) -> IntArray:
-        """The feasible nodes' rows in the table, ascending."""
+        """Return the feasible nodes' rows in the table, ascending."""
         places = self.feasible.nonzero()[0]
         return places if self.rows is None else self.rows[places]
 
 
 def counts_of(verdicts: Int32Array) -> dict[int, int]:
-    """How many rows have each verdict."""
+    """Count rows by verdict."""
     return {verdict: count for verdict, count in enumerate(np.bincount(verdicts).tolist()) if count}
 
 
@@ -83,7 +83,7 @@ class PluginScores(Protocol):
     def weight(self) -> int: ...
 
     def of(self, rows: IntArray) -> AnyArray:
-        """The normalised scores of some feasible ``rows`` of the table."""
+        """Return the normalised scores of some feasible ``rows`` of the table."""
 
 
 class ScoresOfRows(NamedTuple):
@@ -94,17 +94,17 @@ class ScoresOfRows(NamedTuple):
     rows: IntArray
     scores: AnyArray
     constant: None = None
-    """As a :class:`~.score_part.ScorePart` has it where all scores are equal."""
+    """Always None; mirrors ``constant`` of :class:`~.score_part.ScorePart`."""
 
     def of(self, rows: IntArray) -> AnyArray:
-        """The scores of some of the rows."""
+        """Return the scores of some of the rows."""
         return self.scores if rows is self.rows else self.scores[np.searchsorted(self.rows, rows)]
 
 
 class Scored(NamedTuple):
     """Weighted sums of all scores: ``totals`` int64 of the feasible ``rows`` of the table, ascending.
 
-    ``parts`` are what they are made of. The arrays must not be written to.
+    ``parts`` are the per-plugin scores. The arrays must not be written to.
     """
 
     rows: IntArray
@@ -113,7 +113,7 @@ class Scored(NamedTuple):
 
 
 class Kept:
-    """What is found out about single nodes on the way and may be remembered for later pods of the same signature.
+    """Per-node results that may be cached for later pods of the same signature.
 
     ``columns`` are verdicts of node-local filters, ``parts`` their scores; ``nominated`` are verdicts with nominated
     pods in place (a NominatedPass), ``findings`` what PostFilter found (a RowMemory), ``shared`` more of these by key,
@@ -139,23 +139,23 @@ class Evaluation(Protocol):
     pod: PodView
     cycle: Cycle
     outcome: PreFilterOutcome
-    """What :meth:`pre_filter` returned."""
+    """The result of :meth:`pre_filter`."""
 
     @property
     def kept(self) -> Kept:
-        """Empty at the start of every evaluation that remembers nothing."""
+        """Cached results; initially empty in an uncached evaluation."""
 
     def pre_filter(self) -> PreFilterOutcome:
-        """What the plugins say of the pod before any node is looked at."""
+        """Run the PreFilter plugins."""
 
     def filter(self, rows: IntArray | None = None) -> Filtered:
-        """Which of ``rows`` (None: all nodes) can run the pod."""
+        """Run the Filter plugins on ``rows`` (None: all nodes)."""
 
     def score(self, filtered: Filtered) -> Scored:
-        """Scores of the feasible nodes, at least one."""
+        """Score the feasible nodes, of which there must be at least one."""
 
     def args(self, plugin: Any) -> CallArgs:
-        """How ``plugin`` is asked about the pod."""
+        """Return the cycle and pod to pass to ``plugin``."""
 
 
 Evaluator = Callable[[PodView, Cycle], Evaluation]

@@ -1,4 +1,4 @@
-"""The one place that chooses between the plain algorithm and the cached one."""
+"""Selection of the cached or the uncached algorithm."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ PLAIN_VARIABLE = "KSCHED_PLAIN"
 
 
 class Algorithm(Enum):
-    """How nodes are filtered and scored. Decisions are the same."""
+    """The filtering and scoring algorithm. Both give the same decisions."""
 
     CACHED = "cached"
-    """What was found out about a node is kept until it changes."""
+    """Per-node results are cached until the node changes."""
     PLAIN = "plain"
-    """Everything is computed for every pod: slow, and as short as it can be."""
+    """The slow reference implementation, which recomputes everything for every pod."""
 
 
 def evaluator(algorithm: Algorithm, plugins: DecidingPlugins) -> Evaluator:
-    """Starts evaluations of ``plugins``; the environment variable goes before ``algorithm``."""
+    """Return an evaluation factory for ``plugins``; the environment variable overrides ``algorithm``."""
     if algorithm is Algorithm.PLAIN or os.environ.get(PLAIN_VARIABLE) == "1":
         return partial(PlainEvaluation, plugins)
     return partial(CachedEvaluation, SignatureCache(plugins))

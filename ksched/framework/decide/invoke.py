@@ -1,4 +1,4 @@
-"""Calling plugins: their mistakes become errors that name the plugin, the node and what was expected."""
+"""Plugin calls and result validation, with errors that name the plugin, the node and the expected result."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class _Judging:
-    """Decorates what asks plugins about nodes, and may be entered (``with``) around many such calls.
+class _IgnoreDivision:
+    """A decorator and context manager that suppresses NumPy's division warnings in plugins.
 
-    A node without the resource divides by zero; what that gives is judged when the scores are, not warned about.
-    Telling numpy so takes longer than asking some plugins, so inside a ``with`` it is not told again.
+    A node without a resource causes a division by zero, which score validation reports. Setting the error state
+    costs more than some plugins do, so decorated calls inside a ``with`` block skip it.
     """
 
     def __init__(self) -> None:
@@ -49,11 +49,11 @@ class _Judging:
         return judged
 
 
-ignoring_division_by_zero = _Judging()
+ignoring_division_by_zero = _IgnoreDivision()
 
 
 def call_plugin(plugin: Any, method: str, *args: Any) -> Any:
-    """``plugin.method(*args)``; an exception becomes a PluginError with the original as its cause."""
+    """Call ``plugin.method(*args)``; an exception becomes a PluginError with the original as its cause."""
     try:
         return getattr(plugin, method)(*args)
     except KschedError:
@@ -63,7 +63,7 @@ def call_plugin(plugin: Any, method: str, *args: Any) -> Any:
 
 
 def always_skips(plugin: Any, point: str, pod: PodView) -> bool:
-    """Whether a plugin says that its answer for pods with this signature is always ``Status.skip()``.
+    """Return whether a plugin says that its answer for pods with this signature is always ``Status.skip()``.
 
     11 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
     """
@@ -71,7 +71,7 @@ def always_skips(plugin: Any, point: str, pod: PodView) -> bool:
 
 
 def raw_scores(plugin: Any, scores: Any, n: int, method: str = "score") -> Raw:
-    """What Score or NormalizeScore returned, checked for type and shape: int64[n] or float64[n]."""
+    """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n]."""
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
@@ -79,7 +79,7 @@ def raw_scores(plugin: Any, scores: Any, n: int, method: str = "score") -> Raw:
 
 
 def check_bounds(plugin: Any, scores: Raw, raw: Raw, nodes: NodeView) -> None:
-    """PluginError unless the normalised ``scores`` of ``nodes``, made of ``raw``, are finite and within 0..100."""
+    """Raise PluginError unless ``scores``, normalised from ``raw``, are finite and within 0..100."""
     # argmin and argmax are faster than min and max: 2 % in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
     if not len(scores) or (scores.item(scores.argmin()) >= 0 and scores.item(scores.argmax()) <= MAX_NODE_SCORE):
         return
@@ -89,11 +89,11 @@ def check_bounds(plugin: Any, scores: Raw, raw: Raw, nodes: NodeView) -> None:
     raise PluginError(
         f"plugin {plugin.name}: score of node {nodes.names[place]} is {scores[place]} after normalisation, "
         f"expected a finite number from 0 to {MAX_NODE_SCORE}{line_of(type(plugin), 'score')}",
-        hint=_remedy(plugin, raw[place], scores[place]),
+        hint=_bounds_hint(plugin, raw[place], scores[place]),
     )
 
 
-def _remedy(plugin: Any, raw: Any, normalised: Any) -> str:
+def _bounds_hint(plugin: Any, raw: Any, normalised: Any) -> str:
     if not np.isfinite(raw):
         return "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can mend it"
     if getattr(plugin, "normalizer", None) is not None:

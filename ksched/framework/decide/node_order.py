@@ -1,4 +1,4 @@
-"""The order in which nodes are looked at when not all of them are (percentageOfNodesToScore).
+"""The node search order under percentageOfNodesToScore.
 
 Zones take turns, so that a part of the nodes covers every zone, and each search begins where the last one ended, so
 that every node gets its turn (upstream: internal/cache/node_tree.go; schedule_one.go
@@ -23,7 +23,7 @@ _REGIONS = (BETA_REGION_LABEL, REGION_LABEL)
 
 
 def zone_key(node: Node) -> tuple[str, str]:
-    """(region, zone) of a node, each "" where no label tells (upstream: GetZoneKey)."""
+    """Return a node's (region, zone), with "" for a missing label (upstream: GetZoneKey)."""
     labels = node.metadata.labels
     region, zone = (next((labels[key] for key in keys if key in labels), "") for keys in (_REGIONS, _ZONES))
     return region, zone
@@ -42,35 +42,35 @@ class NodeOrder:
         self._rows: IntArray = np.array([], dtype=np.intp)
 
     def rows(self) -> IntArray:
-        """All rows of the table (intp[n]): the first node of every zone, then the second of every zone ..."""
+        """Return all rows of the table (intp[n]): the first node of every zone, then the second of every zone ..."""
         now = (self._table.structure, self._table.logs[NODE].position)
         if now != self._seen:
             self._seen = now
-            self._follow()
+            self._sync()
         return self._rows
 
     def sample(self, feasible: BoolArray, wanted: int) -> IntArray:
-        """The rows to look at for ``wanted`` feasible ones, in this order; the next search begins behind them."""
+        """Return the rows visited to find ``wanted`` feasible ones; the next search starts after them."""
         order = self.rows()
         seen = order[selection.sample(feasible[order], self.start % len(order), wanted)]
         self.advance(len(seen))
         return seen
 
     def advance(self, looked_at: int) -> None:
-        """So many nodes were looked at."""
+        """Advance the start of the next search by ``looked_at`` nodes."""
         if self._table.n:
             self.start = (self.start + looked_at) % self._table.n
 
     def copy(self) -> NodeOrder:
-        """The same order over the same table, going its own way from here on."""
+        """Return an independent copy over the same table."""
         other = NodeOrder(self._table)
         other.start = self.start
         other._zones = {zone: dict(nodes) for zone, nodes in self._zones.items()}
         other._zone_of = dict(self._zone_of)
         return other
 
-    def _follow(self) -> None:
-        """Take over what happened to nodes since; a node that left or changed zones loses its place."""
+    def _sync(self) -> None:
+        """Apply node changes; a node that left or changed zones loses its position."""
         nodes, index = self._table.nodes, self._table.index
         for name, zone in list(self._zone_of.items()):
             row = index.get(name)

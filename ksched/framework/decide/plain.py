@@ -1,4 +1,4 @@
-"""What a scheduling decision is: filter the nodes, score those that are left, choose the best. Nothing is remembered.
+"""The uncached scheduling algorithm: filter the nodes, score the feasible ones and select the best.
 
     evaluation = PlainEvaluation(plugins, pod, cycle)
     evaluation.pre_filter()
@@ -7,9 +7,9 @@
     best(scored.totals)
 
 This is upstream's schedulePod (pkg/scheduler/schedule_one.go, v1.30) over arrays: a plugin is asked once about all
-nodes instead of once a node. :class:`~ksched.framework.Framework` runs these steps and adds between them what concerns
-few pods: nominated nodes, percentageOfNodesToScore and extenders. ``cached.py`` has the same steps with a memory, which
-is what runs use; ``KSCHED_PLAIN=1`` makes them use this file, with the same results.
+nodes instead of once a node. :class:`~ksched.framework.Framework` runs these steps and adds between them what
+concerns few pods: nominated nodes, percentageOfNodesToScore and extenders. ``cached.py`` has the same steps with a
+cache, which is what runs use; ``KSCHED_PLAIN=1`` makes them use this file, with the same results.
 """
 
 from __future__ import annotations
@@ -49,13 +49,13 @@ class PlainEvaluation:
         }
 
     def pre_filter(self) -> PreFilterOutcome:
-        """Ask about the pod alone. A PreFilter may reject it, name the nodes to search, or skip its own Filter."""
-        answers = ((p, call_plugin(p, "pre_filter", *self.args(p))) for p in self.plugins.pre_filters)
-        self.outcome = merge(answers)
+        """Run PreFilter. A plugin may reject the pod, name the nodes to search, or skip its own Filter."""
+        results = ((p, call_plugin(p, "pre_filter", *self.args(p))) for p in self.plugins.pre_filters)
+        self.outcome = merge(results)
         return self.outcome
 
     def filter(self, rows: IntArray | None = None) -> Filtered:
-        """Ask every Filter which of ``rows`` (None: all nodes) cannot run the pod.
+        """Run every Filter on ``rows`` (None: all nodes).
 
         The first plugin, in the order of the profile, that rejects a node is the reason on record.
         """
@@ -64,14 +64,14 @@ class PlainEvaluation:
         for order, plugin in self.plugins.filters:
             if plugin.name in self.outcome.skipped:
                 continue
-            answer = call_plugin(plugin, "filter", *self.args(plugin), nodes)
-            verdicts = self.plugins.verdicts.encode(plugin, order, answer, len(nodes))
+            result = call_plugin(plugin, "filter", *self.args(plugin), nodes)
+            verdicts = self.plugins.verdicts.encode(plugin, order, result, len(nodes))
             if verdicts is not None:
                 first = np.where(first == PASSES, verdicts, first)
         return Filtered.of(rows, first)
 
     def score(self, filtered: Filtered) -> Scored:
-        """Add up what the Score plugins give the feasible nodes: each normalised to 0..100, times its weight."""
+        """Sum the weighted scores of the feasible nodes, each normalised to 0..100."""
         rows = filtered.feasible_rows()
         nodes = NodeView(self.plugins.table, rows)
         totals = np.full(len(rows), 0 if self.plugins.scores else NO_OPINION)
@@ -86,7 +86,7 @@ class PlainEvaluation:
         return Scored(rows, totals, parts)
 
     def args(self, plugin: Any) -> CallArgs:
-        """The cycle and the pod; a node-local plugin is shown only what its results may depend on."""
+        """Return the cycle and the pod; a node-local plugin is shown only what its results may depend on."""
         node_local = self._node_local.get(plugin.name)
         if node_local is not None:
             return node_local
@@ -95,24 +95,24 @@ class PlainEvaluation:
 
 
 def wants_score(plugin: Any, args: CallArgs, nodes: NodeView) -> bool:
-    """PreScore: False if the plugin has no score to give for this pod."""
+    """Run PreScore; return False if the plugin skips this pod."""
     if not hasattr(plugin, "pre_score"):
         return True
-    answer = call_plugin(plugin, "pre_score", *args, nodes)
-    if isinstance(answer, Status) and answer.code is Code.SKIP:
+    result = call_plugin(plugin, "pre_score", *args, nodes)
+    if isinstance(result, Status) and result.code is Code.SKIP:
         return False
-    if isinstance(answer, Status) and answer.code is not Code.SUCCESS:
-        raise PluginError(f"plugin {plugin.name}: pre_score failed: {', '.join(answer.reasons)}")
+    if isinstance(result, Status) and result.code is not Code.SUCCESS:
+        raise PluginError(f"plugin {plugin.name}: pre_score failed: {', '.join(result.reasons)}")
     return True
 
 
 def raw_scores_of(plugin: Any, args: CallArgs, nodes: NodeView) -> AnyArray:
-    """Score: what the plugin itself gives the feasible ``nodes``, on any scale."""
+    """Run Score on the feasible ``nodes`` and return the raw scores."""
     return raw_scores(plugin, call_plugin(plugin, "score", *args, nodes), len(nodes))
 
 
 def normalized(plugin: Any, args: CallArgs, nodes: NodeView, raw: AnyArray) -> Int64Array:
-    """NormalizeScore: the ``raw`` scores of the feasible ``nodes`` as whole numbers from 0 to 100."""
+    """Normalise the ``raw`` scores of the feasible ``nodes`` to integers from 0 to 100."""
     scores = raw
     normalizer = getattr(plugin, "normalizer", None)
     if normalizer is not None:
@@ -124,6 +124,6 @@ def normalized(plugin: Any, args: CallArgs, nodes: NodeView, raw: AnyArray) -> I
 
 
 def best(totals: Int64Array) -> IntArray:
-    """The places of the highest total; of several one is drawn (upstream: selectHost)."""
+    """Return the indexes of the highest total, of which the caller picks one (upstream: selectHost)."""
     places: IntArray = (totals == totals[totals.argmax()]).nonzero()[0]  # faster than max
     return places

@@ -1,4 +1,4 @@
-"""PreFilter: what each plugin says about the pod before any node is looked at, merged as upstream merges it."""
+"""Merging of PreFilter results, following upstream."""
 
 from __future__ import annotations
 
@@ -36,28 +36,28 @@ def merge(answers: Iterable[tuple[Any, Answer]]) -> PreFilterOutcome:
     rejected: Status | None = None
     names: frozenset[str] | None = None
     narrowing: list[str] = []
-    for plugin, answer in answers:
-        if isinstance(answer, Status):
-            if answer.code is Code.SKIP:
+    for plugin, result in answers:
+        if isinstance(result, Status):
+            if result.code is Code.SKIP:
                 skipped.add(plugin.name)
-            elif answer.code is Code.UNSCHEDULABLE:
-                rejected = answer.by(plugin.name)
-            elif answer.code is not Code.SUCCESS:
-                return PreFilterOutcome(frozenset(skipped), answer.by(plugin.name))
-        elif isinstance(answer, PreFilterResult):
-            if answer.node_names is None:
+            elif result.code is Code.UNSCHEDULABLE:
+                rejected = result.by(plugin.name)
+            elif result.code is not Code.SUCCESS:
+                return PreFilterOutcome(frozenset(skipped), result.by(plugin.name))
+        elif isinstance(result, PreFilterResult):
+            if result.node_names is None:
                 continue
             narrowing.append(plugin.name)
-            names = answer.node_names if names is None else names & answer.node_names
+            names = result.node_names if names is None else names & result.node_names
             if not names:
-                return PreFilterOutcome(frozenset(skipped), _nowhere(narrowing), names)
-        elif answer is not None:
+                return PreFilterOutcome(frozenset(skipped), _no_nodes_status(narrowing), names)
+        elif result is not None:
             expected = "None, a Status or a PreFilterResult"
-            raise wrong_answer(plugin, "pre_filter", answer, expected, "keep what you computed in cycle.state")
+            raise wrong_answer(plugin, "pre_filter", result, expected, "keep what you computed in cycle.state")
     return PreFilterOutcome(frozenset(skipped), rejected, names, tuple(narrowing))
 
 
-def _nowhere(narrowing: list[str]) -> Status:
+def _no_nodes_status(narrowing: list[str]) -> Status:
     if len(narrowing) == 1:
         reason = f"node(s) didn't satisfy plugin {narrowing[0]}"
     else:

@@ -87,7 +87,7 @@ class ScorePart:
         return False
 
     def refresh_constant(self, rows: IntArray) -> bool:
-        """Whether all raw scores are equal; then ``constant`` is the score, judged by the first of ``rows``."""
+        """Return whether all raw scores are equal; if so, set ``constant`` from the first of ``rows``."""
         if self._normalizes_itself or not self.column.uniform:
             return False
         value = self.column.raw.item(0)
@@ -108,7 +108,7 @@ class ScorePart:
             self._kept[rows] = scores
 
     def of(self, rows: IntArray) -> Int64Array:
-        """The normalised scores of some of the nodes last given to :meth:`refresh`; must not be written to."""
+        """Return the normalised scores of some of the nodes last given to :meth:`refresh`; must not be written to."""
         if self.constant is not None:
             return np.full(len(rows), self.constant)
         if self._latest is not None and self._latest[0] is rows:
@@ -117,5 +117,5 @@ class ScorePart:
         return self._kept.take(rows).astype(np.int64)
 
     def of_some(self, nodes: NodeView) -> Int64Array:
-        """The scores where only ``nodes``, a part of those that pass the filters, can run the pod."""
+        """Normalise over ``nodes`` only, a subset of those that pass the filters."""
         return normalized(self.plugin, self.args, nodes, self.column.raw.take(nodes.rows))

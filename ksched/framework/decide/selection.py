@@ -15,7 +15,7 @@ _NODES_PER_PERCENT = 125
 
 
 class TieBreak(Enum):
-    """How one of several best nodes is chosen."""
+    """The rule for choosing among equally scored nodes."""
 
     RANDOM = "random"
     """By the seeded stream, as kube-scheduler chooses uniformly."""
@@ -24,7 +24,7 @@ class TieBreak(Enum):
 
 
 def top(totals: Int64Array, first: IntArray, count: int) -> IntArray:
-    """The ``count`` best rows, best first and rows ascending among equals; ``first`` are the rows of the best total."""
+    """Return the ``count`` best rows, best first, ties in row order. ``first`` are the rows with the best total."""
     if len(first) >= count:
         return first[:count]
     size = min(count, len(totals))
@@ -35,7 +35,7 @@ def top(totals: Int64Array, first: IntArray, count: int) -> IntArray:
 
 
 def nodes_to_find(nodes: int, percentage: int) -> int:
-    """How many feasible nodes are enough (upstream: schedule_one.go numFeasibleNodesToFind).
+    """Return how many feasible nodes are enough (upstream: schedule_one.go numFeasibleNodesToFind).
 
     ``percentage`` 0 is adaptive: 50 % less one per 125 nodes, at least 5 %; never fewer than 100 nodes.
     """
@@ -49,7 +49,7 @@ def nodes_to_find(nodes: int, percentage: int) -> int:
 
 
 def sample(feasible: BoolArray, start: int, wanted: int) -> IntArray:
-    """The rows looked at, going round from ``start``, until one more than ``wanted`` feasible ones turn up.
+    """Return the rows visited cyclically from ``start`` until ``wanted`` + 1 feasible ones are found.
 
     The last, surplus one is not among them: upstream ends its search there and begins the next one with it.
     """

@@ -1,4 +1,4 @@
-"""What pods of one signature share between decisions: verdicts, feasibility and totals of all nodes.
+"""The cache entry of a pod signature: verdicts, feasibility and total scores of all nodes.
 
 After a decision one row of the table changed, so bringing an entry up to date costs a few operations on that row; only
 the choice of the best looks at all rows.
@@ -31,11 +31,11 @@ from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
 
 
 class SignatureEntry(Kept):
-    """Cached results of the node-local plugins for one signature; and which other plugins must be asked every time.
+    """Cached results of the node-local plugins for one signature, and the list of uncached plugins.
 
-    ``node_local``: how each node-local plugin is asked. ``pre_filter_answers``: by plugin, answers that follow from the
-    signature. ``uncached_scores``: (plugin, weight, silent) of the other Score plugins: to ask every
-    time, or ``silent`` for pods of this signature, which then get 0 points of it everywhere.
+    ``node_local``: call arguments by plugin. ``pre_filter_answers``: by plugin, answers that follow from the
+    signature. ``uncached_scores``: (plugin, weight, silent) of the other Score plugins: to ask every time, or
+    ``silent`` for pods of this signature, which then get 0 points of it everywhere.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class SignatureEntry(Kept):
         self.outcome = merge(
             (p, pre_filter_answers[p.name]) for p in plugins.pre_filters if p.name in pre_filter_answers
         )
-        """What the others come to."""
+        """The merged result of the cached PreFilters."""
         self._outcomes: dict[tuple[str, ...], PreFilterOutcome] = {(): self.outcome}
         self.first: Int32Array = np.array([], dtype=np.int32)
         self.feasible: BoolArray = np.array([], dtype=np.bool_)
@@ -77,10 +77,10 @@ class SignatureEntry(Kept):
         self._unscored_groups = ALL_GROUPS
         """Column groups that changed since the last :meth:`score`."""
         self._unscored: list[int] | IntArray | None = None
-        """The feasible rows among those in which; None: any may be."""
+        """Feasible rows that changed since then; None if any may have."""
 
     def outcome_without(self, skipping: tuple[str, ...]) -> PreFilterOutcome:
-        """The outcome where the filters of these plugins are skipped too."""
+        """Return the outcome where the filters of these plugins are skipped too."""
         found = self._outcomes.get(skipping)
         if found is None:
             skipped = self.outcome.skipped | set(skipping)
@@ -118,7 +118,7 @@ class SignatureEntry(Kept):
         self.count = self.nodes_by_verdict[PASSES]
 
     def _filter_rows(self, rows: IntArray) -> IntArray:
-        """Returns the feasible ones of ``rows``."""
+        """Update the verdicts of ``rows`` and return the feasible ones."""
         first, before = self._first_verdicts(rows, len(rows)), self.first.take(rows)
         passes = first == PASSES
         moved = (first != before).nonzero()[0]
@@ -144,7 +144,7 @@ class SignatureEntry(Kept):
         return first if others else first.copy()
 
     def _filter_few(self, rows: list[int]) -> list[int]:
-        """:meth:`_filter_rows` without arrays: 6 % of a decision in SchedulingBasic (test_scheduler_perf.py)."""
+        """Do :meth:`_filter_rows` without arrays: 6 % of a decision in SchedulingBasic (test_scheduler_perf.py)."""
         verdicts = [column.codes.item for column in self.columns if column.rejects]
         numbers = self.nodes_by_verdict
         feasible = []
@@ -167,7 +167,7 @@ class SignatureEntry(Kept):
         return feasible
 
     def latest_filter(self, verdicts: Verdicts) -> int:
-        """The order of the last filter that rejects some row, -1 where none does."""
+        """Return the order of the last filter that rejects some row, -1 where none does."""
         return max(
             (verdicts[i].order for i, count in self.nodes_by_verdict.items() if count and i != PASSES), default=-1
         )
@@ -175,7 +175,7 @@ class SignatureEntry(Kept):
     # -- score ----------------------------------------------------------------------------------------------
 
     def score(self, feasible: BoolArray) -> Scored:
-        """Totals of ``feasible``: all that pass the filters or, as another array, some of them; at least one."""
+        """Score ``feasible``: either ``self.feasible`` itself or a non-empty subset of it."""
         changed = self._refresh_raw_scores()
         if feasible is not self.feasible:
             self._totals_hold = False
@@ -197,7 +197,7 @@ class SignatureEntry(Kept):
         return Scored(rows, self._totals.take(rows), self.parts)
 
     def _refresh_raw_scores(self) -> NodeView | None:
-        """The feasible nodes that changed since the last call, None: any may have."""
+        """Refresh raw scores and return the feasible nodes that changed; None if any may have."""
         moved, self._unscored_groups = self._unscored_groups, 0
         if not moved:
             return NodeView(self.table, [])
@@ -227,7 +227,7 @@ class SignatureEntry(Kept):
         return self._rows
 
     def _sum(self, rows: IntArray, parts: Sequence[ScorePart | ScoresOfRows]) -> Int64Array:
-        """The totals of ``rows``. Constant parts are added up as numbers."""
+        """Compute the totals of ``rows``. Constant parts are added up as numbers."""
         constant, total = self._base, None
         for part in parts:
             if part.constant is not None:

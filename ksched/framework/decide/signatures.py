@@ -1,4 +1,4 @@
-"""What pods share by signature: an entry per signature, made of columns that signatures may share in turn.
+"""The signature cache: one entry per pod signature, built from columns that signatures may share.
 
 A signature is everything of a pod that node-local plugins see; a plugin may narrow it for its own columns.
 """
@@ -22,12 +22,12 @@ from ksched.tables import NodeTable, NodeView, PodView
 
 _CACHE_BYTES = 256 << 20
 _BYTES_PER_ROW = 48
-"""About what one signature's arrays take per node."""
+"""Approximate size per node of one signature's arrays."""
 _MIN_ENTRIES = 64
 
 
 class SignatureCache:
-    """Entries by signature; the longest unused are dropped first."""
+    """An LRU cache of entries by signature."""
 
     def __init__(self, plugins: DecidingPlugins) -> None:
         self.plugins = plugins
@@ -39,7 +39,7 @@ class SignatureCache:
         self._table = plugins.table
 
     def entry(self, pod: PodView) -> SignatureEntry:
-        """The entry of the pod's signature, not brought up to date."""
+        """Return the entry of the pod's signature without refreshing it."""
         while True:
             version = self.labels_read.version
             labels = relevant_labels(pod.labels, self.labels_read) if version else ()
@@ -56,9 +56,10 @@ class SignatureCache:
             return entry
 
     def uncached_filters(self, skipped: frozenset[str]) -> list[tuple[int, Any]]:
-        """(order, plugin) of the Filter plugins that are asked every time, without those that PreFilter ``skipped``.
+        """Return (order, plugin) of the Filter plugins that are asked every time, without those that PreFilter
+        ``skipped``.
 
-        Kept: 3 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
+        Caching saves 3 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
         """
         found = self._uncached_filters.get(skipped)
         if found is None:
@@ -68,7 +69,6 @@ class SignatureCache:
         return found
 
     def forget(self) -> None:
-        """Drop everything."""
         self.entries.clear()
         self.columns.clear()
 
@@ -82,13 +82,13 @@ class SignatureCache:
     def _new_entry(self, pod: PodView, key: Hashable) -> SignatureEntry:
         plugins, labels = self.plugins, NotedLabels(pod.labels, self.labels_read)
         local = {name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local}
-        answers: dict[str, Any] = {}
+        results: dict[str, Any] = {}
         for plugin in plugins.pre_filters:
             if plugin.name in local:
-                answers[plugin.name] = call_plugin(plugin, "pre_filter", *local[plugin.name])
+                results[plugin.name] = call_plugin(plugin, "pre_filter", *local[plugin.name])
             elif always_skips(plugin, "preFilter", pod):
-                answers[plugin.name] = Status.skip()
-        skipped = {n for n, answer in answers.items() if isinstance(answer, Status) and answer.code is Code.SKIP}
+                results[plugin.name] = Status.skip()
+        skipped = {n for n, result in results.items() if isinstance(result, Status) and result.code is Code.SKIP}
         columns = [
             self._filter_column(key, plugin, order, *local[plugin.name])
             for order, plugin in plugins.filters
@@ -105,33 +105,35 @@ class SignatureCache:
                 silent = always_skips(plugin, "preScore", pod)
                 if not silent or not hasattr(plugin, "pre_score"):
                     uncached_scores.append((plugin, weight, silent))
-        return SignatureEntry(plugins, local, answers, columns, parts, uncached_scores, self._shared)
+        return SignatureEntry(plugins, local, results, columns, parts, uncached_scores, self._shared)
 
     def _filter_column(
         self, key: Hashable, plugin: Any, order: int, cycle: NodeLocalCycle, pod: NodeLocalPod
     ) -> FilterColumn:
-        own = ("filter", plugin.name, _narrowed(plugin, pod, key))
-        column = self.columns.get(own)
+        column_key = ("filter", plugin.name, _column_key(plugin, pod, key))
+        column = self.columns.get(column_key)
         if column is None:
-            column = self.columns[own] = FilterColumn(self._table, plugin, pod, cycle, self.plugins.verdicts, order)
-        self.columns.move_to_end(own)
+            column = self.columns[column_key] = FilterColumn(
+                self._table, plugin, pod, cycle, self.plugins.verdicts, order
+            )
+        self.columns.move_to_end(column_key)
         assert isinstance(column, FilterColumn)
         return column
 
     def _score_column(self, key: Hashable, plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod) -> ScoreColumn:
-        own = ("score", plugin.name, _narrowed(plugin, pod, key))
-        column = self.columns.get(own)
+        column_key = ("score", plugin.name, _column_key(plugin, pod, key))
+        column = self.columns.get(column_key)
         if column is None:
-            column = self.columns[own] = ScoreColumn(self._table, plugin, pod, cycle)
+            column = self.columns[column_key] = ScoreColumn(self._table, plugin, pod, cycle)
             return column
-        self.columns.move_to_end(own)
+        self.columns.move_to_end(column_key)
         assert isinstance(column, ScoreColumn)
         column.shared = True
         return column
 
 
 def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, table: NodeTable) -> bool:
-    """PreScore of a node-local plugin, which must judge by the pod alone since the answer is kept."""
+    """Run PreScore of a node-local plugin. The result is cached, so it may depend only on the pod."""
     nodes = NodeView(table)
     wanted = wants_score(plugin, (cycle, pod), nodes)
     if nodes.reads:
@@ -142,10 +144,10 @@ def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, tab
     return wanted
 
 
-def _narrowed(plugin: Any, pod: NodeLocalPod, key: Hashable) -> Hashable:
-    """What pods must share to share this plugin's columns: its own signature, else the pod's.
+def _column_key(plugin: Any, pod: NodeLocalPod, key: Hashable) -> Hashable:
+    """Return the cache key of a plugin's columns: its own signature if it has one, else the pod's.
 
-    A fifth of a decision with all pods distinct (tests/benchmarks/test_node_count.py).
+    This saves a fifth of a decision with all pods distinct (tests/benchmarks/test_node_count.py).
     """
     if not hasattr(plugin, "signature"):
         return key

@@ -1,4 +1,4 @@
-"""Verdicts: what one Filter said of one node, interned, so that a column of them is an int32 array.
+"""Verdicts: per-node Filter results, interned so that a column of them is an int32 array.
 
 0 is "passes". Every other id stands for (plugin, code, reasons), and thousands of nodes share a handful of them.
 """
@@ -22,14 +22,14 @@ from ksched.tables.arrays import BoolArray, Int32Array
 
 PASSES = 0
 _BOOL = np.dtype(np.bool_)
-"""Compared with this a dtype is judged three times as fast as with the type."""
+"""Comparing with a dtype is three times as fast as comparing with the type."""
 _BYTE = np.dtype(np.uint8)
 _MAX_LOOKUP_BITS = 6
 """Up to so many reasons a row's combination is looked up by its bits: 9 % of a decision where most nodes are full
 (tests/benchmarks/test_node_count.py)."""
 
 Reasons = tuple[str | tuple[str, bool | Code], ...]
-"""Each alone where evicting pods might help, with ``Code.ERROR`` where it is an error, else with False."""
+"""Each is a string if preemption might help, (reason, ``Code.ERROR``) for an error, else (reason, False)."""
 
 
 @dataclass(frozen=True)
@@ -75,7 +75,7 @@ class Verdicts:
         self._rejections: Memo[frozenset[tuple[int, int]], tuple[Rejection, ...]] = Memo()
 
     def id(self, verdict: Verdict) -> int:
-        """The id of a verdict."""
+        """Intern a verdict and return its id."""
         found = self._ids.get(verdict)
         if found is None:
             found = self._ids[verdict] = len(self.table)
@@ -85,11 +85,11 @@ class Verdicts:
         return found
 
     def error(self, nodes: Mapping[int, int]) -> Status | None:
-        """An error that a filter met on one of so many ``nodes`` by verdict id, if any did."""
+        """Return a filter error among ``nodes`` (counts by verdict id), if there is one."""
         if not self._errors:
             return None
-        met = [self[verdict_id].status for verdict_id in self._errors & nodes.keys() if nodes[verdict_id]]
-        return min(met, key=lambda status: status.reasons, default=None)
+        errors = [self[verdict_id].status for verdict_id in self._errors & nodes.keys() if nodes[verdict_id]]
+        return min(errors, key=lambda status: status.reasons, default=None)
 
     def __getitem__(self, verdict_id: int) -> Verdict:
         verdict = self.table[verdict_id]
@@ -97,8 +97,7 @@ class Verdicts:
         return verdict
 
     def rejections(self, nodes: Mapping[int, int]) -> tuple[Rejection, ...]:
-        """What so many ``nodes`` by verdict id come to, most nodes first: the order verdicts were first met in depends
-        on history, and the record must not."""
+        """Aggregate ``nodes`` (counts by verdict id), most nodes first: id order depends on history."""
         key = frozenset(nodes.items())
         found = self._rejections.get(key)
         if found is None:
@@ -108,29 +107,28 @@ class Verdicts:
                     for why in self[verdict_id].counted_as:
                         counts[why] = counts.get(why, 0) + count
             ordered = sorted([(-count, *why) for why, count in counts.items()])
-            found = tuple([Rejection(plugin, reason, -count, can) for count, plugin, reason, can in ordered])
+            found = tuple(
+                [Rejection(plugin, reason, -count, resolvable) for count, plugin, reason, resolvable in ordered]
+            )
             self._rejections[key] = found
         return found
 
     def orders(self) -> Int32Array:
-        """Filter order by verdict id; PASSES sorts behind every filter."""
+        """Return filter order by verdict id; PASSES sorts behind every filter."""
         if len(self._orders) != len(self.table):
             last = np.iinfo(np.int32).max
             self._orders = np.array([last if v is None else v.order for v in self.table], dtype=np.int32)
         return self._orders
 
     def resolvable(self) -> BoolArray:
-        """By verdict id: whether evicting pods might help. The last entry is for id -1: not filtered."""
+        """Return whether preemption might help, by verdict id. The last entry is for id -1 (not filtered)."""
         if len(self._resolvable) != len(self.table) + 1:
             answers = [verdict is not None and verdict.code is Code.UNSCHEDULABLE for verdict in self.table]
             self._resolvable = np.array([*answers, False], dtype=np.bool_)
         return self._resolvable
 
     def encode(self, plugin: Any, order: int, result: FilterResult, n: int) -> Int32Array | None:
-        """The result of a plugin's Filter over ``n`` rows as verdict ids, None if all pass.
-
-        PluginError if it is of no known form.
-        """
+        """Convert a Filter result over ``n`` rows to verdict ids, None if all pass; raise PluginError if malformed."""
         if result is None:
             return None
         reasons: Reasons
@@ -140,7 +138,7 @@ class Verdicts:
             if not isinstance(masks, np.ndarray) or masks.dtype != _BOOL or masks.shape != shape:
                 raise _not_a_mask(plugin, "/".join(map(str, reasons)), masks, f"bool[{len(reasons)}, {n}]")
         else:
-            reasons, masks = _together(plugin, result, n)
+            reasons, masks = _stack_masks(plugin, result, n)
         if 1 not in masks.tobytes():  # faster than any() for the few rows there mostly are
             return None
         # Rows may be rejected for several reasons at once: each combination of them is a verdict.
@@ -156,7 +154,7 @@ class Verdicts:
 
 
 class _Combinations(dict[tuple[bool, ...], int]):
-    """Verdict ids of one Filter, by which of ``reasons`` hold for a row: found as they are first met."""
+    """Verdict ids of one Filter by combination of ``reasons``, interned on first use."""
 
     def __init__(self, verdicts: Verdicts, plugin: str, order: int, reasons: Reasons) -> None:
         self._verdicts = verdicts
@@ -178,25 +176,25 @@ class _Combinations(dict[tuple[bool, ...], int]):
 
     @cached_property
     def weights(self) -> npt.NDArray[np.uint8]:
-        """What each reason adds to a row's place in :attr:`table`."""
+        """The bit value of each reason in an index into :attr:`table`."""
         return np.array([1 << i for i in range(len(self._reasons))], dtype=_BYTE)
 
     @cached_property
     def table(self) -> Int32Array:
-        """All of them, int32[2^k], bit i standing for the i-th reason."""
+        """Ids of all combinations, int32[2^k]; bit i represents reason i."""
         k = len(self._reasons)
         return np.array([self[tuple([bool(c >> i & 1) for i in range(k)])] for c in range(1 << k)], dtype=np.int32)
 
 
-def _together(plugin: Any, result: Any, n: int) -> tuple[Reasons, BoolArray]:
-    """The reasons of a result of many masks, and the masks in one array, bool[k, n]; a single one stays as it is."""
+def _stack_masks(plugin: Any, result: Any, n: int) -> tuple[Reasons, BoolArray]:
+    """Split a Filter result into reasons and masks, bool[k, n]; a single mask stays one-dimensional."""
     reasons: Reasons
-    if isinstance(result, (dict, Mapping)):  # a dict, as nearly always, is told at once
+    if isinstance(result, (dict, Mapping)):  # dict first: the common case, and a faster check
         reasons, masks = tuple(result), list(result.values())
     elif isinstance(result, np.ndarray):
         reasons, masks = (f"node(s) were rejected by {plugin.name}",), [~result if result.dtype == np.bool_ else result]
     elif isinstance(result, (list, tuple)) and all(isinstance(item, Reject) for item in result):
-        reasons = tuple([_marked(reject) for reject in result])
+        reasons = tuple([_tagged_reason(reject) for reject in result])
         masks = [reject.mask for reject in result]
     else:
         raise wrong_answer(
@@ -214,14 +212,14 @@ def _together(plugin: Any, result: Any, n: int) -> tuple[Reasons, BoolArray]:
     return reasons, masks[0] if len(masks) == 1 else np.array(masks, dtype=np.bool_)
 
 
-def _marked(reject: Reject) -> str | tuple[str, bool | Code]:
+def _tagged_reason(reject: Reject) -> str | tuple[str, bool | Code]:
     if reject.error:
         return reject.reason, Code.ERROR
     return reject.reason if reject.resolvable else (reject.reason, False)
 
 
 def _not_a_mask(plugin: Any, what: str, mask: Any, expected: str) -> PluginError:
-    """The error for ``mask``, which a filter returned for ``what``."""
+    """Build the error for ``mask``, which a filter returned for ``what``."""
     got = f"{mask.dtype}{list(mask.shape)}" if isinstance(mask, np.ndarray) else type(mask).__name__
     return PluginError(
         f"plugin {plugin.name}: filter's mask for {what!r} is {got}, expected {expected}"

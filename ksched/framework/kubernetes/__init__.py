@@ -1,1 +1,1 @@
-"""What kube-scheduler does by default: one data file per minor version, read by :mod:`.version`."""
+"""Defaults of kube-scheduler: one data file per minor version, read by :mod:`.version`."""

@@ -31,7 +31,7 @@ class Texts(Options):
 
 
 class Features(Options):
-    """What the scheduler and the api-server of a version do that others do not.
+    """Version-dependent behaviour of the scheduler and the api-server.
 
     Named after upstream's feature gate where there is one.
     """
@@ -89,7 +89,7 @@ class Features(Options):
 
 
 class Queue(Options):
-    """Constants of the scheduling queue, in seconds; what KubeSchedulerConfiguration says about it is not here."""
+    """Scheduling queue constants, in seconds, that KubeSchedulerConfiguration does not set."""
 
     unschedulable_s: int = Field(description="After this long a pod that no event woke is tried again")
 
@@ -112,7 +112,7 @@ class Version(Options):
 
 
 def kubernetes_version(name: str | None = None, *, where: str | None = None) -> Version:
-    """The minor version ``name`` ("1.36", "v1.36.2"); without one :data:`DEFAULT`."""
+    """Return the minor version ``name`` ("1.36", "v1.36.2"); without one :data:`DEFAULT`."""
     if name is None:
         return DEFAULT
     minor = re.fullmatch(r"v?(\d+\.\d+)(\..*)?", name.strip())
@@ -129,7 +129,7 @@ def kubernetes_version(name: str | None = None, *, where: str | None = None) -> 
 
 
 def known_versions() -> list[Version]:
-    """All of them, oldest first."""
+    """Return all supported versions, oldest first."""
     return list(_versions().values())
 
 
@@ -147,7 +147,7 @@ def _versions() -> dict[str, Version]:
 
 
 def _merged(before: dict[str, Any], changes: dict[str, Any]) -> dict[str, Any]:
-    """``changes`` laid over ``before``: mappings key by key, everything else replaced."""
+    """Overlay ``changes`` on ``before``, merging mappings recursively."""
     merged = dict(before)
     for key, value in changes.items():
         old = before.get(key)
@@ -166,7 +166,7 @@ VersionName = Annotated[str, AfterValidator(_known)]
 """A version as a key of a configuration: "v1.36.2" is kept as "1.36"."""
 
 DEFAULT = [version for version in known_versions() if version.recorded][-1]
-"""Decides where no version is asked for: the newest whose recorded decisions ksched agrees with."""
+"""The default version: the newest whose recorded decisions ksched agrees with."""
 
 DEFAULT_FEATURES = DEFAULT.features
 """For plugins made by hand, as in tests."""

@@ -1,1 +1,1 @@
-"""Which pods would have to go for another: nominated pods, what-if without them, candidates and victims."""
+"""Preemption: nominated pods, what-if filtering, candidates and victims."""

@@ -1,4 +1,4 @@
-"""The first of the two filter passes, with nominated pods counted as running, remembered per signature.
+"""The first of the two filter passes, with nominated pods counted as running, cached per signature.
 
 A full cluster may have hundreds of nominated pods; between two decisions only a few of their nodes change. Worth 16 %
 of a preemption (tests/benchmarks/test_preemption.py).
@@ -29,7 +29,7 @@ class NominatedPass:
         self._ids: Int32Array = np.array([], dtype=np.int32)
 
     def refresh(self, what_if: WhatIf) -> Int32Array:
-        """The column for the pod of ``what_if``; must not be written to."""
+        """Return the column for the pod of ``what_if``; must not be written to."""
         rows = self._touched()
         if rows is None or len(self._ids) != self._table.n:
             self._ids = np.zeros(self._table.n, dtype=np.int32)
@@ -56,6 +56,6 @@ class NominatedPass:
 
 
 def nominated_rows(table: NodeTable, nominator: Nominator) -> IntArray:
-    """Rows of ``table`` with nominated pods, ascending."""
+    """Return rows of ``table`` with nominated pods, ascending."""
     found = sorted(table.index[name] for name in nominator.nodes() if name in table.index)
     return np.array(found, dtype=np.intp)

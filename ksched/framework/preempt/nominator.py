@@ -1,7 +1,7 @@
-"""Nominated pods: pending pods for which preemption made room on a node they have not reached yet.
+"""Nominated pods: pending pods that have preempted others on a node and are not yet bound.
 
-Others of lower priority must leave that room alone, so filters run twice on such nodes: once with the nominated pods
-counted as running there and once without (upstream: pkg/scheduler/internal/queue nominator, framework/runtime
+Others of lower priority must not take that capacity, so filters run twice on such nodes: once with the nominated
+pods counted as running there and once without (upstream: pkg/scheduler/internal/queue nominator, framework/runtime
 RunFilterPluginsWithNominatedPods).
 """
 
@@ -18,7 +18,7 @@ from ksched.tables.changes import ChangeLog
 
 
 class Nominator:
-    """Which pods are nominated to which node, in the order they were.
+    """Nominated pods by node, in nomination order.
 
     ``alive(pod)`` says whether a pod is still pending: one that was deleted or bound meanwhile is not nominated.
     ``log`` has the rows of ``table`` whose nominations changed.
@@ -48,7 +48,7 @@ class Nominator:
         self._touch(chosen)
 
     def update(self, old: PodView, new: PodView) -> None:
-        """A pending pod changed.
+        """Update a pending pod's nomination.
 
         While neither version's status names a node, a nomination made in memory stands: the update was on its way
         before the nomination reached the api-server.
@@ -57,7 +57,7 @@ class Nominator:
         self.add(new, None if named else self._node_of.get(old.uid))
 
     def remove(self, uid: str) -> None:
-        """The pod is nominated no more; unknown pods are ignored."""
+        """Remove a pod's nomination, if any."""
         node_name = self._node_of.pop(uid, None)
         if node_name is None:
             return
@@ -68,30 +68,30 @@ class Nominator:
         self._touch(node_name)
 
     def node_of(self, uid: str) -> str | None:
-        """The node a pod is nominated to."""
+        """Return the node a pod is nominated to."""
         return self._node_of.get(uid)
 
     def pods_on(self, node_name: str) -> list[PodView]:
-        """Pods nominated to a node, longest nominated first."""
+        """Return pods nominated to a node, longest nominated first."""
         return list(self._pods.get(node_name, {}).values())
 
     def rivals(self, pod: PodView, node_name: str) -> list[PodView]:
-        """Other pods nominated to a node that ``pod`` has to yield to: those of at least its priority."""
+        """Return other pods nominated to a node that ``pod`` has to yield to: those of at least its priority."""
         on_node = self._pods.get(node_name)
         if not on_node:
             return []
         return [other for other in on_node.values() if other.priority >= pod.priority and other.uid != pod.uid]
 
     def concerns(self, pod: PodView) -> bool:
-        """Whether there is any nominated pod ``pod`` might have to yield to."""
+        """Return whether there is any nominated pod ``pod`` might have to yield to."""
         return self._highest is not None and self._highest >= pod.priority
 
     def nodes(self) -> list[str]:
-        """Names of the nodes with nominated pods, longest nominated first."""
+        """Return names of the nodes with nominated pods, longest nominated first."""
         return list(self._pods)
 
     def any_on(self, rows: IntArray) -> BoolArray:
-        """Which of ``rows`` have nominated pods, bool[k]."""
+        """Return which of ``rows`` have nominated pods, bool[k]."""
         if self._structure != self._table.structure:
             self._structure = self._table.structure
             self._has_any = np.zeros(self._table.n, dtype=np.bool_)

@@ -1,4 +1,4 @@
-"""What PostFilter has to work with: why each node was rejected, and dry runs of evicting pods.
+"""Support for PostFilter: why each node was rejected, and dry runs of evicting pods.
 
 The machinery of preemption (upstream: pkg/scheduler/framework/preemption/preemption.go DryRunPreemption and
 default_preemption.go SelectVictimsOnNode). Who may be evicted, in which order pods are spared and which node is best
@@ -31,9 +31,9 @@ NOT_ASKED = -1
 
 
 class Failure(NamedTuple):
-    """A scheduling cycle that found no node: ``filtered`` is what the filters said, None where PreFilter rejected.
+    """A scheduling cycle that found no node. ``filtered`` is the Filter result, None if PreFilter rejected the pod.
 
-    ``nominated`` is what they said of the node the pod was nominated to, looked at first and for itself.
+    ``nominated`` is the result for the pod's nominated node, which is evaluated first.
     """
 
     evaluation: Evaluation
@@ -41,7 +41,7 @@ class Failure(NamedTuple):
     nominated: Filtered | None
 
     def verdict_ids(self, n: int, verdicts: Verdicts) -> Int32Array:
-        """Verdict id per row, int32[n]; ``NOT_ASKED`` where PreFilter left the node out."""
+        """Return verdict id per row, int32[n]; ``NOT_ASKED`` where PreFilter left the node out."""
         if self.filtered is None:
             status = self.evaluation.outcome.status
             assert status is not None
@@ -87,7 +87,7 @@ class RowMemory:
         self._wanted_special = []
 
     def never(self, row: int) -> None:
-        """Findings about ``row`` from now on are dropped at the next :meth:`refresh`."""
+        """Mark upcoming results for ``row`` as not reusable."""
         self._wanted_special = [row]
 
     def _touched(self) -> IntArray | None:
@@ -146,7 +146,7 @@ class DryRuns:
         return self._failure.verdict_ids(self._table.n, self._verdicts)
 
     def skipped(self, plugin: str) -> bool:
-        """Whether the plugin's PreFilter had nothing to do for the pod."""
+        """Return whether the plugin's PreFilter had nothing to do for the pod."""
         return plugin in self._failure.evaluation.outcome.skipped
 
     @property
@@ -169,28 +169,28 @@ class DryRuns:
         return sum([count for verdict, count in filtered.nodes_by_verdict.items() if resolvable[verdict]])
 
     def status(self, row: int) -> Status:
-        """Why the node of ``row`` was rejected; nodes left out of the search count as unresolvable."""
+        """Return why the node of ``row`` was rejected; nodes left out of the search count as unresolvable."""
         found = int(self.verdict_ids[row])
         return _LEFT_OUT if found == NOT_ASKED else self.status_of(found)
 
     def status_of(self, verdict: int) -> Status:
-        """The status a verdict id stands for."""
+        """Return the status of a verdict id."""
         return self._verdicts[verdict].status
 
     def row(self, node_name: str) -> int | None:
-        """The row of a node, None if there is no such node."""
+        """Return the row of a node, None if there is no such node."""
         return self._table.index.get(node_name)
 
     def name(self, row: int) -> str:
-        """The name of a row's node."""
+        """Return the name of a row's node."""
         return self._table.nodes[row].metadata.name or ""
 
     def pods_on(self, row: int) -> Iterable[PlacedPod]:
-        """Pods on a node in the order they came."""
+        """Return a node's pods in arrival order."""
         return self._table.pods_on(self.name(row))
 
     def lower_priority_anywhere(self, priority: int) -> bool:
-        """Whether any pod on any node has a lower priority; known without looking at nodes."""
+        """Return whether any pod on any node has a lower priority; known without looking at nodes."""
         return any(count and held < priority for held, count in self._table.priorities.items())
 
     @property
@@ -199,7 +199,7 @@ class DryRuns:
         return self._extenders.preempting(self._failure.evaluation.pod)
 
     def ask_extenders(self, offered: Mapping[str, Victims]) -> Mapping[str, Victims]:
-        """What extenders leave of the victims ``offered`` by node name; they may name other pods and nodes."""
+        """Pass the victims ``offered`` by node name through the extenders, which may name other pods and nodes."""
 
         def pods_on(node_name: str) -> list[PodView] | None:
             row = self.row(node_name)
@@ -208,7 +208,7 @@ class DryRuns:
         return self._extenders.preempt(self._failure.evaluation.pod, offered, pods_on)
 
     def eviction_order(self, n: int) -> EvictionOrder:
-        """An empty order for ``n`` rows."""
+        """Create an empty order for ``n`` rows."""
         return EvictionOrder(self._table, n)
 
     def dry_run(self, rows: IntArray, order: EvictionOrder) -> Trials:
@@ -228,7 +228,7 @@ class DryRuns:
         return trials
 
     def _in_columns(self, all_rows: IntArray, places: IntArray, order: EvictionOrder, trials: Trials) -> bool:
-        """Many rows at once, in the table's columns alone; False if some filter reads more than that.
+        """Try many rows at once using only columns; return False if a filter reads anything else.
 
         Row by row a preemption takes twice as long (tests/benchmarks/test_preemption.py).
         """
@@ -252,7 +252,7 @@ class DryRuns:
         return True
 
     def _try_node(self, row: int, place: int, order: EvictionOrder, trials: Trials) -> None:
-        """One row, pod by pod: for filters that look at more than columns of the row."""
+        """Try one row pod by pod, for filters that read more than its columns."""
         with self._table.fork(quiet=True):
             trial = NodeTrial(self._what_if, row)
             for placed in order.pods[row]:

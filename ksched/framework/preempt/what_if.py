@@ -1,8 +1,8 @@
-"""Would the pod fit if other pods came or went? The filters run over a table that is changed in a fork.
+"""What-if filtering: run the filters on a fork of the table with pods added or removed.
 
 Upstream asks node by node with copies of the node and of the cycle state (RunFilterPluginsWithNominatedPods in
 framework/runtime/framework.go). Here node-local filters judge any number of rows in one call; the others get their
-PreFilter run again, or are told by AddPod and RemovePod, for one row at a time.
+PreFilter run again, or are notified by AddPod and RemovePod, for one row at a time.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ class WhatIf:
         return all(getattr(plugin, "node_local", False) for _, plugin in self.filters)
 
     def verdict_ids(self, rows: IntArray) -> Int32Array:
-        """Verdict of the first filter that rejects each row, int32; nominated pods are honoured. Local filters only."""
+        """Return verdict of the first filter that rejects each row, int32; nominated pods are honoured. Local filters
+        only.
+        """
         ids = self._filter(rows)
         if not self.nominator.concerns(self.pod):
             return ids
@@ -52,7 +54,7 @@ class WhatIf:
         return np.where(with_nominated == PASSES, ids, with_nominated)
 
     def with_nominated(self, rows: IntArray) -> Int32Array:
-        """Verdicts while the nominated pods the pod must yield to run there; 0 where there are none."""
+        """Return verdicts while the nominated pods the pod must yield to run there; 0 where there are none."""
         ids = np.zeros(len(rows), dtype=np.int32)
         rivals = {
             place: pods
@@ -65,7 +67,7 @@ class WhatIf:
         return ids
 
     def _with_pods(self, rows: IntArray, pods: list[list[PodView]]) -> Int32Array:
-        """Verdicts while ``pods[i]`` run on ``rows[i]``."""
+        """Return verdicts while ``pods[i]`` run on ``rows[i]``."""
         if not self.is_local:
             return np.array([NodeTrial(self, row).with_nominated() for row in rows.tolist()], dtype=np.int32)
         if not any(pod.host_ports or pod.gpu for added in pods for pod in added):
@@ -93,20 +95,20 @@ class WhatIf:
         return first
 
     def rivals(self, row: int) -> list[PodView]:
-        """Pods nominated to a row that the pod has to yield to."""
+        """Return pods nominated to a row that the pod has to yield to."""
         rivals = self.nominator.rivals(self.pod, self.name(row))
         return [pod for pod in rivals if self.table.node_of(pod.uid) is None]
 
     def name(self, row: int) -> str:
-        """The name of a row's node."""
+        """Return the name of a row's node."""
         return self.table.nodes[row].metadata.name or ""
 
 
 class NodeTrial:
-    """One row while pods are added to it and removed from it: keeps what each filter's PreFilter computed true.
+    """A trial of adding and removing pods on one row that keeps PreFilter state consistent.
 
-    A filter with AddPod and RemovePod is told of each change; any other that is not node-local has its PreFilter run
-    again before it is asked.
+    A filter with AddPod and RemovePod is notified of each change; any other that is not node-local has its PreFilter
+    run again before it is asked.
     """
 
     def __init__(self, what_if: WhatIf, row: int) -> None:
@@ -119,37 +121,39 @@ class NodeTrial:
     def add(self, placed: PlacedPod) -> None:
         """Put a pod on the node."""
         self._what_if.table.add_pod(placed.pod, self._name, placed.devices)
-        self._tell("add_pod", placed.pod)
+        self._notify("add_pod", placed.pod)
 
     def remove(self, uid: str) -> PlacedPod:
         """Take a pod off the node."""
         placed = self._what_if.table.remove_pod(uid)
-        self._tell("remove_pod", placed.pod)
+        self._notify("remove_pod", placed.pod)
         return placed
 
     def verdict_id(self) -> int:
-        """Verdict of the first filter that rejects the node, with nominated pods or without; 0 if it passes both."""
+        """Return verdict of the first filter that rejects the node, with nominated pods or without; 0 if it passes
+        both.
+        """
         return self.with_nominated() or self._verdict_id()
 
     def with_nominated(self) -> int:
-        """Verdict while the nominated pods the pod must yield to run there, 0 if there are none."""
+        """Return verdict while the nominated pods the pod must yield to run there, 0 if there are none."""
         rivals = self._what_if.rivals(int(self._row[0]))
         if not rivals:
             return PASSES
-        kept = self._cycle, self._stale
+        saved = self._cycle, self._stale
         with self._what_if.table.fork(quiet=True):
             self._cycle = self._cycle.branch()
             for pod in rivals:
                 self._what_if.table.add_pod(pod, self._name)
-                self._tell("add_pod", pod)
+                self._notify("add_pod", pod)
             found = self._verdict_id()
-        self._cycle, self._stale = kept
+        self._cycle, self._stale = saved
         return found
 
-    def _tell(self, method: str, other: PodView) -> None:
+    def _notify(self, method: str, other: PodView) -> None:
         self._stale = True
         for _, plugin in self._what_if.filters:
-            if _is_told(plugin):
+            if _has_pre_filter_extensions(plugin):
                 self._cycle.plugin = plugin.name
                 call_plugin(plugin, method, self._cycle, self._what_if.pod, other, self._name)
 
@@ -168,7 +172,7 @@ class NodeTrial:
         else:
             cycle, pod = self._cycle, what_if.pod
             cycle.plugin = plugin.name
-            if self._stale and hasattr(plugin, "pre_filter") and not _is_told(plugin):
+            if self._stale and hasattr(plugin, "pre_filter") and not _has_pre_filter_extensions(plugin):
                 answer = call_plugin(plugin, "pre_filter", cycle, pod)
                 if isinstance(answer, Status) and answer.code is Code.SKIP:
                     return PASSES
@@ -179,5 +183,5 @@ class NodeTrial:
         return PASSES if codes is None else int(codes[0])
 
 
-def _is_told(plugin: Any) -> bool:
+def _has_pre_filter_extensions(plugin: Any) -> bool:
     return hasattr(plugin, "add_pod") and hasattr(plugin, "remove_pod")
