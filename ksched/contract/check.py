@@ -45,7 +45,7 @@ class PluginCheck:
         return (self.clause.__doc__ or "").strip()
 
     def violation(self) -> str | None:
-        """The first violation found, None if the clause holds."""
+        """Return the first violation found, None if the clause holds."""
         return next(self.clause(self.subject), None)
 
     def __call__(self) -> None:
@@ -58,17 +58,17 @@ class PluginCheck:
 
 
 def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> list[str]:
-    """What breaks no clause and is most often a mistake; with ``names`` also resources and labels that no node has."""
+    """List likely mistakes that violate no clause; with ``names``, include unknown resources and labels."""
     subject = checks[0].subject
     unknown = subject.unknown_names.values() if names and not subject.endless else ()
     return [
         *(f"in the clusters of this check {sentence}" for sentence in unknown),
-        *(found for doubt in DOUBTS if not subject.endless for found in doubt(subject)),
+        *(found for detect in DOUBTS if not subject.endless for found in detect(subject)),
     ]
 
 
 def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> list[PluginCheck]:
-    """The clauses for ``plugin`` (a class, an entry-point name, ``module:Class`` or ``file.py:Class``)."""
+    """Return the clauses for ``plugin`` (a class, an entry-point name, ``module:Class`` or ``file.py:Class``)."""
     if isinstance(plugin, str):
         found = find(plugin)
     else:
@@ -89,7 +89,7 @@ def _name(plugin: type) -> str:
 
 
 def check_plugin(plugin: type | str, args: Mapping[str, Any] | None = None) -> None:
-    """Raise PluginContractError listing every clause of the contract that ``plugin`` violates; None if it keeps all.
+    """Check ``plugin`` against the contract; raise PluginContractError listing every violated clause.
 
     Takes a second or two. What no test can see stays the author's promise, e.g. reading the date once a day.
     """
@@ -97,7 +97,7 @@ def check_plugin(plugin: type | str, args: Mapping[str, Any] | None = None) -> N
 
 
 def raise_violations(checks: Sequence[PluginCheck]) -> None:
-    """Run ``checks`` of one plugin; PluginContractError lists all that fail, the first alone where it hangs."""
+    """Run one plugin's ``checks`` and raise PluginContractError for all failures; stop early if it hangs."""
     violations = []
     for check in checks:
         found = check.violation()

@@ -54,16 +54,16 @@ class Subject:
         self.found = found
         self.args = args
         self.endless = False
-        """It was asked and did not answer; not to be asked again."""
-        self._untouched: dict[str, Any] | None = None
+        """Whether a call timed out, after which the plugin must not be called again."""
+        self._initial_state: dict[str, Any] | None = None
 
     def probe(self) -> Probe:
-        """A fresh instance; InputError if it cannot be made."""
+        """Create a fresh instance; raise InputError on failure."""
         try:
-            made = Probe.of(self.found, self.args)
-            if self._untouched is None:
-                self._untouched = kept_state(made.plugin)
-            return made
+            created = Probe.of(self.found, self.args)
+            if self._initial_state is None:
+                self._initial_state = kept_state(created.plugin)
+            return created
         except KschedError:
             raise
         except Exception as error:
@@ -72,35 +72,35 @@ class Subject:
 
     @property
     def untouched(self) -> dict[str, Any]:
-        """What the plugin kept before it was asked anything."""
-        if self._untouched is None:
+        """The plugin's state before its first call."""
+        if self._initial_state is None:
             self.probe()
-        return self._untouched or {}
+        return self._initial_state or {}
 
     @cached_property
     def node_local(self) -> bool:
-        """Whether the plugin promises to be."""
+        """Whether the plugin declares itself node-local."""
         return self.probe().node_local
 
     @cached_property
     def scenarios(self) -> tuple[Scenario, ...]:
-        """Half of them with odd nodes, half with usable ones only. All clauses share them."""
+        """The scenarios shared by all clauses; half of them include degenerate nodes."""
         return self.new_scenarios()
 
     @staticmethod
     def new_scenarios() -> tuple[Scenario, ...]:
-        """The same scenarios again, with objects no plugin has seen yet."""
-        made = []
+        """Rebuild the scenarios from objects that no plugin has seen."""
+        created = []
         for seed in range(WORLDS):
             choose = clusters.Seeded(seed)
             usable = seed % 2 == 0
             world = clusters.world(choose, odd=not usable)
             pods = [clusters.pod(choose, f"incoming-{seed}-{i}") for i in range(PODS)]
-            made.append(Scenario(world.usable() if usable else world, tuple(PodView(pod) for pod in pods), usable))
-        return tuple(made)
+            created.append(Scenario(world.usable() if usable else world, tuple(PodView(pod) for pod in pods), usable))
+        return tuple(created)
 
     def questions(self) -> Iterator[tuple[Scenario, NodeTable, PodView]]:
-        """Every pod of every scenario, each scenario with a fresh table."""
+        """Yield every pod of every scenario, each scenario with a fresh table."""
         for scenario in self.scenarios:
             table = scenario.world.table()
             for pod in scenario.pods:
@@ -108,7 +108,7 @@ class Subject:
 
     @cached_property
     def unknown_names(self) -> dict[UnknownName, str]:
-        """Resources and labels the plugin reads that no node of the scenarios has -> what to tell its author."""
+        """A message for each resource or label that the plugin reads and no test node has."""
         probe = self.probe()
         with noting_unknown_names() as noted:
             for _, table, pod in self.questions():
@@ -122,7 +122,7 @@ class Subject:
         return {one: one.sentence(known) for one in unknown}
 
     def answer(self, probe: Probe, table: NodeTable, pod: PodView, rows: Any = None) -> Answer | None:
-        """The probe's answer, None where it raises."""
+        """Return the probe's result, or None if it raises."""
         try:
             return probe.answer(table, pod, rows)
         except KschedError:
@@ -195,7 +195,7 @@ def same_twice(subject: Subject) -> Iterator[str]:
         first[number] = subject.answer(probe, table, pod)
         if first[number] != subject.answer(probe, table, pod):
             yield f"asked about {_pod(pod)} twice in a row it answers differently: state, clock or chance outside cycle"
-    with _later():
+    with _shifted_clocks():
         for which, other in (("later, after other pods,", probe), ("a fresh instance", subject.probe())):
             questions = list(enumerate(subject.questions()))
             for number, (_, table, pod) in reversed(questions):
@@ -208,10 +208,10 @@ def permutation(subject: Subject) -> Iterator[str]:
     for scenario, table, pod in subject.questions():
         names = list(scenario.world.nodes)
         permuted = scenario.world.table(names[len(names) // 2 :][::-1] + names[: len(names) // 2])
-        straight = subject.answer(subject.probe(), table, pod)
-        turned = subject.answer(subject.probe(), permuted, pod)
-        if straight is not None and turned is not None and straight != turned:
-            yield f"{_difference(straight, turned)} when the nodes come in another order"
+        original = subject.answer(subject.probe(), table, pod)
+        reordered = subject.answer(subject.probe(), permuted, pod)
+        if original is not None and reordered is not None and original != reordered:
+            yield f"{_difference(original, reordered)} when the nodes come in another order"
 
 
 def subset(subject: Subject) -> Iterator[str]:
@@ -470,7 +470,7 @@ CLAUSES: tuple[Clause, ...] = (
 
 
 def _moves(scenario: Scenario) -> Iterator[tuple[PodView, str]]:
-    """Pods to take off their node, and pods to put on one."""
+    """Yield pods to take off their node, and pods to put on one."""
     for held, node_name in list(scenario.world.pods.values())[:3]:
         yield PodView(held), node_name
     choose = clusters.Seeded(99)
@@ -503,8 +503,8 @@ def _without_hint(error: KschedError) -> str:
 
 
 @contextmanager
-def _later() -> Iterator[None]:
-    """Clocks read in here have moved on by some odd amount, so that an answer taken from one shows."""
+def _shifted_clocks() -> Iterator[None]:
+    """Shift the clocks by an irregular offset to expose results that depend on them."""
     with mock.patch.multiple(
         time,
         time=_shifted(time.time, 98_765.4321),

@@ -1,4 +1,4 @@
-"""Random small clusters, pods and changes to them, awkward on purpose.
+"""Generators of small random clusters, pods and changes, biased towards edge cases.
 
 Every generator draws from a :class:`Chooser`, so the same code serves :func:`ksched.testing.check_plugin` (seeded, no
 further dependency) and hypothesis (:mod:`ksched.testing.strategies`), which can then shrink what it found.
@@ -24,9 +24,8 @@ from ksched.tables.arrays import FloatArray, StrArray
 from ksched.tables.factories import make_node, make_pod, node_affinity, term
 
 
-# What a metrics server might say of the clusters that plugins are checked on.
 class MadeUpUsage:
-    """Any share of what the nodes of ``table`` have, and nothing for every fourth."""
+    """Synthetic :class:`ksched.tables.node_table.Metrics`: arbitrary usage, missing for about one node in four."""
 
     scraped_at = 0
 
@@ -34,10 +33,9 @@ class MadeUpUsage:
         self._table = table
 
     def latest(self, resource: str, names: StrArray) -> FloatArray:
-        """See :class:`ksched.tables.node_table.Metrics`, here and below."""
-        lots = np.array([crc32(f"{resource}/{name}".encode()) for name in names.tolist()], dtype=np.int64)
-        room = self._table.allocatable[self._table.resource_row(resource), : len(names)]
-        return np.where(lots % 4 == 0, np.nan, room * (lots % 1001) / 1000)
+        draws = np.array([crc32(f"{resource}/{name}".encode()) for name in names.tolist()], dtype=np.int64)
+        capacity = self._table.allocatable[self._table.resource_row(resource), : len(names)]
+        return np.where(draws % 4 == 0, np.nan, capacity * (draws % 1001) / 1000)
 
     def mean(self, resource: str, names: StrArray) -> FloatArray:
         return 0.9 * self.latest(resource, names)
@@ -81,13 +79,13 @@ NAMESPACE_LABELS: dict[str, dict[str, str]] = {"default": {}, "team": {"kind": "
 
 
 class Chooser(Protocol):
-    """Where random choices come from."""
+    """A source of random choices."""
 
     def integer(self, low: int, high: int) -> int:
-        """An integer from ``low`` to ``high``, both included."""
+        """Return an integer from ``low`` to ``high``, both included."""
 
     def pick(self, options: Sequence[T]) -> T:
-        """One of ``options``."""
+        """Return one of ``options``."""
 
 
 class Seeded:
@@ -97,23 +95,21 @@ class Seeded:
         self._rng = np.random.Generator(np.random.PCG64(seed))
 
     def integer(self, low: int, high: int) -> int:
-        """Uniform."""
         return int(self._rng.integers(low, high + 1))
 
     def pick(self, options: Sequence[T]) -> T:
-        """Uniform."""
         return options[self.integer(0, len(options) - 1)]
 
 
 def subset(choose: Chooser, options: Sequence[T], most: int) -> list[T]:
-    """At most ``most`` different ones of ``options``, in their order."""
+    """Draw at most ``most`` distinct options, preserving their order."""
     wanted = choose.integer(0, most)
     chosen = {choose.integer(0, len(options) - 1) for _ in range(wanted)}
     return [option for position, option in enumerate(options) if position in chosen]
 
 
 def node(choose: Chooser, name: str, *, odd: bool = True) -> Node:
-    """A node of random size. ``odd`` allows missing resources and cordons, without it all nodes are usable."""
+    """Draw a node of random size. ``odd`` allows missing resources and cordons, without it all nodes are usable."""
     labels = {key: choose.pick(LABELS[key]) for key in subset(choose, tuple(LABELS), 3)}
     resources: dict[str, str | int | float] = {}
     if choose.integer(0, 3) == 0:
@@ -133,13 +129,13 @@ def node(choose: Chooser, name: str, *, odd: bool = True) -> Node:
 
 
 def complete_node() -> Node:
-    """A node with every label and resource that some node of these clusters, or nearly any real one, has."""
+    """Build a node with every label and resource that some node of these clusters, or nearly any real one, has."""
     labels = dict.fromkeys((*LABELS, *KUBERNETES_LABELS), "a")
     return make_node("all", gpus=1, labels=labels, resources={"ephemeral-storage": "20Gi", "example.com/fpga": 1})
 
 
 def pod(choose: Chooser, name: str) -> Pod:
-    """A pod that may ask for anything the shipped plugins look at."""
+    """Draw a pod that may ask for anything the shipped plugins look at."""
     gpu = choose.pick((None, None, 200, 500, 1000, 2000))
     requests: dict[str, str | int | float] = {}
     if choose.integer(0, 4) == 0:
@@ -180,7 +176,7 @@ class World:
     _names: int = 0
 
     def table(self, order: Sequence[str] | None = None) -> NodeTable:
-        """A fresh table of this state; ``order`` of the node names, by default the order they came."""
+        """Build a table of this state, with nodes in ``order`` (default: insertion order)."""
         table = NodeTable()
         table.metrics = MadeUpUsage(table)
         for namespace, labels in NAMESPACE_LABELS.items():
@@ -192,7 +188,7 @@ class World:
         return table
 
     def change(self, choose: Chooser, *tables: NodeTable, odd: bool = True) -> str:
-        """One random event, applied to this state and to every one of ``tables``; returns what it was."""
+        """Apply a random event to this state and to ``tables``; return its kind."""
         kind = choose.pick(_EVENTS)
         if kind == "add node" or not self.nodes:
             kind = "add node"
@@ -229,7 +225,7 @@ class World:
             table.add_pod(PodView(held), name)
 
     def usable(self) -> World:
-        """The same without pods that overcommit their node: what a scheduler with the default filters leaves behind."""
+        """Return a copy without the pods that overcommit their node."""
         kept = World(dict(self.nodes), {}, self._names)
         table = kept.table()
         for uid, (held, name) in self.pods.items():
@@ -258,11 +254,11 @@ def _with_devices(choose: Chooser, held: Pod) -> Pod:
 
 
 def world(choose: Chooser, *, most_nodes: int = 6, most_pods: int = 12, odd: bool = True) -> World:
-    """A cluster of up to ``most_nodes`` nodes and ``most_pods`` pods (one node at least)."""
-    made = World()
+    """Draw a cluster of up to ``most_nodes`` nodes and ``most_pods`` pods (one node at least)."""
+    result = World()
     for _ in range(choose.integer(1, most_nodes)):
-        made._names += 1
-        made._set_node(node(choose, f"n{made._names}", odd=odd), ())
+        result._names += 1
+        result._set_node(node(choose, f"n{result._names}", odd=odd), ())
     for _ in range(choose.integer(0, most_pods)):
-        made._add_pod(choose, ())
-    return made
+        result._add_pod(choose, ())
+    return result

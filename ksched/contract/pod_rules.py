@@ -33,7 +33,7 @@ class Chooser(Protocol):
 
 
 def pod_affinity(choose: Chooser, *, rare: bool = True) -> dict[str, Any]:
-    """``podAffinity`` and ``podAntiAffinity`` of an affinity; where ``rare``, most often neither."""
+    """Draw ``podAffinity`` and ``podAntiAffinity`` of an affinity; where ``rare``, most often neither."""
     rules: dict[str, Any] = {}
     for side in ("podAffinity", "podAntiAffinity"):
         if choose.integer(0, 4 if rare else 1) > 0:
@@ -50,13 +50,13 @@ def pod_affinity(choose: Chooser, *, rare: bool = True) -> dict[str, Any]:
 
 
 def spread_constraints(choose: Chooser, *, rare: bool = True) -> list[dict[str, Any]]:
-    """``topologySpreadConstraints``, where ``rare`` most often none.
+    """Draw ``topologySpreadConstraints``, where ``rare`` most often none.
 
     Never two of one key and kind, which the api-server refuses.
     """
     if rare and choose.integer(0, 3) > 0:
         return []
-    made: dict[tuple[str, str], dict[str, Any]] = {}
+    constraints: dict[tuple[str, str], dict[str, Any]] = {}
     for _ in range(choose.integer(1, 3)):
         key = choose.pick(TOPOLOGY_KEYS)
         action = choose.pick(("DoNotSchedule", "ScheduleAnyway"))
@@ -72,8 +72,8 @@ def spread_constraints(choose: Chooser, *, rare: bool = True) -> list[dict[str, 
         if choose.integer(0, 1):
             constraint["nodeAffinityPolicy"] = choose.pick(("Honor", "Ignore"))
             constraint["nodeTaintsPolicy"] = choose.pick(("Honor", "Ignore"))
-        made[key, action] = constraint
-    return list(made.values())
+        constraints[key, action] = constraint
+    return list(constraints.values())
 
 
 def _term(choose: Chooser) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Asking one plugin about one pod on one table, outside any profile, in a form that compares by ``==``.
+"""Call a single plugin outside any profile, with results that compare by ``==`` and a watchdog for hangs.
 
 Answers are keyed by node name, so that an answer about permuted nodes or about some of them compares with the whole.
 """
@@ -42,14 +42,14 @@ Verdict = tuple[str, tuple[str, ...]] | None
 
 @dataclass
 class Answer:
-    """Everything a plugin said about a pod; a missing extension point is None."""
+    """A plugin's results for a pod; None for an extension point it does not implement."""
 
     pre_filter: PreFilterOutcome | None = None
     filter: dict[str, Verdict] | None = None
     raw: dict[str, int | float] | None = None
 
     def only(self, names: Sequence[str]) -> Answer:
-        """The part about some nodes."""
+        """Restrict the results to some nodes."""
         kept = Answer(self.pre_filter)
         kept.filter = {name: self.filter[name] for name in names} if self.filter is not None else None
         kept.raw = {name: self.raw[name] for name in names if name in self.raw} if self.raw is not None else None
@@ -64,7 +64,7 @@ class CallArgs(NamedTuple):
 
 
 class Probe:
-    """One instance of a plugin, and how the framework would call it."""
+    """Calls one plugin instance as the framework would."""
 
     def __init__(self, plugin: Any, objects: Listers | None = None) -> None:
         self.plugin = plugin
@@ -73,15 +73,15 @@ class Probe:
 
     @classmethod
     def of(cls, found: PluginClass, args: dict[str, Any] | None) -> Probe:
-        """A fresh instance with validated ``args``."""
+        """Create a fresh instance with validated ``args``."""
         return cls(found.make(args))
 
     def has(self, *methods: str) -> bool:
-        """Whether the plugin has one of ``methods``."""
+        """Return whether the plugin has one of ``methods``."""
         return any(has_method(self.plugin, method) for method in methods)
 
     def args(self, table: NodeTable, pod: PodView) -> CallArgs:
-        """A new cycle and the pod as the plugin may see it."""
+        """Return a new cycle and the pod as the plugin may see it."""
         if self.node_local:
             name = self.plugin.name
             return CallArgs(NodeLocalCycle(name), NodeLocalPod(pod, name, dict(pod.labels)))
@@ -89,9 +89,9 @@ class Probe:
         cycle.plugin = self.plugin.name
         return CallArgs(cycle, pod)
 
-    @np.errstate(divide="ignore", invalid="ignore")  # what comes of it is judged by its value
+    @np.errstate(divide="ignore", invalid="ignore")  # non-finite scores are reported by validation
     def answer(self, table: NodeTable, pod: PodView, rows: IntArray | None = None) -> Answer:
-        """All of PreFilter, Filter, PreScore and Score over ``rows`` (None: all nodes)."""
+        """Run PreFilter, Filter, PreScore and Score over ``rows`` (None: all nodes)."""
         args = self.args(table, pod)
         answer = Answer()
         answer.pre_filter = self.pre_filter(args)
@@ -103,7 +103,7 @@ class Probe:
             codes, answer.filter = self.filter(args, view)
             passing = codes == 0
         if self.has("score"):
-            # What is not node-local is asked about feasible rows only; everything else about any.
+            # Only node-local plugins are called with infeasible rows.
             chosen = view if self.node_local else NodeView(table, view.rows[passing])
             if self._wants_score(table, args, chosen):
                 raw = raw_scores_of(self.plugin, args, chosen)
@@ -116,13 +116,13 @@ class Probe:
         return wants_score(self.plugin, args, nodes)
 
     def pre_filter(self, args: CallArgs) -> PreFilterOutcome | None:
-        """What PreFilter says, None without one."""
+        """Run PreFilter; return None if the plugin has none."""
         if not self.has("pre_filter"):
             return None
         return merge([(self.plugin, call_plugin(self.plugin, "pre_filter", *args))])
 
     def filter(self, args: CallArgs, view: NodeView) -> tuple[np.ndarray[Any, Any], dict[str, Verdict]]:
-        """Verdict ids (0 passes) and verdicts by node name."""
+        """Run Filter and return verdict ids (0 passes) and verdicts by node name."""
         verdicts = Verdicts()
         encoded = verdicts.encode(self.plugin, 0, call_plugin(self.plugin, "filter", *args, view), len(view))
         codes = encoded if encoded is not None else np.zeros(len(view), dtype=np.int32)
@@ -130,7 +130,7 @@ class Probe:
 
     @np.errstate(divide="ignore", invalid="ignore")
     def normalized(self, table: NodeTable, pod: PodView, rows: IntArray) -> dict[str, int] | None:
-        """Scores of exactly ``rows`` after normalisation; PluginError outside 0..100. None if Score is skipped."""
+        """Return normalised scores of ``rows``; raise PluginError outside 0..100. None if Score is skipped."""
         args = self.args(table, pod)
         self.pre_filter(args)
         if not self.has("score") or not len(rows) or not wants_score(self.plugin, args, NodeView(table, rows)):
@@ -141,7 +141,7 @@ class Probe:
 
     @np.errstate(divide="ignore", invalid="ignore")
     def raw(self, table: NodeTable, pod: PodView, rows: IntArray) -> dict[str, int | float]:
-        """Raw scores of ``rows``."""
+        """Return raw scores of ``rows``."""
         args = self.args(table, pod)
         self.pre_filter(args)
         wants_score(self.plugin, args, NodeView(table, rows))
@@ -149,7 +149,7 @@ class Probe:
         return dict(zip(table.names()[rows].tolist(), scores.tolist(), strict=True))
 
     def signature(self, table: NodeTable, pod: PodView) -> Hashable:
-        """The plugin's narrowed signature, or everything a node-local plugin may see of a pod."""
+        """Return the plugin's narrowed signature, or everything a node-local plugin may see of a pod."""
         if self.has("signature"):
             key: Hashable = call_plugin(self.plugin, "signature", self.args(table, pod).pod)
             return key
@@ -163,7 +163,7 @@ def ask(
     placed: Iterable[tuple[Pod, str]] = (),
     objects: Iterable[KubeObject] = (),
 ) -> Answer:
-    """What ``plugin`` (an instance) says about ``pod`` on ``nodes`` with ``placed`` pods on the nodes named.
+    """Run a plugin instance for ``pod`` on ``nodes`` and return its results. ``placed`` lists (pod, node name) pairs.
 
     ``objects`` are the other objects of the cluster: claims, volumes, services ...
     """
@@ -192,7 +192,7 @@ class CachedColumns:
 
     @np.errstate(divide="ignore", invalid="ignore")
     def answer(self) -> Answer:
-        """The refreshed columns in the form of :meth:`Probe.answer`, without PreFilter."""
+        """Return the refreshed columns in the form of :meth:`Probe.answer`, without PreFilter."""
         view = NodeView(self._table)
         answer = Answer()
         if self._filter is not None:
@@ -212,13 +212,12 @@ def _by_name(view: NodeView, codes: np.ndarray[Any, Any], verdicts: Verdicts) ->
 
 
 def _comparable(raw: AnyArray) -> list[int | float]:
-    """Scores as plain numbers; NaN, which equals nothing, as one and the same object, so that answers compare."""
+    """Convert scores to Python numbers, with one shared NaN object so that results compare equal."""
     return [math.nan if score != score else score for score in raw.tolist()]
 
 
-# Asking a Place plugin for a plan outside any profile.
 def waiting(table: NodeTable, pods: Sequence[PodView]) -> Batch:
-    """``pods`` as a batch; a node can run each that has enough of what it requests."""
+    """Build a batch in which a pod fits every node with enough free resources."""
 
     def fitting(pod: PodView) -> BoolArray:
         nodes = NodeView(table)
@@ -232,15 +231,14 @@ def waiting(table: NodeTable, pods: Sequence[PodView]) -> Batch:
 
 @np.errstate(divide="ignore", invalid="ignore")
 def planned(plugin: Any, table: NodeTable, pods: Batch) -> list[int]:
-    """The rows ``plugin`` plans for the pods; PluginError if that is no plan."""
+    """Run Place and return the planned rows; raise PluginError for an invalid plan."""
     cycle = Cycle(table, pods[0], now=NOW, seed=SEED)
     cycle.plugin = plugin.name
     return checked_rows(plugin, call_plugin(plugin, "place", cycle, pods, NodeView(table)), len(pods), table.n)
 
 
-# Telling an endless loop in a plugin: an exception is raised in it where one call takes too long.
 TOO_LONG_S = 20.0
-"""A call takes milliseconds."""
+"""Timeout of one plugin call, which normally takes milliseconds."""
 
 
 class TakesTooLong(Exception):
@@ -251,14 +249,14 @@ class TakesTooLong(Exception):
 
 
 class Patience:
-    """Watches one call after the other."""
+    """A watchdog that detects endless loops in successive plugin calls."""
 
     def __init__(self) -> None:
         self.begun = time.monotonic()
         self._done = threading.Event()
 
     def next(self) -> None:
-        """A call is over, another begins."""
+        """Restart the timer for the next call."""
         self.begun = time.monotonic()
 
     def _watch(self, thread: int) -> None:

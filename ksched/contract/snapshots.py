@@ -13,11 +13,11 @@ from pydantic import BaseModel
 from ksched.tables import Memo, NodeTable, PodView
 from ksched.tables.arrays import Int64Array
 
-_DEEP = 8
+_MAX_DEPTH = 8
 
 
 def table_state(table: NodeTable) -> Any:
-    """Everything of a table that its views show, as plain values."""
+    """Snapshot the data that a table's views expose."""
     return frozen(
         {
             "names": list(table.index),
@@ -34,18 +34,18 @@ def table_state(table: NodeTable) -> Any:
 
 
 def _by_resource(table: NodeTable, amounts: Int64Array) -> dict[str, Int64Array]:
-    """Rows by resource name without those that are all zero: a table keeps room for every resource it ever saw."""
+    """Return the non-zero rows by resource name; a table keeps a row for every resource it has seen."""
     rows = [(name, amounts[table.resource_row(name), : table.n]) for name in sorted(table.resources.values)]
     return {name: values for name, values in rows if values.any()}
 
 
 def pod_state(pod: PodView) -> Any:
-    """Everything of a pod that plugins see, as plain values."""
+    """Snapshot the pod data that plugins can see."""
     return frozen([pod.pod.to_dict(), dict(pod.requests), dict(pod.nonzero_requests), pod.images])
 
 
 def kept_state(plugin: Any) -> dict[str, Any]:
-    """What a plugin could remember between calls, by a name its author recognises.
+    """Snapshot the state a plugin could keep between calls, keyed by descriptive names.
 
     Its attributes, those of its classes, and the globals, closures and mutable defaults of its methods.
     """
@@ -106,10 +106,10 @@ def _attributes(plugin: Any) -> Iterator[tuple[str, Any]]:
 
 
 def frozen(value: Any, depth: int = 0) -> Any:
-    """``value`` as plain immutable values that compare by content; what cannot be looked into is its pickle."""
+    """Convert ``value`` to immutable values that compare by content; opaque objects are pickled."""
     if value is None or isinstance(value, (bool, int, float, complex, str, bytes)):
         return repr(value)
-    if depth > _DEEP:
+    if depth > _MAX_DEPTH:
         return "..."
     if isinstance(value, np.ndarray):
         return ("array", value.shape, str(value.dtype), value.tobytes())

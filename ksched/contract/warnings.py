@@ -1,4 +1,4 @@
-"""What breaks no rule of the contract and is still, most often, a mistake: searches for it, as those in ``clauses``."""
+"""Detection of likely plugin mistakes that do not violate the contract."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Doubt = Callable[[Subject], Iterator[str]]
 
 
 def the_opposite(subject: Subject) -> Iterator[str]:
-    """A filter that wants nodes without room most often means the opposite."""
+    """Detect an inverted filter, which accepts a full node and rejects an empty one."""
     probe = subject.probe()
     if not probe.has("filter"):
         return
@@ -50,7 +50,7 @@ def the_opposite(subject: Subject) -> Iterator[str]:
 
 
 def never_undone(subject: Subject) -> Iterator[str]:
-    """What Reserve remembers has to be forgotten where binding fails."""
+    """Detect a Reserve that keeps state without an Unreserve."""
     probe = subject.probe()
     if not probe.has("reserve") or probe.has("unreserve"):
         return
@@ -69,7 +69,7 @@ def never_undone(subject: Subject) -> Iterator[str]:
 
 
 def misnamed(subject: Subject) -> Iterator[str]:
-    """A name near one of the contract's."""
+    """Detect misspelt hook names."""
     return misspelt(subject.found.cls)
 
 
@@ -85,7 +85,7 @@ class Printed(io.TextIOBase):
         self.place = ""
 
     def write(self, text: str) -> int:
-        """Called by ``print``, whose caller is the frame above."""
+        """Forward the first lines and record the caller of ``print``."""
         if not self.place:
             code, line = sys._getframe(1).f_code, sys._getframe(1).f_lineno
             self.place = f"{code.co_qualname}, {Path(code.co_filename).name}:{line}"
@@ -95,10 +95,10 @@ class Printed(io.TextIOBase):
         return len(text)
 
     def doubt(self) -> str | None:
-        """What to tell the author, None if nothing was printed."""
+        """Return a warning if the plugin printed anything."""
         return f"it prints ({self.place}), and a run asks it thousands of times" if self.place else None
 
 
 def printing(lines: int = 5) -> redirect_stdout[Printed]:
-    """To be entered around the check of a plugin; so many lines that it prints are shown."""
+    """Capture standard output during a plugin check, showing only the first ``lines``."""
     return redirect_stdout(Printed(sys.stdout, lines))
