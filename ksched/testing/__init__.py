@@ -1,4 +1,4 @@
-"""Helpers for testing plugins: the contract as tests, nodes and pods in one line, a whole cluster."""
+"""Helpers for testing plugins: contract checks, node and pod factories, and a simulated cluster."""
 
 from __future__ import annotations
 

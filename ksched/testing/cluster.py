@@ -1,4 +1,4 @@
-"""A whole cluster in a test: apply manifests, let time pass until something holds, look at the pods."""
+"""A full control plane for tests: apply manifests, run until a condition holds and inspect the pods."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ DELETED = "Deleted"
 
 
 class NeverHappenedError(AssertionError):
-    """What a test waited for did not come about; the message says how things stand."""
+    """An awaited condition never became true; the message describes the current state."""
 
 
 class Cluster(AssembledCluster):
@@ -85,26 +85,26 @@ class Cluster(AssembledCluster):
         self.store(_read(manifests))
 
     def until(self, condition: str | Callable[[Cluster], Any], within: str = "1h") -> Any:
-        """Let virtual time pass until the condition holds at the end of an instant.
+        """Advance virtual time until the condition holds at the end of an instant.
 
         A text says "NAME is STATE", for a pod, or "KIND NAME is STATE": "default/web-0 is Running", "Job train is
         Complete", "web-0 is Deleted". A state is a phase, a condition that is true, or a condition's reason, such as
         Unschedulable. Returns the object; for a function its result. :class:`NeverHappenedError` after ``within``.
         """
-        holds = self._parsed(condition) if isinstance(condition, str) else condition
+        holds = self._parse_condition(condition) if isinstance(condition, str) else condition
         deadline = self.kernel.now + parse_duration(within)
         while True:
             self.run(self.kernel.now)
             found = holds(self)
             if found:
                 return found
-            following = self.kernel.next_time()
+            next_time = self.kernel.next_time()
             is_idle = not self.kernel.pending and not self.features  # features also act in the background
-            if is_idle or following is None or following > deadline:
-                raise NeverHappenedError(self._how_things_stand(condition, within))
-            self.run(following)
+            if is_idle or next_time is None or next_time > deadline:
+                raise NeverHappenedError(self._timeout_message(condition, within))
+            self.run(next_time)
 
-    def _parsed(self, condition: str) -> Callable[[Cluster], Any]:
+    def _parse_condition(self, condition: str) -> Callable[[Cluster], Any]:
         match = _CONDITION.fullmatch(condition)
         if match is None:
             raise InputError(f"{condition!r} is no condition", hint='for example "default/web-0 is Running"')
@@ -122,7 +122,7 @@ class Cluster(AssembledCluster):
 
         return holds
 
-    def _how_things_stand(self, condition: object, within: str) -> str:
+    def _timeout_message(self, condition: object, within: str) -> str:
         wanted = repr(condition) if isinstance(condition, str) else "the condition"
         lines = [f"{wanted} did not come about within {within}; it is {self.kernel.now / SECOND:g} s, and"]
         for key, pod in self.pods().items():
@@ -153,9 +153,9 @@ def _configuration(
 
 
 def _states(obj: Any) -> list[str]:
-    """What can be said of an object after "is": its phase, conditions that are true, reasons of the others."""
+    """List an object's states: its phase, its true conditions and the reasons of the others."""
     status = getattr(obj, "status", None)
     phase = getattr(status, "phase", None)
     conditions = getattr(status, "conditions", ())
-    said = [c.type if c.status == "True" else c.reason for c in conditions]
-    return [state for state in (phase, *said) if state]
+    states = [c.type if c.status == "True" else c.reason for c in conditions]
+    return [state for state in (phase, *states) if state]

@@ -1,4 +1,4 @@
-"""Claims, volumes and what belongs to them in one line, for tests; parsed and defaulted as manifests are."""
+"""Factories of storage objects for tests; objects are parsed and defaulted like manifests."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def make_claim(
     metadata: Mapping[str, Any] | None = None,
     **spec: Any,
 ) -> PersistentVolumeClaim:
-    """A claim in "default"; one with a ``volume`` is ``bound`` unless it says otherwise. ``owner``: uid of a pod."""
+    """Build a claim in "default", bound by default if it has a ``volume``. ``owner`` is a pod uid."""
     bound = volume is not None if bound is None else bound
     annotations = {BIND_COMPLETED: "yes"} if bound else {}
     if selected_node is not None:
@@ -63,7 +63,7 @@ def make_volume(
     source: Mapping[str, Any] | None = None,
     **spec: Any,
 ) -> PersistentVolume:
-    """A volume of the driver ``DRIVER`` with its name as handle, or of another ``source``.
+    """Build a volume of the driver ``DRIVER`` with its name as handle, or of another ``source``.
 
     ``affinity`` are terms of requirements as :func:`~ksched.tables.factories.term` reads them; ``claim`` in "default"
     is the one it is bound to.
@@ -92,7 +92,7 @@ def make_volume(
 def make_storage_class(
     name: str, *, mode: str = WAIT_FOR_FIRST_CONSUMER, provisioner: str = DRIVER, zones: Iterable[str] = (), **more: Any
 ) -> StorageClass:
-    """A storage class; ``zones``: allowedTopologies."""
+    """Build a storage class; ``zones``: allowedTopologies."""
     if zones:
         expressions = [{"key": "topology.kubernetes.io/zone", "values": list(zones)}]
         more["allowedTopologies"] = [{"matchLabelExpressions": expressions}]
@@ -102,7 +102,7 @@ def make_storage_class(
 def make_csi_node(
     name: str, limits: Mapping[str, int | None] | None = None, *, migrated: str = "", topology_keys: Iterable[str] = ()
 ) -> CSINode:
-    """A CSINode: limit per driver (None: the driver gives none), migrated plugins as its annotation lists them."""
+    """Build a CSINode with a volume limit per driver (None: no limit) and a migrated-plugins annotation."""
     annotations = {"storage.alpha.kubernetes.io/migrated-plugins": migrated} if migrated else {}
     drivers = [
         {
@@ -119,7 +119,7 @@ def make_csi_node(
 def make_capacity(
     name: str, storage_class: str, capacity: str, labels: Mapping[str, str], **more: Any
 ) -> CSIStorageCapacity:
-    """How much is left for a class on nodes with these labels."""
+    """Build the remaining capacity of a storage class on nodes with ``labels``."""
     topology = {"matchLabels": dict(labels)}
     meta = {"name": name, "namespace": "default"}
     return _made(
@@ -128,17 +128,17 @@ def make_capacity(
 
 
 def make_csi_driver(*, storage_capacity: bool = True, name: str = DRIVER) -> CSIDriver:
-    """A CSIDriver; ``storage_capacity``: the scheduler is to look at capacities."""
+    """Build a CSIDriver; ``storage_capacity`` enables capacity checks in the scheduler."""
     return _made(CSIDriver, {"name": name}, spec={"storageCapacity": storage_capacity})
 
 
 def claim_volume(*claims: str) -> list[dict[str, Any]]:
-    """The ``volumes`` of a pod that uses these claims."""
+    """Return the ``volumes`` of a pod that uses these claims."""
     return [{"name": f"v{i}", "persistentVolumeClaim": {"claimName": claim}} for i, claim in enumerate(claims)]
 
 
 def _made(cls: type[K], metadata: Mapping[str, Any], **parts: Any) -> K:
     manifest = {"apiVersion": cls.API_VERSION, "kind": cls.KIND, "metadata": dict(metadata), **parts}
-    made = default(parse(manifest, where="make"))
-    assert isinstance(made, cls)
-    return made
+    obj = default(parse(manifest, where="make"))
+    assert isinstance(obj, cls)
+    return obj

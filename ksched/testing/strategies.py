@@ -20,27 +20,25 @@ class Drawn:
         self._draw = draw
 
     def integer(self, low: int, high: int) -> int:
-        """An integer from ``low`` to ``high``."""
         return self._draw(st.integers(low, high))
 
     def pick(self, options: Sequence[T]) -> T:
-        """One of ``options``."""
         return options[self.integer(0, len(options) - 1)]
 
 
 @st.composite
 def worlds(draw: st.DrawFn, *, most_nodes: int = 6, most_pods: int = 12, odd: bool = True) -> clusters.World:
-    """Random clusters."""
+    """Generate random clusters."""
     return clusters.world(Drawn(draw), most_nodes=most_nodes, most_pods=most_pods, odd=odd)
 
 
 @st.composite
 def pods(draw: st.DrawFn, name: str = "incoming") -> Pod:
-    """Random pods to schedule."""
+    """Generate random pods to schedule."""
     return clusters.pod(Drawn(draw), name)
 
 
 @st.composite
 def choosers(draw: st.DrawFn) -> Drawn:
-    """A source of choices for tests that decide as they go, e.g. which event comes next."""
+    """Generate a source of choices for tests that decide as they go, e.g. which event comes next."""
     return Drawn(draw)
