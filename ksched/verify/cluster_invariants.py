@@ -1,7 +1,6 @@
-"""What Kubernetes promises of a cluster, whatever fails in it, and of one in which nothing fails any more.
+"""Cluster invariants: safety under any fault, and convergence once faults have ended.
 
-Each invariant is a function of what was recorded that gives a text for everything that breaks it. Its docstring is the
-promise.
+Each invariant takes a record and yields a message per violation. Its docstring states the property.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ Invariant = Callable[[Record], Broken]
 
 
 def check(record: Record) -> None:
-    """Raises Violation for the first invariant that does not hold."""
+    """Raise Violation for the first invariant that does not hold."""
     for invariant in INVARIANTS:
         broken = list(invariant(record))
         if broken:
@@ -41,32 +40,32 @@ def check(record: Record) -> None:
 
 
 def name_of(invariant: Invariant) -> str:
-    """What reports call it."""
+    """Return the invariant's name in reports."""
     return invariant.__name__.replace("_", " ")
 
 
-# -- what holds at every moment -------------------------------------------------------------------------------
+# -- safety -------------------------------------------------------------------------------------------------
 
 
 def bound_once(record: Record) -> Broken:
     """A pod that has a node keeps it."""
-    for life in record.lives(Pod):
-        for before, after in pairwise(version.value for version in life if version.value is not None):
+    for history in record.lives(Pod):
+        for before, after in pairwise(version.value for version in history if version.value is not None):
             if before.spec.node_name and after.spec.node_name != before.spec.node_name:
                 yield f"{after.key} was bound to {before.spec.node_name} and then to {after.spec.node_name}"
 
 
 def ended_for_good(record: Record) -> Broken:
-    """A pod that has succeeded or failed does not begin again, nor end in another way."""
-    for life in record.lives(Pod):
-        for before, after in pairwise(version.value for version in life if version.value is not None):
+    """A terminal pod phase never changes."""
+    for history in record.lives(Pod):
+        for before, after in pairwise(version.value for version in history if version.value is not None):
             if before.status.phase in FINISHED and after.status.phase != before.status.phase:
                 yield f"{after.key} was {before.status.phase} and then {after.status.phase}"
 
 
 def within_capacity(record: Record) -> Broken:
-    """What runs on a node asks for no more than the node has."""
-    nodes = {life[0].value.name: allocatable_amounts(life[0].value.status) for life in record.lives(Node)}
+    """The requests of running pods never exceed their node's allocatable."""
+    nodes = {history[0].value.name: allocatable_amounts(history[0].value.status) for history in record.lives(Node)}
     for ran in record.ran:
         together = [other for other in record.ran if other.node == ran.node and other.first <= ran.first <= other.last]
         used = sum((Counter(pod_requests(other.pod.spec)) for other in together), Counter[str]())
@@ -77,7 +76,7 @@ def within_capacity(record: Record) -> Broken:
 
 
 def one_pod_an_identity(record: Record) -> Broken:
-    """Of a StatefulSet's pods never two of one name run at a time."""
+    """Two StatefulSet pods with the same name never run at once."""
     for one, other in combinations(record.ran, 2):
         owner = one.pod.metadata.controller
         is_stateful = owner is not None and owner.kind == StatefulSet.KIND
@@ -86,17 +85,17 @@ def one_pod_an_identity(record: Record) -> Broken:
 
 
 def acknowledged_writes_are_there(record: Record) -> Broken:
-    """What a client was told is written was in etcd, as it was told."""
-    for told in record.told:
-        meta = told.result.metadata
-        versions = record.versions.get(RESOURCES[type(told.result)].key(meta.namespace, meta.name), [])
-        if told.verb == "delete":  # answered with what the object last was: what counts is that it goes
+    """Every acknowledged write was stored in etcd as acknowledged."""
+    for ack in record.told:
+        meta = ack.result.metadata
+        versions = record.versions.get(RESOURCES[type(ack.result)].key(meta.namespace, meta.name), [])
+        if ack.verb == "delete":  # the response is the last state, so check only the deletion
             gone = [v.time for v in versions if v.value is None or v.value.metadata.deletion_timestamp]
-            found = any(time <= told.time for time in gone)
+            found = any(time <= ack.time for time in gone)
         else:
-            found = any(v.revision == int(meta.resource_version or 0) and v.value == told.result for v in versions)
+            found = any(v.revision == int(meta.resource_version or 0) and v.value == ack.result for v in versions)
         if not found:
-            yield f"a client was told of {told.verb} {type(told.result).KIND} {told.result.key}, which etcd never had"
+            yield f"a client was told of {ack.verb} {type(ack.result).KIND} {ack.result.key}, which etcd never had"
 
 
 def nobody_goes_back_in_time(record: Record) -> Broken:
@@ -104,16 +103,16 @@ def nobody_goes_back_in_time(record: Record) -> Broken:
     yield from record.inside.steps_back
 
 
-# -- what holds once nothing is wrong any more ----------------------------------------------------------------
+# -- convergence after faults have ended --------------------------------------------------------------------
 
 
 def everybody_knows_what_there_is(record: Record) -> Broken:
-    """The local copy of every component is what etcd holds."""
+    """Every informer cache matches etcd."""
     for informer in record.inside.informers.values():
         if informer.stopped:
             continue
-        there = {(obj.namespace, obj.name): obj for obj in record.now(informer.cls)}
-        wanted = {key: _version(obj) for key, obj in there.items() if informer._selection.matches(obj)}
+        existing = {(obj.namespace, obj.name): obj for obj in record.now(informer.cls)}
+        wanted = {key: _version(obj) for key, obj in existing.items() if informer._selection.matches(obj)}
         known = {key: _version(obj) for key, obj in informer.store.items()}
         if known != wanted:
             differing = sorted(key for key, _ in known.items() ^ wanted.items())
@@ -125,7 +124,7 @@ def _version(obj: KubeObject) -> tuple[str | None, str | None]:
 
 
 def schedulers_count_right(record: Record) -> Broken:
-    """What a scheduler believes of nodes and the pods on them is what it would find if it began anew."""
+    """Every scheduler cache matches one rebuilt from etcd."""
     for number, scheduler in enumerate(record.cluster.schedulers):
         fresh = SchedulerCache()
         for node in record.now(Node):
@@ -133,14 +132,14 @@ def schedulers_count_right(record: Record) -> Broken:
         for pod in _held(record):
             if pod.spec.node_name:
                 fresh.add_pod(pod)
-        believed, true = _counted(scheduler.cache.table), _counted(fresh.table)
-        for name in believed.keys() | true.keys():
-            if believed.get(name) != true.get(name):
-                yield f"scheduler {number} believes {believed.get(name)} of {name}, not {true.get(name)}"
+        cached, actual = _counted(scheduler.cache.table), _counted(fresh.table)
+        for name in cached.keys() | actual.keys():
+            if cached.get(name) != actual.get(name):
+                yield f"scheduler {number} believes {cached.get(name)} of {name}, not {actual.get(name)}"
 
 
 def _counted(table: NodeTable) -> dict[str, tuple[dict[str, int], list[str]]]:
-    """By node, what is counted of each resource, and the pods."""
+    """Return requested resources and pod uids by node."""
     found = {}
     for name, row in table.index.items():
         amounts = {resource: int(table.requested[table.resource_row(resource), row]) for resource in ("cpu", "memory")}
@@ -149,31 +148,31 @@ def _counted(table: NodeTable) -> dict[str, tuple[dict[str, int], list[str]]]:
 
 
 def _held(record: Record) -> list[Pod]:
-    """The pods that have not ended."""
+    """Return the pods that have not ended."""
     return [pod for pod in record.now(Pod) if pod.status.phase not in FINISHED]
 
 
 def no_pod_is_forgotten(record: Record) -> Broken:
-    """A pod without a node waits in the queue of a scheduler, because no node has room for it."""
+    """Every unassigned pod is in a scheduler's queue and fits no node."""
     for pod in _held(record):
         if pod.spec.node_name:
             continue
         if all(scheduler.queue.find(pod.metadata.uid) is None for scheduler in record.cluster.schedulers):
             yield f"{pod.key} is in no queue"
         for node in record.now(Node):
-            if _has_room(record, node, pod):
+            if _fits(record, node, pod):
                 yield f"{pod.key} waits although there is room on {node.name}"
 
 
-def _has_room(record: Record, node: Node, pod: Pod) -> bool:
+def _fits(record: Record, node: Node, pod: Pod) -> bool:
     if target(pod) not in (None, node.name) or node.spec.unschedulable:
         return False
     if find_untolerated(node.spec.taints, pod.spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is not None:
         return False
-    there = [p for p in _held(record) if p.spec.node_name == node.name]
-    used = sum((Counter(pod_requests(p.spec)) for p in (*there, pod)), Counter[str]())
-    room = allocatable_amounts(node.status)
-    return all(amount <= room.get(resource, 0) for resource, amount in used.items())
+    existing = [p for p in _held(record) if p.spec.node_name == node.name]
+    used = sum((Counter(pod_requests(p.spec)) for p in (*existing, pod)), Counter[str]())
+    capacity = allocatable_amounts(node.status)
+    return all(amount <= capacity.get(resource, 0) for resource, amount in used.items())
 
 
 def what_runs_is_known(record: Record) -> Broken:
@@ -187,21 +186,21 @@ def what_runs_is_known(record: Record) -> Broken:
 
 
 def nodes_get_back_what_pods_held(record: Record) -> Broken:
-    """A kubelet has given away exactly what its pods ask for."""
+    """A kubelet's allocated resources equal the requests of its pods."""
     for name, kubelet in record.cluster.kubelets.by_node.items():
-        there = [pod for pod in _held(record) if pod.spec.node_name == name]
-        used = sum((Counter(pod_requests(pod.spec)) for pod in there), Counter[str]())
+        existing = [pod for pod in _held(record) if pod.spec.node_name == name]
+        used = sum((Counter(pod_requests(pod.spec)) for pod in existing), Counter[str]())
         held = {resource: amount for resource, amount in kubelet.capacity.used.items() if amount}
         if held != dict(+used):
             yield f"the kubelet of {name} counts {held}, and its pods ask for {dict(+used)}"
 
 
 def nothing_is_left_behind(record: Record) -> Broken:
-    """What is being deleted goes, and so do the objects of an owner that is gone."""
+    """Deletions complete, and dependents of deleted owners are garbage collected."""
     kinds = (Node, Pod, ReplicaSet, Deployment, StatefulSet, DaemonSet, Job)
-    there: list[Any] = [obj for kind in kinds for obj in record.now(kind)]
-    uids = {obj.metadata.uid for obj in there}
-    for obj in there:
+    existing: list[Any] = [obj for kind in kinds for obj in record.now(kind)]
+    uids = {obj.metadata.uid for obj in existing}
+    for obj in existing:
         if obj.metadata.deletion_timestamp is not None:
             yield f"{obj.KIND} {obj.key} is being deleted for ever"
         if obj.metadata.owner_references and not any(owner.uid in uids for owner in obj.metadata.owner_references):
@@ -210,7 +209,8 @@ def nothing_is_left_behind(record: Record) -> Broken:
 
 def workloads_are_what_they_should_be(record: Record) -> Broken:
     """Every Deployment, StatefulSet and DaemonSet has the pods it asks for, of its newest template, all of them
-    available, and says so; unless one of its pods waits for room."""
+    available, and reports this in its status, unless one of its pods is unscheduled.
+    """
     kinds: tuple[type[Any], ...] = (Deployment, StatefulSet, DaemonSet)
     for kind in kinds:
         for obj in record.now(kind):
@@ -223,8 +223,8 @@ def workloads_are_what_they_should_be(record: Record) -> Broken:
             image = obj.spec.template.spec.containers[0].image
             if images != [image] * wanted or any(ready_since(pod) is None for pod in pods):
                 yield f"{obj.KIND} {obj.key} wants {wanted} pods of {image} and has {images}"
-            if _said(obj.status) != (wanted, wanted, wanted):
-                yield f"{obj.KIND} {obj.key} wants {wanted} pods and says {_said(obj.status)}"
+            if _reported_replicas(obj.status) != (wanted, wanted, wanted):
+                yield f"{obj.KIND} {obj.key} wants {wanted} pods and says {_reported_replicas(obj.status)}"
 
 
 def _wanted(record: Record, obj: Any) -> int:
@@ -233,8 +233,8 @@ def _wanted(record: Record, obj: Any) -> int:
     return 1 if obj.spec.replicas is None else obj.spec.replicas
 
 
-def _said(status: Any) -> tuple[int, int, int]:
-    """How many pods there are, are of the newest template, and are available."""
+def _reported_replicas(status: Any) -> tuple[int, int, int]:
+    """Return how many pods there are, are of the newest template, and are available."""
     if hasattr(status, "current_number_scheduled"):
         found = status.current_number_scheduled, status.updated_number_scheduled, status.number_available
     else:
@@ -243,7 +243,7 @@ def _said(status: Any) -> tuple[int, int, int]:
 
 
 def jobs_end(record: Record) -> Broken:
-    """Every Job is complete, unless one of its pods waits for room."""
+    """Every Job is complete, unless one of its pods is unscheduled."""
     for job in record.now(Job):
         waiting = [
             p
@@ -257,12 +257,12 @@ def jobs_end(record: Record) -> Broken:
 
 
 def pods_of_jobs_are_counted_once(record: Record) -> Broken:
-    """A finished Job has counted each pod once that ended before it did, as what it ended."""
-    for life in record.lives(Job):
-        job = life[-1].value
+    """A finished Job has counted each pod that ended before it exactly once, under its final phase."""
+    for history in record.lives(Job):
+        job = history[-1].value
         if job is None or finished_condition(job) is None:
             continue
-        end = next(version.revision for version in life if version.value.status.conditions)
+        end = next(version.revision for version in history if version.value.status.conditions)
         released = list(_released(record, job))
         for phase, counted in ((SUCCEEDED, job.status.succeeded or 0), (FAILED, job.status.failed or 0)):
             least = sum(was == phase and at < end for at, was in released)
@@ -273,17 +273,20 @@ def pods_of_jobs_are_counted_once(record: Record) -> Broken:
 
 
 def _released(record: Record, job: Job) -> Iterator[tuple[int, str | None]]:
-    """Of each pod of a Job, the revision at which the Job let go of it, and how it had ended by then.
+    """Yield, for each pod of a Job, the revision at which tracking ended and its phase at that time.
 
     None: it still ran, or was being deleted.
     """
-    for life in record.lives(Pod):
-        owner = life[0].value.metadata.controller
+    for history in record.lives(Pod):
+        owner = history[0].value.metadata.controller
         if owner is not None and owner.uid == job.metadata.uid:
-            for before, after in pairwise(life):
+            for before, after in pairwise(history):
                 if is_tracked(before.value) and (after.value is None or not is_tracked(after.value)):
-                    phase, is_going = before.value.status.phase, before.value.metadata.deletion_timestamp is not None
-                    yield after.revision, phase if phase in FINISHED and not is_going else None
+                    phase, is_terminating = (
+                        before.value.status.phase,
+                        before.value.metadata.deletion_timestamp is not None,
+                    )
+                    yield after.revision, phase if phase in FINISHED and not is_terminating else None
 
 
 INVARIANTS: tuple[Invariant, ...] = (

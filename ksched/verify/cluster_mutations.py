@@ -1,4 +1,4 @@
-"""Does every invariant notice a mistake? Each mutation is one, made on purpose, that a certain invariant has to find.
+"""Mutation tests of the cluster invariants: each mutation is a deliberate bug that one invariant must detect.
 
 python -m ksched.verify.cluster_mutations
 """
@@ -37,7 +37,7 @@ from ksched.verify.cluster_invariants import Invariant
 from ksched.verify.cluster_swarm import play
 
 SEEDS = 30
-"""So many histories must be enough to find any of the mistakes."""
+"""Number of histories within which every mutation must be detected."""
 
 _bound: Callable[..., Pod] = subresources.bound
 _begin_deletion, _counted = deletion.begin_deletion, job_tracking._counted
@@ -45,7 +45,7 @@ _create, _watch, _give_back = Client.create, Cacher.watch, Capacity.give_back
 
 
 class Mutation(NamedTuple):
-    """``mistake`` in words, each ``(owner, name, by)`` that makes it, and the invariant that it breaks.
+    """A bug's description, the invariant it violates and the ``(owner, name, by)`` patches that inject it.
 
     ``seed``: where to begin to look for a history that shows it, which saves time.
     """
@@ -57,7 +57,7 @@ class Mutation(NamedTuple):
 
     @contextmanager
     def made(self) -> Iterator[None]:
-        """The mistake is there inside this context."""
+        """Apply the mutation within a context."""
         with ExitStack() as stack:
             for owner, name, by in self.replaced:
                 stack.enter_context(patch.object(owner, name, by))
@@ -198,7 +198,7 @@ MUTATIONS = (
 
 
 def hunt(mutation: Mutation, most: int = SEEDS) -> int | None:
-    """The first seed with which the mutation breaks its invariant. The mistake may break others, or an assertion."""
+    """Return the first seed that violates the mutation's own invariant, or None."""
     seeds = range(mutation.seed, mutation.seed + most)
     with mutation.made():
         return next(filter(partial(_finds, mutation.invariant), seeds), None)

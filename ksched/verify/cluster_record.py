@@ -1,7 +1,6 @@
-"""What there is to judge a cluster by: all that etcd ever held, what its clients were told, what ran where, and what
-each component was shown.
+"""A passive record of a cluster: etcd history, acknowledged writes, running containers and informer updates.
 
-Nothing is judged here (:mod:`ksched.verify.cluster_invariants`), and nothing in the cluster is changed by looking.
+:mod:`ksched.verify.cluster_invariants` checks it.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ _EVERYTHING = b"/registry/"
 
 
 class Version(NamedTuple):
-    """What a key held from ``time`` (ns) and ``revision`` on; ``value`` None: nothing."""
+    """A key's value from ``time`` (ns) and ``revision`` on; None if it was deleted."""
 
     time: int
     revision: int
@@ -37,7 +36,7 @@ class Version(NamedTuple):
 
 
 class Told(NamedTuple):
-    """What a client was told at ``time``: that ``verb`` succeeded, with this object as its result."""
+    """An acknowledged write: ``verb`` succeeded at ``time`` and returned ``result``."""
 
     time: int
     verb: str
@@ -46,7 +45,7 @@ class Told(NamedTuple):
 
 @dataclass(slots=True)
 class Ran:
-    """The containers of a pod ran from the look ``first`` to the look ``last``."""
+    """The interval, in sample numbers, during which a pod's containers ran."""
 
     pod: Pod
     first: int
@@ -57,12 +56,12 @@ class Ran:
         return self.pod.spec.node_name or ""
 
     def overlaps(self, other: Ran) -> bool:
-        """Whether both ran at some moment."""
+        """Return whether both ran at some moment."""
         return self.first <= other.last and other.first <= self.last
 
 
 class Record:
-    """An observer of etcd's members: it applies what they agree on to a store of its own, once and in order."""
+    """An observer of etcd's members that applies committed entries to its own store, once and in order."""
 
     def __init__(self, cluster: Cluster, inside: Inside) -> None:
         self.cluster = cluster
@@ -71,7 +70,7 @@ class Record:
         self.told: list[Told] = []
         self.ran: list[Ran] = []
         self._running: dict[str, Ran] = {}
-        self._looks = 0
+        self._samples = 0
         group = cluster.etcd.group
         first = next(iter(group.members.values()))
         self.store = first.store.fork()
@@ -103,26 +102,26 @@ class Record:
             self.versions.setdefault(kv.key, []).append(Version(now, batch.revision, value))
 
     def lives(self, cls: type[K]) -> Iterator[list[Version]]:
-        """Of each object of a kind that ever was, all its versions; the last has the value None once it is gone."""
+        """Yield the version history of each object of a kind; a deleted object ends with the value None."""
         prefix = RESOURCES[cls].prefix
         for key in [key for key in self.versions if key.startswith(prefix)]:
-            life: list[Version] = []
+            history: list[Version] = []
             for version in self.versions[key]:
-                life.append(version)
+                history.append(version)
                 if version.value is None:
-                    yield life
-                    life = []
-            if life:
-                yield life
+                    yield history
+                    history = []
+            if history:
+                yield history
 
     def now(self, cls: type[K]) -> list[K]:
-        """The objects of a kind that there are."""
-        return [life[-1].value for life in self.lives(cls) if life[-1].value is not None]
+        """Return the current objects of a kind."""
+        return [history[-1].value for history in self.lives(cls) if history[-1].value is not None]
 
     # -- clients and nodes ------------------------------------------------------------------------------------
 
     def tells(self, verb: str) -> Callable[[Any, Any], None]:
-        """A ``then`` for a call of a client that notes a success."""
+        """Return a client callback that records a successful call."""
 
         def then(result: Any, error: Any) -> None:
             if error is None:
@@ -131,8 +130,8 @@ class Record:
         return then
 
     def look(self) -> None:
-        """Note what runs at this moment."""
-        self._looks = look = self._looks + 1
+        """Sample the running pods."""
+        self._samples = look = self._samples + 1
         before, self._running = self._running, {}
         for pod in self.inside.running():
             uid = pod.metadata.uid or ""
@@ -145,7 +144,7 @@ class Record:
 
 
 class Inside:
-    """What shows inside the components of a cluster that is made and run in :meth:`noted`.
+    """The internal state of components that are created and run within :meth:`noted`.
 
     ``steps_back``: where an informer was shown an older version of an object after a newer one.
     """
@@ -157,7 +156,7 @@ class Inside:
 
     @contextmanager
     def noted(self) -> Iterator[None]:
-        """Look at every informer and every process that is started."""
+        """Track every informer and every process that is started."""
         start, start_process = Informer.start, Runc.start
 
         def started(informer: Informer[Any]) -> None:
@@ -174,7 +173,7 @@ class Inside:
             yield
 
     def running(self) -> list[Pod]:
-        """The pods with a container whose process runs: not what is reported, but what is."""
+        """Return the pods that have a running process, regardless of their reported status."""
         self._containers = [container for container in self._containers if container.state == RUNNING]
         return list({pod.metadata.uid: pod for pod in (one.sandbox.pod for one in self._containers)}.values())
 

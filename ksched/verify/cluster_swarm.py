@@ -1,4 +1,4 @@
-"""A random cluster with random users under random faults, and a check of all that Kubernetes promises.
+"""Randomized testing of a cluster's invariants under random users and faults.
 
     python -m ksched.verify.cluster_swarm --seeds 0:10000 --jobs 2
     python -m ksched.verify.cluster_swarm --seeds 17           one seed, the same again
@@ -31,13 +31,12 @@ from ksched.verify.cluster_record import Inside, Record
 from ksched.verify.cluster_users import ZONES, Users
 from ksched.verify.swarm import Outcome, tell, violation_of
 
-# Random faults of every kind that an experiment can have.
 _MEAN_PAUSE = 2 * SECOND
 _MEAN_LENGTH = 5 * SECOND
 
 
 def _any_of(*values: Any) -> Callable[[np.random.Generator], Any]:
-    return lambda chance: values[int(chance.integers(len(values)))]
+    return lambda rng: values[int(rng.integers(len(values)))]
 
 
 _VALUES: dict[str, Callable[[np.random.Generator], Any]] = {
@@ -49,38 +48,38 @@ _VALUES: dict[str, Callable[[np.random.Generator], Any]] = {
     "sync": _any_of("50ms", "500ms"),
     "bandwidth": _any_of(0, 0.1),
 }
-"""By key of a fault, how to draw its value. Of the keys that a kind can do without one is given."""
+"""Value generators by fault key. Each fault gets its required keys and one optional key."""
 
 
-def draw_faults(chance: np.random.Generator, members: int, end: int) -> FaultsOptions:
-    """Faults up to ``end`` (ns), when the last of them is over, in a cluster with so many ``members`` of etcd."""
+def draw_faults(rng: np.random.Generator, members: int, end: int) -> FaultsOptions:
+    """Draw faults that are over by ``end`` (ns), for an etcd of size ``members``."""
     schedule: list[dict[str, Any]] = []
-    time = int(chance.exponential(_MEAN_PAUSE))
+    time = int(rng.exponential(_MEAN_PAUSE))
     while time < end - SECOND:
-        kind = _any_of(*FaultSpec.model_fields)(chance)
-        keys = _draw_keys(kind, chance)
+        kind = _any_of(*FaultSpec.model_fields)(rng)
+        keys = _draw_keys(kind, rng)
         if keys.get("member", 0) <= members:
-            length = min(SECOND // 10 + int(chance.exponential(_MEAN_LENGTH)), end - time)
+            length = min(SECOND // 10 + int(rng.exponential(_MEAN_LENGTH)), end - time)
             schedule.append({"at": time, "for": length, kind: keys})
-        time += int(chance.exponential(_MEAN_PAUSE))
+        time += int(rng.exponential(_MEAN_PAUSE))
     return FaultsOptions.model_validate({"schedule": schedule})
 
 
-def _draw_keys(kind: str, chance: np.random.Generator) -> dict[str, Any]:
+def _draw_keys(kind: str, rng: np.random.Generator) -> dict[str, Any]:
     model = get_args(FaultSpec.model_fields[kind].annotation)[0]
     wanted = [key for key, field in model.model_fields.items() if field.is_required()]
     others = [key for key in model.model_fields if key not in wanted and key in _VALUES]
     if others:
-        wanted.append(_any_of(*others)(chance))
-    return {key: _VALUES[key](chance) for key in wanted}
+        wanted.append(_any_of(*others)(rng))
+    return {key: _VALUES[key](rng) for key in wanted}
 
 
-_TROUBLE = 20 * SECOND
+_FAULT_PERIOD = 20 * SECOND
 _SETTLING = 10 * MINUTE
 
 
 def run(seed: int) -> Outcome:
-    """One history under faults, checked."""
+    """Run and check one history with faults."""
     outcome = Outcome(seed)
 
     def history() -> None:
@@ -92,27 +91,27 @@ def run(seed: int) -> Outcome:
     return outcome
 
 
-def draw_options(chance: np.random.Generator) -> ClusterOptions:
-    """A cluster with short clocks, so that much happens in little time."""
+def draw_options(rng: np.random.Generator) -> ClusterOptions:
+    """Draw cluster options with short timeouts, so that a short history has many events."""
 
     def delay(most_ms: int) -> Any:
-        return {"kind": "uniform", "high": f"{int(chance.integers(1, most_ms))}ms"} if slow else "0s"
+        return {"kind": "uniform", "high": f"{int(rng.integers(1, most_ms))}ms"} if slow else "0s"
 
-    slow = bool(chance.random() < 0.5)
+    slow = bool(rng.random() < 0.5)
     return ClusterOptions.model_validate(
         {
             "etcd": {
-                "members": int(chance.choice([1, 3])),
+                "members": int(rng.choice([1, 3])),
                 "heartbeat": "100ms",
                 "election": "500ms",
-                "snapshot_count": int(chance.integers(20, 1000)),
-                "catch_up": int(chance.integers(10)),
+                "snapshot_count": int(rng.integers(20, 1000)),
+                "catch_up": int(rng.integers(10)),
             },
             "apiserver": {
                 "request": delay(20),
                 "response": delay(20),
                 "watch": delay(200),
-                "compaction_interval": str(chance.choice(["5s", "5m"])),
+                "compaction_interval": str(rng.choice(["5s", "5m"])),
                 "default_toleration_seconds": 3,
             },
             "controllers": {
@@ -128,13 +127,13 @@ def draw_options(chance: np.random.Generator) -> ClusterOptions:
             },
             "kubelet": {"initial_backoff": "1s", "max_backoff": "5s"},
             "runtime": {"run_pod_sandbox": delay(500), "stop_container": delay(3000)},
-            "scheduler": {"decision": delay(20), "instances": int(chance.choice([1, 2]))},
+            "scheduler": {"decision": delay(20), "instances": int(rng.choice([1, 2]))},
         }
     )
 
 
 def play(seed: int, counts: Counter[str] | None = None) -> Record:
-    """Trouble, recovery, and what there is to see afterwards; ``counts`` of how much that is."""
+    """Run the fault and recovery periods and return the record; write statistics to ``counts``."""
     inside = Inside()
     with inside.noted():
         return _play(seed, inside, Counter() if counts is None else counts)
@@ -143,14 +142,14 @@ def play(seed: int, counts: Counter[str] | None = None) -> Record:
 def _play(seed: int, inside: Inside, counts: Counter[str]) -> Record:
     streams = Streams(seed)
     options = draw_options(streams.generator("swarm/options"))
-    drawn = draw_faults(streams.generator("swarm/faults"), options.etcd.members, _TROUBLE)
+    drawn = draw_faults(streams.generator("swarm/faults"), options.etcd.members, _FAULT_PERIOD)
     cluster = AssembledCluster(Setup(options.model_copy(update={"faults": drawn}), load_configuration({}), seed))
     record = Record(cluster, inside)
     users = Users(cluster, record, streams.generator("swarm/users"), SECOND)
     cluster.populate(Source(()))
-    cluster.run(_TROUBLE)
+    cluster.run(_FAULT_PERIOD)
     users.end()
-    cluster.run(_TROUBLE + _SETTLING)
+    cluster.run(_FAULT_PERIOD + _SETTLING)
     if (faults := cluster.feature(FaultsFeature)) is not None:
         counts["faults"] = len(faults.injector.records)
     counts["requests"] = users.requests

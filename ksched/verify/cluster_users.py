@@ -33,46 +33,46 @@ _BEFORE_MAIN = (
 
 
 class Users:
-    """One request every ``mean_pause`` ns or so, until ``end``. They know what there is from ``record``."""
+    """Sends requests ``mean_pause`` ns apart on average until :meth:`end`, choosing objects from ``record``."""
 
-    def __init__(self, cluster: Cluster, record: Record, chance: np.random.Generator, mean_pause: int) -> None:
+    def __init__(self, cluster: Cluster, record: Record, rng: np.random.Generator, mean_pause: int) -> None:
         self.requests = 0
         self._cluster = cluster
         self._client = cluster.api.client("user")
         self._record = record
-        self._chance = chance
+        self._rng = rng
         self._mean_pause = mean_pause
         self._names = 0
         self._active = True
-        for _ in range(int(chance.integers(2, 4))):
+        for _ in range(int(rng.integers(2, 4))):
             self._add_node()
-        for _ in range(int(chance.integers(1, 3))):
+        for _ in range(int(rng.integers(1, 3))):
             self._create()
-        self._later()
+        self._schedule_next()
 
     def end(self) -> None:
-        """Leave everything as it is, but let pods onto all nodes again."""
+        """Stop sending requests and uncordon all nodes."""
         self._active = False
         for node in self._record.now(Node):
             if node.spec.unschedulable:
                 self._cordon(node, False)
 
-    def _later(self) -> None:
-        self._cluster.kernel.call_later(int(self._chance.exponential(self._mean_pause)), self._ask)
+    def _schedule_next(self) -> None:
+        self._cluster.kernel.call_later(int(self._rng.exponential(self._mean_pause)), self._send_request)
 
-    def _ask(self) -> None:
+    def _send_request(self) -> None:
         if self._active:
             self.requests += 1
-            self._KINDS[int(self._chance.integers(len(self._KINDS)))](self)
-            self._later()
+            self._KINDS[int(self._rng.integers(len(self._KINDS)))](self)
+            self._schedule_next()
 
-    def _some(self, *kinds: type[KubeObject]) -> Any:
-        """An object of one of the kinds that is not being deleted, None if there is none."""
+    def _pick_object(self, *kinds: type[KubeObject]) -> Any:
+        """Pick an object of one of the kinds that is not being deleted, None if there is none."""
         found = [obj for kind in kinds for obj in self._record.now(kind) if obj.metadata.deletion_timestamp is None]
-        return found[int(self._chance.integers(len(found)))] if found else None
+        return found[int(self._rng.integers(len(found)))] if found else None
 
     def _pick(self, *options: Any) -> Any:
-        return options[int(self._chance.integers(len(options)))]
+        return options[int(self._rng.integers(len(options)))]
 
     def _name(self, kind: str) -> str:
         self._names += 1
@@ -89,16 +89,16 @@ class Users:
 
     def _deployment(self) -> Mapping[str, Any]:
         strategy = self._pick(
-            {"type": "Recreate"}, {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": int(self._chance.integers(2))}}
+            {"type": "Recreate"}, {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": int(self._rng.integers(2))}}
         )
-        return self._app("Deployment", replicas=int(self._chance.integers(1, 4)), strategy=strategy)
+        return self._app("Deployment", replicas=int(self._rng.integers(1, 4)), strategy=strategy)
 
     def _stateful_set(self) -> Mapping[str, Any]:
         policy = self._pick("OrderedReady", "Parallel")
-        made = self._app("StatefulSet", replicas=int(self._chance.integers(1, 4)), podManagementPolicy=policy)
+        manifest = self._app("StatefulSet", replicas=int(self._rng.integers(1, 4)), podManagementPolicy=policy)
         # Without grace a pod is deleted before its node knows, and the next of its name may run beside it.
-        made["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = 30
-        return made
+        manifest["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = 30
+        return manifest
 
     def _daemon_set(self) -> Mapping[str, Any]:
         return self._app("DaemonSet")
@@ -111,9 +111,9 @@ class Users:
         return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": body}
 
     def _job(self) -> Mapping[str, Any]:
-        """A Job with pods that take a while, and some of which fail at first."""
-        name, completions = self._name("job"), int(self._chance.integers(1, 6))
-        runs = [int(self._chance.integers(1, 10)) * SECOND for _ in range(completions)]
+        """Build a Job with pods that take a while, and some of which fail at first."""
+        name, completions = self._name("job"), int(self._rng.integers(1, 6))
+        runs = [int(self._rng.integers(1, 10)) * SECOND for _ in range(completions)]
         exits = [self._pick((0,), (0,), (1, 0)) for _ in range(completions)]
         self._cluster.processes.add(name, runs, exits)
         template = {
@@ -122,7 +122,7 @@ class Users:
         }
         spec = {
             "completions": completions,
-            "parallelism": int(self._chance.integers(1, 4)),
+            "parallelism": int(self._rng.integers(1, 4)),
             "completionMode": self._pick("NonIndexed", "Indexed"),
             "backoffLimit": 1000,
             "template": template,
@@ -143,16 +143,16 @@ class Users:
     # -- changes ----------------------------------------------------------------------------------------------
 
     def _scale(self) -> None:
-        found = self._some(*_SCALED)
+        found = self._pick_object(*_SCALED)
         if found is not None:
-            replicas = int(self._chance.integers(5))
+            replicas = int(self._rng.integers(5))
             self._client.scale(type(found), found.namespace, found.name, replicas, self._record.tells("scale"))
 
     def _roll(self) -> None:
-        found = self._some(*_APPS)
+        found = self._pick_object(*_APPS)
         if found is None:
             return
-        image = f"app:{int(self._chance.integers(1, 5))}"
+        image = f"app:{int(self._rng.integers(1, 5))}"
 
         def change(current: Any) -> Any:
             template = current.spec.template
@@ -163,19 +163,19 @@ class Users:
         self._client.patch(type(found), found.namespace, found.name, change, self._record.tells("patch"))
 
     def _delete(self) -> None:
-        found = self._some(*_WORKLOADS)
+        found = self._pick_object(*_WORKLOADS)
         if found is not None:
-            how = self._pick("Background", "Background", "Foreground", "Orphan")
-            told = self._record.tells("delete")
-            self._client.delete(type(found), found.namespace, found.name, told, propagation=how)
+            propagation = self._pick("Background", "Background", "Foreground", "Orphan")
+            on_done = self._record.tells("delete")
+            self._client.delete(type(found), found.namespace, found.name, on_done, propagation=propagation)
 
     def _delete_pod(self) -> None:
-        found = self._some(Pod)
+        found = self._pick_object(Pod)
         if found is not None:
             self._client.delete(Pod, found.namespace, found.name, self._record.tells("delete"))
 
     def _evict_pod(self) -> None:
-        found = self._some(Pod)
+        found = self._pick_object(Pod)
         if found is not None:
             self._client.evict(found.namespace, found.name, self._record.tells("delete"))
 
@@ -186,7 +186,7 @@ class Users:
         self._client.create(node, self._record.tells("create"))
 
     def _toggle(self) -> None:
-        found = self._some(Node)
+        found = self._pick_object(Node)
         if found is not None:
             self._cordon(found, not found.spec.unschedulable)
 
@@ -199,7 +199,7 @@ class Users:
     def _delete_node(self) -> None:
         nodes = self._record.now(Node)
         if len(nodes) > 2:
-            self._client.delete(Node, None, self._some(Node).name, self._record.tells("delete"))
+            self._client.delete(Node, None, self._pick_object(Node).name, self._record.tells("delete"))
             self._add_node()
 
     _KINDS = (

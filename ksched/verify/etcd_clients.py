@@ -1,4 +1,4 @@
-"""Clients of an etcd cluster under test: they ask for random things, and note what they asked, when, and what came.
+"""Test clients that send random requests to etcd and record their timing and responses.
 
 Every value is written once, so that a read tells which write it saw.
 """
@@ -29,13 +29,13 @@ from ksched.sim.kernel import MILLISECOND, Kernel
 from ksched.verify.linearizability import Operation
 
 KEYS = (b"a", b"b", b"c")
-_PATIENCE = 1_200 * MILLISECOND
+_TIMEOUT = 1_200 * MILLISECOND
 _THINKING_TIME = 25 * MILLISECOND
 
 
 @dataclass(slots=True)
 class Asked:
-    """One request. ``call`` and ``end`` count moments; ``end`` None: the outcome is not known.
+    """One request. ``call`` and ``end`` are logical times; ``end`` None: the outcome is not known.
 
     ``request`` is in the terms of ``linearizability.Register``, with the key first; ``op`` is what etcd was sent.
     """
@@ -49,7 +49,7 @@ class Asked:
     revision: int = 0
 
     def answered(self, moment: int, response: Any) -> None:
-        """Note what came, and when."""
+        """Record the response and its logical time."""
         self.end = moment
         self.revision = response.revision
         self.result = _result(self.request, response)
@@ -60,7 +60,7 @@ class Asked:
 
 @dataclass(slots=True)
 class Watched:
-    """One watch and what it was told. ``start`` 0: from the moment it was made; ``member`` None: any member's."""
+    """A watch and the batches it received. ``start`` 0 means from its creation; ``member`` None means any."""
 
     start: int
     prev_kv: bool
@@ -71,17 +71,17 @@ class Watched:
 class Clients:
     """``number`` clients of ``etcd``, each with one request at a time, and some watches."""
 
-    def __init__(self, kernel: Kernel, etcd: Etcd, chance: np.random.Generator, number: int) -> None:
+    def __init__(self, kernel: Kernel, etcd: Etcd, rng: np.random.Generator, number: int) -> None:
         self.asked: list[Asked] = []
         self.watched: list[Watched] = []
         self.active = True
         self._kernel = kernel
         self._etcd = etcd
-        self._chance = chance
-        self._moments = count()
+        self._rng = rng
+        self._logical_clock = count()
         self._values = count(1)
         self._leases = count(1000)
-        # What each client last saw in a key, for compare-and-set.
+        # The last value each client read per key, for compare-and-set.
         self._seen: list[dict[bytes, Any]] = [{} for _ in range(number)]
         for client in range(number):
             self._think(client)
@@ -90,10 +90,10 @@ class Clients:
 
     def watch(self) -> None:
         """Watch everything, from some revision that has been or from now on, at a member or at any."""
-        chance = self._chance
+        rng = self._rng
         revision = self._etcd.store.revision
-        start = int(chance.integers(revision + 2))
-        watched = Watched(start, bool(chance.integers(2)), self._member(), [])
+        start = int(rng.integers(revision + 2))
+        watched = Watched(start, bool(rng.integers(2)), self._member(), [])
         self.watched.append(watched)
         self._etcd.watch(
             watched.batches.append,
@@ -107,35 +107,35 @@ class Clients:
     def read_all(self) -> None:
         """Read every key once more, through the leader; without one the reads stay unanswered."""
         for key in KEYS:
-            self._ask(len(self._seen) - 1, (key, "read"), Range(key), self._etcd.leader(), False)
+            self._submit(len(self._seen) - 1, (key, "read"), Range(key), self._etcd.leader(), False)
 
     # -- one client -------------------------------------------------------------------------------------------
 
     def _member(self) -> int | None:
-        """Half of the time any member, else a certain one."""
+        """Pick a member, or None (any member) half of the time."""
         members = list(self._etcd.group.members)
-        return members[int(self._chance.integers(len(members)))] if self._chance.random() < 0.5 else None
+        return members[int(self._rng.integers(len(members)))] if self._rng.random() < 0.5 else None
 
     def _think(self, client: int) -> None:
-        pause = int(self._chance.exponential(_THINKING_TIME))
+        pause = int(self._rng.exponential(_THINKING_TIME))
         self._kernel.call_later(pause, self._next, client)
 
     def _next(self, client: int) -> None:
         if not self.active:
             return
-        chance = self._chance
-        key = KEYS[int(chance.integers(len(KEYS)))]
+        rng = self._rng
+        key = KEYS[int(rng.integers(len(KEYS)))]
         value = b"%d" % next(self._values)
-        kind, member = chance.random(), self._member()
+        kind, member = rng.random(), self._member()
         if kind < 0.35:
-            self._ask(client, (key, "write", value), Put(key, value), member, False)
+            self._submit(client, (key, "write", value), Put(key, value), member, False)
         elif kind < 0.6:
-            self._ask(client, (key, "read"), Range(key), member, chance.random() < 0.25)
+            self._submit(client, (key, "read"), Range(key), member, rng.random() < 0.25)
         elif kind < 0.8:
             old = self._seen[client].get(key)
-            self._ask(client, (key, "cas", old, value), _compare_and_set(key, old, value), member, False)
+            self._submit(client, (key, "cas", old, value), _compare_and_set(key, old, value), member, False)
         elif kind < 0.9:
-            self._ask(client, (key, "write", None), DeleteRange(key), member, False)
+            self._submit(client, (key, "write", None), DeleteRange(key), member, False)
         elif kind < 0.95:
             self._lease_something(client, value)
         elif kind < 0.98:
@@ -156,8 +156,8 @@ class Clients:
         self._etcd.lease_grant(1, granted, lease)
         self._think(client)
 
-    def _ask(self, client: int, request: tuple[Any, ...], op: Any, member: int | None, local: bool) -> None:
-        asked = Asked(next(self._moments), request, op, local)
+    def _submit(self, client: int, request: tuple[Any, ...], op: Any, member: int | None, local: bool) -> None:
+        asked = Asked(next(self._logical_clock), request, op, local)
         self.asked.append(asked)
         waiting = True
 
@@ -168,7 +168,7 @@ class Clients:
             waiting = False
             impatience.cancel()
             if error is None:
-                asked.answered(next(self._moments), response)
+                asked.answered(next(self._logical_clock), response)
                 if request[1] == "read":
                     self._seen[client][request[0]] = asked.result
             self._think(client)
@@ -178,7 +178,7 @@ class Clients:
             waiting = False
             self._think(client)
 
-        impatience = self._kernel.call_later(_PATIENCE, give_up)
+        impatience = self._kernel.call_later(_TIMEOUT, give_up)
         self._etcd.submit(op, answer, member=member, serializable=local)
 
 

@@ -30,7 +30,7 @@ class Invariants:
     def __init__(self, kernel: Kernel) -> None:
         self.elections = 0
         self.entries: list[Any] = []
-        """What any member applied, in the order of the log."""
+        """The entries applied by any member, in log order."""
         self._kernel = kernel
         self._leaders: dict[int, int] = {}
         self._applied: dict[int, _Applied] = {}
@@ -90,7 +90,7 @@ class Invariants:
             raise Violation("leases", f"lease {op.id} was revoked {self._granted[op.id] - now} ns before its time")
 
     def check_logs(self, members: Iterable[Member]) -> None:
-        """Log matching, between all members that are up."""
+        """Check log matching between all running members."""
         logs = []
         for member in members:
             if member.up:
@@ -108,7 +108,7 @@ class Invariants:
                         raise Violation("log matching", f"members {one} and {other} differ at entry {start + at}")
 
     def check_states(self, members: Iterable[Member]) -> None:
-        """State-machine safety: members that have applied equally many entries hold the same."""
+        """Check state-machine safety: members at the same applied index have equal state."""
         states: dict[int, tuple[int, Any]] = {}
         for member in members:
             if member.up:
@@ -120,6 +120,6 @@ class Invariants:
 
 
 def contents_of(store: Store) -> tuple[int, list[Any], list[int]]:
-    """Revision, live keys and leases of a store, to be compared."""
+    """Return revision, live keys and leases of a store, to be compared."""
     keys = store.range(Range(FROM_KEY, FROM_KEY)).kvs
     return store.revision, keys, sorted(store.leases)

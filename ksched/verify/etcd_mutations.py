@@ -1,4 +1,4 @@
-"""Are mistakes noticed? Each mutation is one, made on purpose; the table says what found it, the swarm or a scenario.
+"""Mutation tests of etcd: inject deliberate bugs and report whether the swarm or a scenario detects each.
 
 python -m ksched.verify.etcd_mutations
 """
@@ -32,7 +32,7 @@ _maybe_append, _handle_vote, _receive = RaftLog.maybe_append, election.handle_vo
 
 
 class Mutation(NamedTuple):
-    """``mistake`` in words; ``replace(owner, name, by)`` makes it."""
+    """A bug's description and the patch that injects it: ``owner.name`` is replaced with ``by``."""
 
     mistake: str
     owner: Any
@@ -40,7 +40,7 @@ class Mutation(NamedTuple):
     by: Callable[..., Any]
 
     def made(self) -> AbstractContextManager[Any]:
-        """The mistake is there inside this context."""
+        """Apply the mutation within a context."""
         return patch.object(self.owner, self.name, self.by)
 
 
@@ -107,7 +107,7 @@ def read_without_quorum(raft: Raft, m: Message) -> None:
 
 
 def apply_twice(self: Member, entry: Entry) -> None:
-    """The first entry after a snapshot, again."""
+    """Apply the first entry after a snapshot twice."""
     _apply(self, entry)
     if entry.data is not None and entry.index == self._snapshot_index + 1:
         _apply(self, entry)
@@ -164,7 +164,7 @@ MUTATIONS = (
 
 
 class Caught(NamedTuple):
-    """What found a mistake (the swarm, or a scenario by its claim), and the check that failed; None: nothing did."""
+    """The detector of a mutation (the swarm or a scenario's claim) and the failed check; None if undetected."""
 
     by: str | None
     check: str | None
@@ -189,7 +189,7 @@ def _swarm(seed: int) -> Violation | None:
 
 
 def _broken(find: Callable[..., Violation | None], history: Any) -> Violation | None:
-    """What ``find`` finds in a history; a mistake may also make the members fall over."""
+    """Run ``find`` on a history, treating an exception as a violation."""
     try:
         return find(history)
     except Exception as error:

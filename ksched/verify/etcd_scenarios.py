@@ -1,7 +1,6 @@
-"""Schedules of crashes, partitions and elections that bring an etcd cluster to where one rule of Raft matters.
+"""Scripted crashes, partitions and elections that each exercise one rule of Raft.
 
-Random trouble comes to these places too rarely. A scenario is one history without chance, which a correct cluster gets
-through; what is checked is what the swarm checks.
+Random faults reach these states too rarely. Scenarios are deterministic and use the swarm's checks.
 """
 
 from __future__ import annotations
@@ -27,11 +26,11 @@ from ksched.verify.etcd_swarm import check_end
 from ksched.verify.swarm import Violation
 
 _KEY = KEYS[0]
-_A_WHILE = 50 * MILLISECOND
-_UNTIL_ALL_IS_WELL = 30 * MINUTE
+_SETTLE_TIME = 50 * MILLISECOND
+_RECOVERY_TIME = 30 * MINUTE
 
 
-class _Scene:
+class _ScriptedCluster:
     """A cluster whose clocks are so slow that members do only what a scenario tells them.
 
     ``members`` are their ids, that of the first leader first. A message takes a millisecond, and so does a sync.
@@ -54,17 +53,17 @@ class _Scene:
         leader = self.etcd.leader()
         self.members = [leader, *(member for member in self.etcd.group.members if member != leader)]
         self._asked: list[Asked] = []
-        self._moments = count()
+        self._logical_clock = count()
 
     # -- what members and the network do ----------------------------------------------------------------------
 
     def wait(self) -> None:
-        """Until all that is on its way has arrived, or was lost."""
-        self.kernel.run(self.kernel.now + _A_WHILE)
+        """Run until all messages in flight have arrived or been lost."""
+        self.kernel.run(self.kernel.now + _SETTLE_TIME)
 
     def wait_until(self, holds: Callable[[], bool]) -> bool:
-        """Stop in the very moment something ``holds``; False if it does not happen in a while."""
-        end = self.kernel.now + _A_WHILE
+        """Run until ``holds()`` is true; return False on timeout."""
+        end = self.kernel.now + _SETTLE_TIME
         while not holds():
             at = self.kernel.next_time()
             if at is None or at > end:
@@ -73,7 +72,7 @@ class _Scene:
         return True
 
     def split(self, *groups: list[int]) -> None:
-        """Members reach only those of their own group."""
+        """Partition the network into ``groups``."""
         self.etcd.heal()
         self.etcd.partition(*groups)
 
@@ -84,7 +83,7 @@ class _Scene:
         self.etcd.restart(member)
 
     def elect(self, member: int) -> None:
-        """Have a member campaign, as one does that is told to take over, until it leads."""
+        """Make a member campaign, as in a leadership transfer, until it leads."""
         for _ in range(3):
             take_over = Message(MessageType.TIMEOUT_NOW, member)
             self.etcd.group.network.send("scenario", endpoint(member), take_over)
@@ -95,11 +94,11 @@ class _Scene:
         raise Violation("schedule", f"member {member} cannot be elected")
 
     def last_index(self, member: int) -> int:
-        """Where a member's log ends."""
+        """Return a member's last log index."""
         return self._member(member).node.raft.log.last_index()
 
     def progress(self, leader: int, follower: int) -> Progress:
-        """What a leader knows of a follower."""
+        """Return a leader's replication progress for a follower."""
         return self._member(leader).node.raft.tracker.progress[follower]
 
     def _member(self, member: int) -> Member:
@@ -110,19 +109,19 @@ class _Scene:
     def write(self, member: int) -> None:
         """Ask a member to write something new."""
         value = b"%d" % len(self._asked)
-        self._ask(("write", value), Put(_KEY, value), member)
+        self._submit(("write", value), Put(_KEY, value), member)
 
     def read(self, member: int) -> Asked:
         """Ask a member for a linearizable read."""
-        return self._ask(("read",), Range(_KEY), member)
+        return self._submit(("read",), Range(_KEY), member)
 
-    def _ask(self, request: tuple[object, ...], op: Request, member: int) -> Asked:
-        asked = Asked(next(self._moments), (_KEY, *request), op)
+    def _submit(self, request: tuple[object, ...], op: Request, member: int) -> Asked:
+        asked = Asked(next(self._logical_clock), (_KEY, *request), op)
         self._asked.append(asked)
 
         def note(response: Response, error: EtcdError | None) -> None:
             if error is None:
-                asked.answered(next(self._moments), response)
+                asked.answered(next(self._logical_clock), response)
 
         self.etcd.submit(op, note, member=member)
         return asked
@@ -130,11 +129,11 @@ class _Scene:
     # -- the end ----------------------------------------------------------------------------------------------
 
     def end(self) -> None:
-        """Mend everything, and check what etcd promises."""
+        """Repair all faults and check etcd's guarantees."""
         self.etcd.heal()
         for member in self.members:
             self.etcd.restart(member)
-        self.kernel.run(self.kernel.now + _UNTIL_ALL_IS_WELL)
+        self.kernel.run(self.kernel.now + _RECOVERY_TIME)
         last = self.read(self.etcd.leader() or self.members[0])
         self.kernel.run(self.kernel.now + SECOND)
         if last.end is None:
@@ -143,8 +142,8 @@ class _Scene:
 
 
 def _asked_for_its_vote_again() -> None:
-    """The member dies before it hears of the leader it made: nothing but its disk can know of its vote."""
-    scene = _Scene(3)
+    """Crash a voter before it learns the election result, so that only its disk holds its vote."""
+    scene = _ScriptedCluster(3)
     late, early, voter = scene.members
     scene.begin_anew(late)
     scene.split([early, voter], [late])
@@ -156,8 +155,8 @@ def _asked_for_its_vote_again() -> None:
 
 
 def _on_a_majority_and_not_committed() -> None:
-    """Figure 8 of the Raft paper, (a) to (d); appends carry one entry each, to stop between two."""
-    scene = _Scene(5, max_append_bytes=1)
+    """Reproduce figure 8 of the Raft paper, (a) to (d); appends carry one entry each, to stop between two."""
+    scene = _ScriptedCluster(5, max_append_bytes=1)
     s1, s2, s3, s4, s5 = scene.members
     scene.split([s1, s2], [s3, s4, s5])
     scene.write(s1)
@@ -165,7 +164,7 @@ def _on_a_majority_and_not_committed() -> None:
     old = scene.last_index(s1)
 
     scene.elect(s5)
-    # Before it has told another member of its entry, which it keeps.
+    # Isolate it before it replicates its entry, which it keeps.
     scene.etcd.isolate(s5)
     scene.wait()
     scene.etcd.crash(s5)
@@ -188,11 +187,13 @@ def _on_a_majority_and_not_committed() -> None:
 
 
 def _a_long_tail_of_its_own() -> None:
-    """A stranded leader has entries in common with the next one that it does not know to be committed, and behind
-    them entries that no other member has. An append from before the tail, with a commit index behind its start, says
-    nothing about it. A leader may send that: where a log ends it can only guess. Ours guesses well, so it is made to
-    begin with what the follower has acknowledged."""
-    scene = _Scene(3, max_append_bytes=1)
+    """Check that a follower never commits a divergent log tail.
+
+    The old leader has shared entries that it does not know to be committed, followed by entries of its own. An
+    append from before that tail, with a commit index past its start, does not confirm it. Raft allows such an
+    append; to force one, the new leader is made to probe from the last acknowledged index.
+    """
+    scene = _ScriptedCluster(3, max_append_bytes=1)
     stranded, leader, third = scene.members
     scene.etcd.cut(leader, stranded)
     scene.etcd.cut(third, stranded)
@@ -214,8 +215,8 @@ def _a_long_tail_of_its_own() -> None:
 
 
 def _a_read_from_a_stranded_leader() -> None:
-    """It believes that it leads, and has not heard of what its successor wrote."""
-    scene = _Scene(3)
+    """Read from a stale leader that has not seen its successor's writes."""
+    scene = _ScriptedCluster(3)
     stranded, leader, third = scene.members
     scene.write(stranded)
     scene.wait()

@@ -1,12 +1,12 @@
-"""Random requests to an etcd cluster under random faults, and a check of all it promises.
+"""Randomized testing of etcd's guarantees under random requests and faults.
 
     python -m ksched.verify.etcd_swarm --seeds 0:10000 --jobs 2
     python -m ksched.verify.etcd_swarm --seeds 17           one seed, the same again
 
-A seed determines the cluster (size, delays, how often it takes snapshots), what its clients ask, and what goes wrong.
-Checked inside: election safety, leader completeness, log matching, state-machine safety, leases. Checked from outside:
-linearizability of each key, no acknowledged write lost, old reads true to their revision, and of watches that they
-tell all events, once, in order, across failures. And that a cluster whose faults have ended serves again.
+A seed determines the cluster (size, delays, how often it takes snapshots), what its clients ask, and what goes
+wrong. Checked inside: election safety, leader completeness, log matching, state-machine safety, leases. Checked from
+outside: linearizability of each key, no acknowledged write lost, old reads true to their revision, and that watches
+deliver all events, once, in order, across failures. And that a cluster whose faults have ended serves again.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ from ksched.verify.etcd_invariants import Invariants
 from ksched.verify.linearizability import Register, is_linearizable
 from ksched.verify.swarm import Outcome, Violation, tell, violation_of
 
-_TROUBLE = 3 * SECOND
+_FAULT_PERIOD = 3 * SECOND
 _RECOVERY = 6 * SECOND
 _CLIENTS = 4
 
 
 def run(seed: int) -> Outcome:
-    """One history under faults, checked."""
+    """Run and check one history with faults."""
     outcome = Outcome(seed)
 
     def history() -> None:
@@ -54,20 +54,20 @@ def run(seed: int) -> Outcome:
     return outcome
 
 
-def draw_config(chance: np.random.Generator) -> EtcdConfig:
-    """A cluster with short clocks, so that much happens in little time."""
+def draw_config(rng: np.random.Generator) -> EtcdConfig:
+    """Draw a configuration with short timeouts, so that a short history has many events."""
     return EtcdConfig(
-        members=(1, 3, 3, 3, 3, 5)[int(chance.integers(6))],
-        network=Uniform(low=0, high=int(chance.integers(2 * MILLISECOND))),
-        peers=LinkQuality(delay=Uniform(low=0, high=int(chance.integers(1, 10 * MILLISECOND)))),
-        disk=DiskConfig(sync=Uniform(low=0, high=int(chance.integers(1, 10 * MILLISECOND)))),
+        members=(1, 3, 3, 3, 3, 5)[int(rng.integers(6))],
+        network=Uniform(low=0, high=int(rng.integers(2 * MILLISECOND))),
+        peers=LinkQuality(delay=Uniform(low=0, high=int(rng.integers(1, 10 * MILLISECOND)))),
+        disk=DiskConfig(sync=Uniform(low=0, high=int(rng.integers(1, 10 * MILLISECOND)))),
         heartbeat=30 * MILLISECOND,
         election=150 * MILLISECOND,
-        snapshot_count=int(chance.integers(4, 40)),
-        catch_up=int(chance.integers(8)),
+        snapshot_count=int(rng.integers(4, 40)),
+        catch_up=int(rng.integers(8)),
         lease_check=100 * MILLISECOND,
         min_lease_ttl=1,
-        max_append_bytes=int(chance.choice([30, 1024 * 1024])),
+        max_append_bytes=int(rng.choice([30, 1024 * 1024])),
     )
 
 
@@ -83,18 +83,18 @@ class _History:
         self.trouble = Trouble(self.kernel, self.etcd, streams.generator("swarm/faults"), 120 * MILLISECOND)
 
     def play(self) -> None:
-        """Trouble, recovery, and what there is to see afterwards."""
+        """Run the fault and recovery periods and check the result."""
         kernel, etcd = self.kernel, self.etcd
-        while kernel.now < _TROUBLE:
+        while kernel.now < _FAULT_PERIOD:
             kernel.run(kernel.now + 200 * MILLISECOND)
             self.invariants.check_logs(etcd.group.members.values())
             self.invariants.check_states(etcd.group.members.values())
         self.clients.active = False
         self.trouble.end()
-        kernel.run(_TROUBLE + _RECOVERY)
+        kernel.run(_FAULT_PERIOD + _RECOVERY)
         before = len(self.clients.asked)
         self.clients.read_all()
-        kernel.run(_TROUBLE + _RECOVERY + SECOND)
+        kernel.run(_FAULT_PERIOD + _RECOVERY + SECOND)
         if any(asked.end is None for asked in self.clients.asked[before:]):
             raise Violation("recovery", "the cluster does not serve although nothing is wrong with it any more")
         self._count()
@@ -114,7 +114,7 @@ class _History:
 
 
 def check_end(etcd: Etcd, invariants: Invariants, asked: list[Asked], watched: list[Watched]) -> None:
-    """What must hold of members and clients once the trouble is over. Raises Violation."""
+    """Check members and clients after recovery; raise Violation on failure."""
     invariants.check_logs(etcd.group.members.values())
     invariants.check_states(etcd.group.members.values())
     leader = etcd.group.leader()
@@ -123,7 +123,7 @@ def check_end(etcd: Etcd, invariants: Invariants, asked: list[Asked], watched: l
 
 
 def check_history(asked: list[Asked], watched: list[Watched], entries: list[object], voters: frozenset[int]) -> None:
-    """What clients saw against each other, and against the log that was applied. Raises Violation.
+    """Check client observations against each other and the applied log; raise Violation on failure.
 
     ``voters`` are the members at the end: a removed one need not have every entry.
     """
@@ -132,10 +132,10 @@ def check_history(asked: list[Asked], watched: list[Watched], entries: list[obje
     done = {id(entry.op) for entry in entries if isinstance(entry, Proposal)}
     for key in KEYS:
         own = [one for one in asked if one.request[0] == key and not one.local]
-        said = [one.operation() for one in own if one.end is not None or id(one.op) in done]
-        if not is_linearizable(said, Register()):
+        operations = [one.operation() for one in own if one.end is not None or id(one.op) in done]
+        if not is_linearizable(operations, Register()):
             raise Violation("linearizability", f"no order of the requests for {key!r} explains their answers")
-    truth = _Truth(entries)
+    truth = _Oracle(entries)
     for one in asked:
         if one.end is not None:
             truth.check_answer(one)
@@ -143,8 +143,8 @@ def check_history(asked: list[Asked], watched: list[Watched], entries: list[obje
         truth.check_watch(one_watch, cut_short=one_watch.member is not None and one_watch.member not in voters)
 
 
-class _Truth:
-    """What the applied log says that happened: it is applied once more, to a store of its own."""
+class _Oracle:
+    """The expected history, obtained by replaying the applied log into a separate store."""
 
     def __init__(self, entries: Iterable[object]) -> None:
         store = Store()
@@ -167,11 +167,11 @@ class _Truth:
                 self.values[event.kv.key].append((batch.revision, value))
 
     def value_at(self, key: bytes, revision: int) -> object:
-        """What ``key`` held at ``revision``."""
+        """Return the value of ``key`` at ``revision``."""
         return next(value for at, value in reversed(self.values[key]) if at <= revision)
 
     def check_answer(self, asked: Asked) -> None:
-        """A read is true to its revision; what was said to be written was."""
+        """Check a read or an acknowledged write against the value at its revision."""
         key, kind = asked.request[:2]
         if kind == "read":
             expected = asked.result
@@ -185,34 +185,36 @@ class _Truth:
             raise Violation(check, f"{asked.request} gave {expected!r} at revision {asked.revision}, not {found!r}")
 
     def check_watch(self, watched: Watched, *, cut_short: bool) -> None:
-        """All events from the start on, once, in order, with what they replaced if that was asked for."""
-        told = [batch for batch in watched.batches if not batch.canceled]
-        ended = len(told) < len(watched.batches)
-        first = watched.start or (told[0].revision if told else self.store.revision + 1)
+        """Check that a watch received all events once and in order, with previous values if requested."""
+        received = [batch for batch in watched.batches if not batch.canceled]
+        ended = len(received) < len(watched.batches)
+        first = watched.start or (received[0].revision if received else self.store.revision + 1)
         expected = [batch for revision, batch in sorted(self.batches.items()) if revision >= first]
         if ended and not watched.batches[-1].compact_revision > 0:
             raise Violation("watches", "a watch ended for no reason, or went on after its end")
         if ended or cut_short:
-            expected = expected[: len(told)]
-        if [batch.revision for batch in told] != [batch.revision for batch in expected]:
-            raise Violation("watches", _difference(watched, [b.revision for b in told], [b.revision for b in expected]))
-        for batch, truth in zip(told, expected, strict=True):
+            expected = expected[: len(received)]
+        if [batch.revision for batch in received] != [batch.revision for batch in expected]:
+            raise Violation(
+                "watches", _difference(watched, [b.revision for b in received], [b.revision for b in expected])
+            )
+        for batch, truth in zip(received, expected, strict=True):
             if not all(map(partial(_same_event, watched.prev_kv), batch.events, truth.events)):
                 raise Violation("watches", f"at revision {batch.revision} a watch was told {batch}, not {truth}")
 
 
-def _same_event(with_previous: bool, told: Event, truth: Event) -> bool:
-    if told.kv != truth.kv:
+def _same_event(with_previous: bool, received: Event, truth: Event) -> bool:
+    if received.kv != truth.kv:
         return False
     # The version before may have been compacted by the time a watch that came late asks for it.
-    return told.prev_kv is None or (with_previous and told.prev_kv == truth.prev_kv)
+    return received.prev_kv is None or (with_previous and received.prev_kv == truth.prev_kv)
 
 
-def _difference(watched: Watched, told: list[int], expected: list[int]) -> str:
-    if sorted(set(told)) != told:
-        return f"a watch was told revisions twice or out of order: {told}"
-    missing = sorted(set(expected) - set(told))
-    extra = sorted(set(told) - set(expected))
+def _difference(watched: Watched, received: list[int], expected: list[int]) -> str:
+    if sorted(set(received)) != received:
+        return f"a watch was told revisions twice or out of order: {received}"
+    missing = sorted(set(expected) - set(received))
+    extra = sorted(set(received) - set(expected))
     return f"a watch from revision {watched.start} was not told {missing}, and was told {extra} for nothing"
 
 

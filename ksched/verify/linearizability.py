@@ -1,5 +1,5 @@
-"""Is a concurrent history linearizable: could its operations have taken effect one at a time, each between its call and
-its return, in an order that a sequential model accepts?
+"""A linearizability checker. A history is linearizable if its operations could have taken effect one at a time, each
+between its call and its return, in an order that a sequential model accepts.
 
 The search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with Lowe's memory of visited
 configurations ("Testing for linearizability", 2017): depth first over which pending operation took effect next; a set
@@ -35,11 +35,11 @@ class Model(Protocol):
     initial: Hashable
 
     def step(self, state: Any, request: Any, result: Any) -> tuple[bool, Any]:
-        """Whether ``result`` is right for ``request`` in ``state``, and the state after it."""
+        """Return whether ``result`` is right for ``request`` in ``state``, and the state after it."""
         ...
 
     def unknown(self, state: Any, request: Any) -> Any:
-        """The state after ``request`` took effect with an unknown result."""
+        """Return the state after ``request`` took effect with an unknown result."""
         ...
 
 
@@ -52,7 +52,6 @@ class Register:
     initial: Hashable = None
 
     def step(self, state: Any, request: Any, result: Any) -> tuple[bool, Any]:
-        """See :class:`Model`."""
         if request[0] == "read":
             return result == state, state
         if request[0] == "cas":
@@ -60,25 +59,24 @@ class Register:
         return True, request[1]
 
     def unknown(self, state: Any, request: Any) -> Any:
-        """See :class:`Model`."""
         if request[0] == "cas":
             return request[2] if state == request[1] else state
         return request[1] if request[0] == "write" else state
 
 
 @dataclass(slots=True, eq=False)
-class _Moment:
+class _Event:
     """A call or a return, linked to its neighbours in time among those not taken out."""
 
     number: int
     is_call: bool
-    returned: _Moment | None = None
+    returned: _Event | None = None
     """Of a call: its return, None if it has none."""
-    before: _Moment | None = None
-    after: _Moment | None = None
+    before: _Event | None = None
+    after: _Event | None = None
 
     def take_out(self) -> None:
-        """Leave the list; ``put_back`` in the opposite order undoes it."""
+        """Unlink this entry; ``put_back`` in reverse order restores it."""
         assert self.before is not None
         self.before.after = self.after
         if self.after is not None:
@@ -94,7 +92,7 @@ class _Moment:
 def is_linearizable(
     history: Iterable[Operation], model: Model, *, part: Callable[[Any], Hashable] | None = None
 ) -> bool:
-    """Whether ``history`` is linearizable with respect to ``model``.
+    """Return whether ``history`` is linearizable with respect to ``model``.
 
     ``part`` names the independent part (say the key) a request belongs to; each part starts in the initial state.
     Exponential in the number of operations that overlap, as the problem is (Gibbons and Korach, 1997).
@@ -113,36 +111,36 @@ def _check(operations: Sequence[Operation], model: Model) -> bool:
     waiting = sum(operation.end is not None for operation in operations)
     state, done = model.initial, 0
     seen: set[tuple[int, Any]] = set()
-    taken: list[tuple[_Moment, Any]] = []
-    moment = head.after
+    taken: list[tuple[_Event, Any]] = []
+    event = head.after
     # Operations that never returned need not have taken effect: it is over when all others have.
     while waiting:
-        if moment is not None and moment.is_call:
-            operation = operations[moment.number]
+        if event is not None and event.is_call:
+            operation = operations[event.number]
             fits, after = _effect(model, state, operation)
-            reached = (done | 1 << moment.number, after)
+            reached = (done | 1 << event.number, after)
             if not fits or reached in seen:
-                moment = moment.after
+                event = event.after
                 continue
             seen.add(reached)
-            taken.append((moment, state))
+            taken.append((event, state))
             done, state = reached
-            moment.take_out()
-            if moment.returned is not None:
-                moment.returned.take_out()
+            event.take_out()
+            if event.returned is not None:
+                event.returned.take_out()
                 waiting -= 1
-            moment = head.after
+            event = head.after
             continue
-        # Here is a return whose operation has not taken effect: something before it was taken wrongly.
+        # A return whose operation has not taken effect: backtrack.
         if not taken:
             return False
-        moment, state = taken.pop()
-        done ^= 1 << moment.number
-        if moment.returned is not None:
-            moment.returned.put_back()
+        event, state = taken.pop()
+        done ^= 1 << event.number
+        if event.returned is not None:
+            event.returned.put_back()
             waiting += 1
-        moment.put_back()
-        moment = moment.after
+        event.put_back()
+        event = event.after
     return True
 
 
@@ -152,18 +150,18 @@ def _effect(model: Model, state: Any, operation: Operation) -> tuple[bool, Any]:
     return model.step(state, operation.request, operation.result)
 
 
-def _in_time_order(operations: Sequence[Operation]) -> _Moment:
-    """The list of calls and returns, behind a head that stands for nothing."""
-    moments: list[tuple[int, _Moment]] = []
+def _in_time_order(operations: Sequence[Operation]) -> _Event:
+    """Link calls and returns in time order and return the sentinel head."""
+    events: list[tuple[int, _Event]] = []
     for number, operation in enumerate(operations):
-        call = _Moment(number, True)
-        moments.append((operation.call, call))
+        call = _Event(number, True)
+        events.append((operation.call, call))
         if operation.end is not None:
-            call.returned = _Moment(number, False)
-            moments.append((operation.end, call.returned))
-    moments.sort(key=lambda moment: moment[0])
-    head = last = _Moment(-1, False)
-    for _, moment in moments:
-        last.after, moment.before = moment, last
-        last = moment
+            call.returned = _Event(number, False)
+            events.append((operation.end, call.returned))
+    events.sort(key=lambda event: event[0])
+    head = last = _Event(-1, False)
+    for _, event in events:
+        last.after, event.before = event, last
+        last = event
     return head

@@ -1,4 +1,4 @@
-"""What the swarms share: random histories by seed, what breaks in them, and the command that runs many."""
+"""Shared code of the randomized tests: violations, per-seed outcomes and the multi-seed runner."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ksched.cluster.etcd.raft import InvariantViolated
 
 
 class Violation(Exception):
-    """Something that must hold does not: ``check`` names it."""
+    """A violated invariant, named by ``check``."""
 
     def __init__(self, check: str, text: str) -> None:
         self.check = check
@@ -24,8 +24,7 @@ class Violation(Exception):
 
 @dataclass
 class Outcome:
-    """What one seed came to: ``violation`` is None if all held, ``counts`` says how much there was to check, and
-    ``digest`` stands for all that was seen."""
+    """The result of one seed: its ``violation`` (if any), statistics and a digest of the history."""
 
     seed: int
     violation: Violation | None = None
@@ -37,7 +36,7 @@ Run = Callable[[int], Outcome]
 
 
 def violation_of(history: Callable[[], object]) -> Violation | None:
-    """What breaks while ``history`` runs, None if nothing does."""
+    """Run ``history`` and return its violation, if any."""
     try:
         history()
     except Violation as violation:
@@ -48,7 +47,7 @@ def violation_of(history: Callable[[], object]) -> Violation | None:
 
 
 def outcomes(run: Run, seeds: range, jobs: int) -> Iterator[Outcome]:
-    """The outcomes of all seeds, in their order, for any number of processes."""
+    """Yield the outcomes of all seeds, in their order, for any number of processes."""
     if jobs == 1:
         yield from map(run, seeds)
         return
@@ -57,7 +56,7 @@ def outcomes(run: Run, seeds: range, jobs: int) -> Iterator[Outcome]:
 
 
 def parse_seeds(text: str) -> range:
-    """``A:B`` is A up to B - 1, ``A`` that seed alone."""
+    """Parse ``A:B`` (B excluded) or a single seed ``A``."""
     first, colon, last = text.partition(":")
     try:
         return range(int(first), int(last) if colon else int(first) + 1)
@@ -66,7 +65,7 @@ def parse_seeds(text: str) -> range:
 
 
 def tell(run: Run, seeds: str, jobs: int, module: str) -> None:
-    """Run the histories and say what was checked; exit status 1 if something broke. ``module`` repeats a seed."""
+    """Run the seeds and print a summary; exit 1 on a violation. ``module`` appears in the rerun command."""
     begun, total, failed, ran = time.perf_counter(), Counter[str](), 0, 0
     for outcome in outcomes(run, parse_seeds(seeds), jobs):
         ran += 1
