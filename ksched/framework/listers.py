@@ -33,7 +33,7 @@ class Listers:
         self.pod_groups: PodGroups | None = None
         """Pods by group, where a plugin has asked for them."""
         self.gangs = Gangs()
-        """Which members of each gang have succeeded or are leaving."""
+        """The members of each gang that have succeeded or are leaving."""
         for obj in objects:
             self.put(obj)
 

@@ -54,7 +54,7 @@ class Verdict:
 
 
 class Rejection(NamedTuple):
-    """How many nodes a plugin rejected for a reason (a node with two reasons counts under both, as upstream)."""
+    """The number of nodes a plugin rejected for a reason. As upstream, a node counts under each of its reasons."""
 
     plugin: str
     reason: str

@@ -139,7 +139,7 @@ def _lists(offsets: Ints, plugins: pa.Array, reasons: pa.Array, nodes: Ints) -> 
 
 
 TOP = 5
-"""How many of the best nodes a decision keeps, with every plugin's weighted score."""
+"""The number of best nodes that a decision keeps, with every plugin's weighted score."""
 
 TOP_TYPE = pa.struct(
     [pa.field("node", pa.string()), pa.field("total", pa.int64()), pa.field("scores", pa.map_(pa.string(), pa.int64()))]
