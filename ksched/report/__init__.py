@@ -1,4 +1,4 @@
-"""Read a result directory, compare policies with honest statistics, write the report.
+"""Read a result directory, compare policies statistically, write the report.
 
 The usual way in is three lines::
 

@@ -1,4 +1,4 @@
-"""What each policy is, in a line: read from ``policies.json``, which the end of a sweep writes beside the runs."""
+"""Read one-line policy descriptions from ``policies.json``, which a sweep writes when it ends."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 
 def ideas(comparison: Comparison) -> dict[str, str]:
-    """Policy -> its line; "" where nothing is known of it."""
+    """Map each policy to its description, or to "" if it has none."""
     known = read_json(comparison.results.directory / POLICIES_FILE).get("ideas") or {}
     runs = comparison.per_run[["policy", "run_id"]].drop_duplicates()
     found = dict.fromkeys(comparison.policies, "")

@@ -1,7 +1,7 @@
-"""Whether the report in a result directory is still that of its results, so that it need not be drawn again.
+"""Cache the report of a result directory.
 
-``report/made-from.json`` has a hash of everything the report was made from, and what the command printed. What is in
-files decides, never their times. With metrics of one's own it is always drawn again: their code may read anything.
+``report/made-from.json`` holds the terminal output and a hash of the inputs' contents, never their timestamps. A report
+with user metrics is never cached, because their code may read anything.
 """
 
 from __future__ import annotations
@@ -23,20 +23,20 @@ _DRAWN_WITH = ("altair", "vl-convert-python", "pandas", "scipy")
 
 
 class Printed(NamedTuple):
-    """What the command printed: text with its colours, and how wide it was."""
+    """The command's coloured output and its width."""
 
     text: str
     width: int
 
 
 def keep(directory: Path, printed: Printed) -> None:
-    """Note what the report just written was made from, with all options at their defaults."""
+    """Record the inputs of a report that was just written with default options."""
     note = {"of": _digest(directory), "width": printed.width, "printed": printed.text}
     (directory / "report" / FILE).write_text(json.dumps(note, indent=1) + "\n", encoding="utf-8")
 
 
 def kept(directory: Path) -> Printed | None:
-    """What was printed with the report that is there; None if it has to be drawn again."""
+    """Return the cached report's terminal output, or None if the report is stale."""
     note = read_json(directory / "report" / FILE)
     page = directory / "report" / "index.html"
     if not note or not page.is_file() or note.get("of") != _digest(directory):
@@ -45,12 +45,12 @@ def kept(directory: Path) -> Printed | None:
 
 
 def may_be_kept(experiment: Mapping[str, Any]) -> bool:
-    """Whether the report of an experiment depends on nothing but its results and ksched."""
+    """Test whether the report of an experiment depends on nothing but its results and ksched."""
     return not experiment.get("metrics") and not importlib.metadata.entry_points(group=ENTRY_POINT_GROUP)
 
 
 def _digest(directory: Path) -> str:
-    """Over the results, the code that draws them, and the libraries it draws with."""
+    """Hash the results, the report's code and the versions of its libraries."""
     found = hashlib.sha256()
     runs = sorted((directory / "runs").glob("*/run.json"))
     code = sorted(path for path in Path(__file__).parent.rglob("*") if path.suffix in (".py", ".j2", ".css", ".js"))

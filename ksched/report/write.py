@@ -38,13 +38,16 @@ def write_report(
     published: Published | None = None,
     figures: bool = True,
 ) -> Path:
-    """Write DIR/report: ``index.html`` with ``statistics.html`` beside it, ``tables/*.parquet`` and ``.csv``,
-    ``figures/*.svg`` and ``.pdf``. Returns the page's path.
+    """Write DIR/report atomically and reproducibly, and return the path of its ``index.html``.
 
-    The whole folder appears at once and replaces an older one; the same results give the same bytes. In the CSV files
-    a text that a spreadsheet would compute has an apostrophe before it. ``comparison`` may be passed when it has been
-    made already, ``divergence`` the first departures from another baseline than that of divergence.json, ``published``
-    published load curves to show beside ours; ``figures=False`` leaves the figures' files out.
+    It also holds ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``figures/*.svg`` and ``.pdf``. CSV text that
+    a spreadsheet would evaluate is escaped with an apostrophe.
+
+    Args:
+        comparison: An existing comparison to reuse.
+        divergence: First divergences from a baseline other than that of divergence.json.
+        published: Published load curves to show beside ours.
+        figures: Whether to write the figure files.
     """
     directory = Path(directory)
     if comparison is None:
@@ -60,7 +63,7 @@ def write_report(
 
 
 def report_tables(comparison: Comparison, departed: Sequence[Departure] = ()) -> dict[str, pd.DataFrame]:
-    """The tables that go with the report, by file name."""
+    """Build the tables that go with the report, by file name."""
     return {
         "comparison": comparison.frame,
         "summary": comparison.summary(),
@@ -75,7 +78,7 @@ def report_tables(comparison: Comparison, departed: Sequence[Departure] = ()) ->
 
 
 def _section_tables(parts: Mapping[str, Sequence[Section]]) -> dict[str, pd.DataFrame]:
-    """The frames of all sections by name, those of several workloads below each other."""
+    """Collect the sections' frames by name, concatenated over workloads."""
     found: dict[str, list[pd.DataFrame]] = {}
     for workload, some in parts.items():
         for name, frame in (item for part in some for item in part.data.items()):
@@ -131,7 +134,7 @@ def _file_name(text: str) -> str:
 
 @contextmanager
 def _replacing(target: Path) -> Iterator[Path]:
-    """A fresh folder that takes the place of ``target`` when the block succeeds and vanishes when it does not."""
+    """Yield a new folder that replaces ``target`` on success and is deleted on failure."""
     fresh = target.with_name(f".{target.name}.{os.getpid()}")
     old = target.with_name(f".{target.name}.{os.getpid()}.old")
     try:

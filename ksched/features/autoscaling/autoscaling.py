@@ -1,4 +1,4 @@
-"""Puts together what ``autoscaling:`` asks for, over one cluster."""
+"""Assemble the components that ``autoscaling:`` configures for a cluster."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from ksched.sim.streams import Streams
 
 
 class Autoscaling:
-    """Node groups, who scales them, and the descheduler.
+    """Node groups, their autoscaler and the descheduler.
 
-    ``configuration`` is the scheduler's: whether a pod fits is asked of the same filters. ``shapes`` are what the nodes
-    of each group are like, ``strategies`` the descheduler's plugins.
+    ``configuration`` is the scheduler's, whose filters decide whether a pod fits. ``shapes`` are the groups' template
+    nodes, ``strategies`` the descheduler's plugins.
     """
 
     def __init__(
@@ -58,5 +58,5 @@ class Autoscaling:
 
     @property
     def may_help(self) -> bool:
-        """Whether a pod that waits may still get a node that is not there yet."""
+        """Whether a pending pod may still get a new node."""
         return bool(self.cloud.upcoming()) or (self.scaler is not None and self.scaler.is_waiting)

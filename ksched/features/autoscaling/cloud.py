@@ -26,12 +26,12 @@ class Machine:
     group: str
     ordered: int
     joining: Timer | None
-    """Until it is there."""
+    """Set until the machine has joined."""
     returned: int | None = None
 
 
 class Cloud:
-    """Machines by group. ``shapes`` are Nodes without a name, one a group; ``changed`` is told what comes and goes.
+    """Machines by group. ``shapes`` are the groups' template Nodes; ``changed`` is notified of changes.
 
     How long a machine takes to start follows from its name and the seed, so that policies compared on one seed wait
     equally long for the first, second ... node of a group.
@@ -47,9 +47,9 @@ class Cloud:
     ) -> None:
         self.groups = groups
         self.machines: list[Machine] = []
-        """All there ever were, in order."""
+        """All machines ever ordered, in order."""
         self.present: dict[str, Machine] = {}
-        """Those that were ordered and not returned, by name."""
+        """Machines ordered and not yet returned, by name."""
         self.changed: list[Callable[[], object]] = []
         self._kernel = kernel
         self._client = PersistentClient(client)
@@ -60,7 +60,7 @@ class Cloud:
         client.informer(Node, on_delete=self._left)
 
     def at_start(self) -> list[Node]:
-        """The nodes that are there from the beginning; to be called once."""
+        """Create the initial nodes. Call this once."""
         return [
             self.node(name, self._add(name, joining=None).name)
             for name, group in self.groups.items()
@@ -68,46 +68,46 @@ class Cloud:
         ]
 
     def node(self, group: str, name: str) -> Node:
-        """A node as those of ``group`` are."""
+        """Build a node from the template of ``group``."""
         shape = self._shapes[group]
         labels = shape.metadata.labels | {HOSTNAME_LABEL: name, GROUP_LABEL: group}
         return shape.replaced(metadata=shape.metadata.replaced(name=name, labels=labels))
 
     def size(self, group: str) -> int:
-        """Machines of a group, ordered ones included."""
+        """Count the machines of a group, including those still starting."""
         return self._sizes[group]
 
-    def room(self, group: str) -> int:
-        """How many more nodes the group may have."""
+    def headroom(self, group: str) -> int:
+        """Return how many more nodes the group may have."""
         return self.groups[group].max - self.size(group)
 
     def spare(self, group: str) -> int:
-        """How many nodes the group can lose."""
+        """Return how many nodes the group can lose."""
         return self.size(group) - self.groups[group].min
 
     def upcoming(self) -> list[Machine]:
-        """Machines that were ordered and are not there yet."""
+        """List the machines that are ordered but have not joined."""
         return [machine for machine in self.present.values() if machine.joining is not None]
 
     def group_of(self, node_name: str) -> str | None:
-        """The group of a node, None if it is not for sale."""
+        """Return a node's group, or None if it has none."""
         machine = self.present.get(node_name)
         return None if machine is None else machine.group
 
     def price(self, group: str) -> float:
-        """Per node and hour."""
+        """Return the price per node-hour."""
         return self.groups[group].price
 
     def order(self, group: str, number: int = 1) -> list[str]:
         """Buy machines; each joins the cluster once it has started. Returns their names."""
-        assert 0 <= number <= self.room(group), f"{group} has no room for {number} more"
+        assert 0 <= number <= self.headroom(group), f"{group} has no room for {number} more"
         names = []
         for _ in range(number):
             name = f"{group}-{self._numbers[group]}"
             delay = Sampler(self.groups[group].start_up, self._streams, f"node-group/{name}")()
             joining = self._kernel.call_later(delay, self._join, name, priority=ADD_NODE)
             names.append(self._add(group, joining).name)
-        self._tell()
+        self._notify()
         return names
 
     def give_back(self, name: str) -> None:
@@ -117,13 +117,13 @@ class Cloud:
             machine.joining.cancel()
         else:
             self._client.delete(Node, None, name)
-        self._tell()
+        self._notify()
 
     def _left(self, node: Node) -> None:
-        """A Node is gone. If that was not done here, its machine has failed for good."""
+        """Handle the deletion of a Node. Unless the cloud deleted it, its machine has failed permanently."""
         if node.name in self.present:
             self._returned(node.name)
-            self._tell()
+            self._notify()
 
     def _returned(self, name: str) -> Machine:
         machine = self.present.pop(name)
@@ -143,8 +143,8 @@ class Cloud:
         machine = self.present[name]
         machine.joining = None
         self._client.create(self.node(machine.group, name))
-        self._tell()
+        self._notify()
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         for changed in self.changed:
             changed()

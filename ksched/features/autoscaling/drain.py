@@ -1,4 +1,4 @@
-"""Emptying a node: its pods are evicted, as their disruption budgets allow, and it is waited for their end."""
+"""Drain a node: evict its pods within their disruption budgets and wait for them to terminate."""
 
 from __future__ import annotations
 
@@ -13,19 +13,18 @@ from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
 
 RETRY = 10 * SECOND
-"""After this a refused eviction is tried again."""
+"""Delay before a refused eviction is retried."""
 LOOK = 5 * SECOND
-"""How often it is looked whether the pods are gone."""
+"""Polling interval for pod termination."""
 HEADROOM = 30 * SECOND
-"""How much longer than its grace period a pod may take."""
+"""Time that a pod may take beyond its grace period."""
 _GRACE_S = 30
 
 
 class Drain:
-    """Evicts ``pods`` of one node, then calls ``done(all are gone)``.
+    """The eviction of a node's ``pods``, which ends with ``done(all are gone)``.
 
-    None of them gets longer than ``grace`` to end, and what no budget allows within ``patience`` is given up. Without
-    them each gets the time it asks for, and nothing is given up.
+    ``grace`` caps their grace periods; ``patience`` limits the wait for disruption budgets. Both are optional.
     """
 
     def __init__(
@@ -75,7 +74,7 @@ class Drain:
         self._client.evict(pod.namespace, pod.name, answered, uid=pod.uid, grace_seconds=seconds)
 
     def _wait(self) -> None:
-        """All evictions were answered: see whether the pods are gone, for as long as they may take."""
+        """Wait for the evicted pods to terminate, up to their deadline."""
         self._until = None if self._grace is None else self._kernel.now + self._grace + HEADROOM
         self._look()
 

@@ -143,7 +143,7 @@ FEATURE = AutoscalingFeature
 
 
 def shape_of(name: str, group: NodeGroup, known: Mapping[str, Node], *, where: str | None = None) -> Node:
-    """What the nodes of a group are like; InputError where it names a node that is not known."""
+    """Build a group's template node; raise InputError if it names an unknown node."""
     if group.like is None:
         shape = parse({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}})
     elif group.like in known:
@@ -169,7 +169,7 @@ def shape_of(name: str, group: NodeGroup, known: Mapping[str, Node], *, where: s
 
 
 def too_large(cloud: Cloud, pods: Iterable[ExpectedPod]) -> tuple[str, ...]:
-    """What to say of pods that would not even fit on an empty node of a group."""
+    """Warn about pods that fit on no group's empty node."""
     offers = [allocatable_amounts(cloud.node(name, name).status) for name in cloud.groups]
     count = sum(
         pod.count
@@ -180,7 +180,7 @@ def too_large(cloud: Cloud, pods: Iterable[ExpectedPod]) -> tuple[str, ...]:
 
 
 def node_costs(cloud: Cloud, end_ns: int) -> pa.Table:
-    """One row a machine, in order: what it cost an hour, and from when to when."""
+    """Tabulate each machine's hourly price and lifetime, in order."""
     machines = cloud.machines
     return pa.table(
         {
@@ -196,6 +196,6 @@ def node_costs(cloud: Cloud, end_ns: int) -> pa.Table:
 
 
 def place_of(found: PluginClass, base: Path) -> str:
-    """A reference that holds in every folder."""
+    """Return a plugin reference that is independent of the working directory."""
     file, colon, name = found.reference.rpartition(":")
     return f"{(base / file).resolve()}:{name}" if colon and file.endswith(".py") else found.reference

@@ -1,4 +1,4 @@
-"""What can be set about node groups and those who scale them: the key ``autoscaling:`` of an experiment file."""
+"""Options of node groups and autoscalers: the key ``autoscaling:`` of an experiment file."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class GroupTaint(Options):
         return self
 
     def as_taint(self) -> Taint:
-        """The same as nodes have it."""
+        """Convert to a node taint."""
         return Taint(key=self.key, value=self.value, effect=self.effect)
 
 
@@ -55,7 +55,7 @@ class NodeGroup(Options):
 
     @property
     def at_start(self) -> int:
-        """How many nodes there are at the beginning."""
+        """The initial number of nodes."""
         return self.min if self.start is None else self.start
 
     @model_validator(mode="after")
@@ -80,7 +80,7 @@ Scaler = Annotated[
 
 
 class AutoscalingOptions(Options):
-    """Node groups with prices, who scales them, and who moves pods. Without any of it nothing is scaled."""
+    """Node groups with prices, an autoscaler and a descheduler. By default nothing is scaled."""
 
     groups: dict[str, NodeGroup] = Field(default_factory=dict, description="node groups by name")
     scaler: Scaler | None = Field(
@@ -94,7 +94,7 @@ class AutoscalingOptions(Options):
 
     @property
     def has_trace_nodes(self) -> bool:
-        """Whether the nodes of the trace are there."""
+        """Whether the cluster includes the trace's nodes."""
         return not self.groups if self.trace_nodes is None else self.trace_nodes
 
     @model_validator(mode="after")

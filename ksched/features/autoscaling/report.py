@@ -16,7 +16,7 @@ _HOUR_US = 3_600_000_000
 
 
 def _total(run: RunTables, *, priced: bool) -> float:
-    """Node-hours that were paid for, or what they cost; NaN without node groups."""
+    """Sum the paid node-hours or their cost; NaN without node groups."""
     costs = run.optional("node_costs")
     if costs is None:
         return math.nan

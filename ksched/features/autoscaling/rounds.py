@@ -1,4 +1,4 @@
-"""Looking at the cluster again and again, at fixed times, but only when something may come of it."""
+"""Scan the cluster periodically, skipping scans that can have no effect."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from ksched.sim.kernel import Kernel, Timer
 
 
 class Rounds:
-    """Calls ``look()`` at multiples of ``interval``: the next one after :meth:`changed`, and from the time it returns.
+    """A timer that calls ``look()`` at the next multiple of ``interval`` after :meth:`changed` or a deadline.
 
-    Real autoscalers look every time. A look at a cluster that is as it was finds what the last one found, unless some
-    time has run out: ``look`` returns when the next one does, or None.
+    Real autoscalers scan at every interval, but an unchanged cluster gives the same result until a timeout expires.
+    ``look`` returns the next such deadline, or None.
     """
 
     def __init__(self, kernel: Kernel, interval: int, look: Callable[[], int | None]) -> None:
@@ -27,7 +27,7 @@ class Rounds:
         return self._timer is not None and not self._timer.background
 
     def changed(self) -> None:
-        """The cluster is not as it was."""
+        """Handle a change in the cluster."""
         self._wake(self._kernel.now + 1, self._kernel.call_at)
 
     def _wake(self, earliest: int, call: Callable[..., Timer]) -> None:

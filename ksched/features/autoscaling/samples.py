@@ -1,4 +1,4 @@
-"""One empty node of each group: which groups could help a pod at all."""
+"""Test pods against an empty template node of each group."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from ksched.tables import Memo, PodView
 
 
 def kind_of(pod: PodView) -> Hashable:
-    """Equal for pods that no filter can tell apart: if one fits nowhere, none does."""
+    """Return a key shared by pods that are equivalent to all filters."""
     return pod.info, pod.namespace, pod.label_key
 
 
 class Samples:
-    """Asked once for each kind of pods, since an empty node stays what it is."""
+    """Fit results, cached per kind of pod because an empty node never changes."""
 
     def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
         self._snapshot = snapshot
@@ -25,7 +25,7 @@ class Samples:
         self._groups: Memo[Hashable, frozenset[str]] = Memo()
 
     def groups_for(self, pod: PodView) -> frozenset[str] | None:
-        """Groups on whose empty nodes a pod fits; None where that depends on what runs elsewhere."""
+        """List the groups whose empty node fits a pod; return None if that depends on other pods."""
         if not self._snapshot.is_local(pod):
             return None
         kind = kind_of(pod)

@@ -1,4 +1,4 @@
-"""The cluster as an autoscaler sees it: a picture of its own that follows the api-server's watches."""
+"""An autoscaler's snapshot of the cluster, updated by watches, and predicates for moving pods."""
 
 from __future__ import annotations
 
@@ -20,25 +20,24 @@ from ksched.objects.wellknown import FAILED, FINISHED, MIRROR_POD
 from ksched.tables import PodView
 
 
-# What autoscalers and the descheduler ask about pods before they move them.
 def is_daemon(pod: Pod) -> bool:
-    """Whether a DaemonSet made the pod."""
+    """Test whether a DaemonSet owns the pod."""
     owner = pod.metadata.controller
     return owner is not None and owner.kind == "DaemonSet"
 
 
 def is_mirror(pod: Pod) -> bool:
-    """Whether the pod stands for a static one."""
+    """Test whether the pod mirrors a static pod."""
     return MIRROR_POD in pod.metadata.annotations
 
 
 def is_of_node(pod: Pod) -> bool:
-    """Whether the pod belongs to its node and does not move to another."""
+    """Test whether the pod is tied to its node."""
     return is_mirror(pod) or is_daemon(pod)
 
 
 def local_volumes(pod: Pod) -> Iterator[str]:
-    """Names of the volumes whose content stays on the node: hostPath, and emptyDir on disk."""
+    """List the names of node-local volumes: hostPath and disk-backed emptyDir."""
     for volume in pod.spec.volumes:
         if volume.host_path is not None or (
             volume.empty_dir is not None and volume.empty_dir.get("medium") != "Memory"
@@ -47,7 +46,7 @@ def local_volumes(pod: Pod) -> Iterator[str]:
 
 
 def budgets_of(objects: Listers, pod: Pod) -> Iterable[PodDisruptionBudget]:
-    """The disruption budgets that cover a pod."""
+    """Return the disruption budgets that cover a pod."""
     for budget in objects.list(PodDisruptionBudget, pod.namespace or "default"):
         selector = budget.spec.selector
         if selector is not None and LabelSelectorMatcher(selector).matches(pod.metadata.labels):
@@ -70,9 +69,9 @@ class ClusterSnapshot(Trials):
         self.pending: dict[str, PodView] = {}
         """Pods without a node, by uid, in order of creation."""
         self.failed: dict[str, Pod] = {}
-        """Pods that have failed and are still there, by uid."""
+        """Failed pods that still exist, by uid."""
         self.last_pod_event: dict[str, int] = {}
-        """By node, when a pod last came to it or left it (ns); at first when it joined."""
+        """Time (ns) of each node's last pod arrival or departure; initially its join time."""
         self._kernel = client.api.kernel
         self._configuration = configuration
         self._seed = seed
@@ -84,22 +83,22 @@ class ClusterSnapshot(Trials):
         client.informer(Pod, on_add=self._pod_added, on_update=self._pod_changed, on_delete=self._pod_gone)
 
     def apart(self) -> Trials:
-        """The same filters over an empty table: for pods to which it does not matter what runs elsewhere."""
+        """Return the same filters over an empty table, for pods whose fit is independent of other nodes."""
         features = self._configuration.kubernetes.features
         return Trials(node_table(features), self._configuration, self.objects, self._seed)
 
     def pods_on(self, node_name: str) -> list[PodView]:
-        """Pods of a node that have not ended, in the order they came."""
+        """List a node's non-terminal pods in order of arrival."""
         return [placed.pod for placed in self.table.pods_on(node_name)]
 
     def own_pods(self, node_name: str | None) -> list[Pod]:
-        """Pods that belong to a node, as every node like it has them: static ones and those of DaemonSets."""
+        """List a node's static and DaemonSet pods, which every similar node also has."""
         return [pod.pod for pod in self.pods_on(node_name or "") if is_of_node(pod.pod)]
 
     def waiting(self) -> list[PodView]:
-        """Pods that the scheduler found no node for, in order of creation.
+        """List the unschedulable pods in order of creation.
 
-        Not those for which it makes room, nor those that belong to a node which is not ready for them.
+        Exclude pods that await preemption and those tied to a node that is not ready for them.
         """
         return [
             pod
@@ -162,7 +161,7 @@ class ClusterSnapshot(Trials):
         self._pod_event(node_name)
 
     def _counts_differently(self, pod: Pod) -> bool:
-        """Whether a pod has other labels than it is counted by, or is being deleted now."""
+        """Test whether a pod's labels changed or its deletion began."""
         uid, now = pod.metadata.uid, pod.metadata
         before = next(other.pod.metadata for other in self.pods_on(pod.spec.node_name or "") if other.uid == uid)
         return before.labels != now.labels or (before.deletion_timestamp is None) != (now.deletion_timestamp is None)
@@ -180,6 +179,6 @@ class ClusterSnapshot(Trials):
 
 
 def is_unschedulable(pod: Pod) -> bool:
-    """Whether the scheduler has said that there is no node for a pod."""
+    """Test whether the scheduler marked a pod unschedulable."""
     condition = condition_of(pod.status.conditions, "PodScheduled")
     return condition is not None and condition.status == "False" and condition.reason == "Unschedulable"

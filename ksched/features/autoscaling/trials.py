@@ -1,4 +1,4 @@
-"""Trying what would fit where: the scheduler's own filters over a table of nodes that can be changed and changed back.
+"""Simulate placements with the scheduler's filters on a node table whose changes can be undone.
 
 The filters are those of the very profile the scheduler has, as the cluster-autoscaler runs them over its
 ClusterSnapshot.
@@ -19,7 +19,7 @@ from ksched.tables import NodeTable, PodView
 
 
 class Trials:
-    """``table`` and the filters of every profile over it; inside ``with trying():`` everything can be tried."""
+    """A node ``table`` with every profile's filters; changes inside ``with trying():`` are tentative."""
 
     def __init__(self, table: NodeTable, configuration: SchedulerConfiguration, objects: Listers, seed: int) -> None:
         self.table = table
@@ -32,7 +32,7 @@ class Trials:
 
     @ignoring_division_by_zero
     def fitting(self, pod: PodView) -> list[str]:
-        """Nodes that the filters of the pod's profile let it run on, in the table's order."""
+        """List the nodes that pass the filters of the pod's profile, in table order."""
         framework, table = self._frameworks.get(pod.scheduler_name), self.table
         if framework is None or not table.n:
             return []
@@ -44,7 +44,7 @@ class Trials:
         return names if outcome.node_names is None else [name for name in names if name in outcome.node_names]
 
     def is_local(self, pod: PodView) -> bool:
-        """Whether it depends on a node alone if the pod fits on it, and not on what runs elsewhere."""
+        """Test whether the pod's fit on a node is independent of other nodes."""
         framework = self._frameworks.get(pod.scheduler_name)
         if framework is None:
             return True
@@ -54,7 +54,7 @@ class Trials:
 
     @contextmanager
     def trying(self) -> Iterator[Callable[[], None]]:
-        """Undo at the end what is done inside, unless the function this gives was called: then an outer one does."""
+        """Undo the block's changes on exit; calling the yielded function defers that to the enclosing block."""
         begin, kept = len(self._undo), False
 
         def keep() -> None:
@@ -68,7 +68,7 @@ class Trials:
                 self._undo.pop()()
 
     def place(self, pod: PodView, names: Collection[str] | None = None) -> str | None:
-        """Put a pod on the first node it fits on, of ``names`` or of all; None, and nothing happens, without one."""
+        """Put a pod on the first node that fits, among ``names`` or all; return None if there is none."""
         found = next((name for name in self.fitting(pod) if names is None or name in names), None)
         if found is not None:
             self.put(pod, found)
@@ -94,12 +94,12 @@ class Trials:
             self.put(PodView(unplaced(pod.replaced(metadata=meta))), node.name)
 
     def change_node(self, node: Node) -> None:
-        """Let the node of this name be another."""
+        """Replace the node of this name."""
         before = self.table.nodes[self.table.index[node.name]]
         self.table.update_node(node)
         self._undo.append(partial(self.table.update_node, before))
 
 
 def unplaced(pod: Pod) -> Pod:
-    """The pod as it was before it had a node."""
+    """Return the pod without its node assignment."""
     return pod.replaced(spec=pod.spec.replaced(node_name=None)) if pod.spec.node_name else pod

@@ -46,7 +46,7 @@ FEATURE = ControlPlaneFeature
 
 
 class LoadLog:
-    """A row per sample: counts since the one before, and the scheduler's queues as they are."""
+    """One row per sample: counts since the previous one, and the scheduler's queue lengths."""
 
     def __init__(self, cluster: Cluster) -> None:
         assert cluster.api.load is not None
@@ -71,7 +71,6 @@ class LoadLog:
         )
 
     def to_arrow(self) -> pa.Table:
-        """The table."""
         kinds = {name: pa.float64() if name.startswith("etcd_write_") else pa.int64() for name in self._rows[0]}
         return pa.Table.from_pylist(self._rows, schema=pa.schema(kinds))
 
@@ -111,7 +110,7 @@ class StartupLog:
             self._pull.append((start_up.images_ns - start_up.sandbox_ns) // 1000)
 
     def to_arrow(self) -> pa.Table:
-        """The table, a row for each pod that ever ran."""
+        """Build the table, with one row per pod that ran."""
         created, bound, running = self._pods.start_times()
         # A pod that came with its node's name was in no queue.
         taken, decided = (_latest(self._decided, times, created) for times in (self._t_taken, self._t_decided))
@@ -128,7 +127,7 @@ class StartupLog:
 
 
 def _latest(rows: array[int], values: array[int], default: Ints) -> Ints:
-    """By row its last value, that of the attempt which succeeded."""
+    """Keep each row's last value, that of the successful attempt."""
     column = default.copy()
     column[numbers(rows)] = numbers(values)
     return column

@@ -88,7 +88,7 @@ _STATISTICS = ("mean", "p50", "p99")
 
 @once_a_run
 def phases(run: RunTables) -> pd.DataFrame | None:
-    """Seconds by phase (column) of every pod that ran; None where the cluster has no latencies, or no pod ran."""
+    """Return each started pod's seconds by phase (column), or None without latencies or started pods."""
     startup = run.optional(STARTUP.name)
     if startup is None or not run.run.pending_time_meaningful:
         return None
@@ -126,9 +126,9 @@ def _of_phases(statistic: str) -> Metric:
 
 
 REQUESTS = tuple(name for name in CONTROL_PLANE.names if name.endswith("_requests"))
-"""Columns of ``control_plane``: requests by who made them."""
+"""Columns of ``control_plane``: requests by client."""
 QUEUES = tuple(name for name in CONTROL_PLANE.names if name.endswith("_pods"))
-"""Pods that wait for the scheduler, by what for."""
+"""Columns of ``control_plane``: pending pods by scheduler queue."""
 
 
 @metric("api_requests", title="Requests to the api-server", unit="requests", better="lower")
@@ -163,7 +163,7 @@ _COLOURS = dict(zip(PHASE_NAMES, (NEUTRAL, "#8a63d2", "#2aa5b8", "#e07b1a", "#2f
 
 
 _NOTABLE = 0.1
-"""A phase is named if it is at least this part of the time that is spoken of."""
+"""Minimum share of the total time for a phase to be named."""
 
 
 def section(comparison: Comparison, workload: str) -> Section:
@@ -187,7 +187,7 @@ def _load(load: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
     waited = load["etcd_write_mean_us"].to_numpy(dtype="float64", na_value=0) * writes
 
     def within(counts: Floats) -> Floats:
-        """What of the counts, each over the time since the row before, falls into each bin."""
+        """Distribute counts, each covering the time since the previous row, over the bins."""
         total: Floats = np.diff(np.interp(edges, times, np.cumsum(counts)))
         return total
 
@@ -197,7 +197,7 @@ def _load(load: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
 
 
 def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Columns policy, panel (of STARTS), phase, seconds: mean over pods, then over seeds."""
+    """Average start-up times over pods, then seeds: columns policy, panel (of STARTS), phase, seconds."""
     rows = []
     for policy, runs in runs_of(comparison, workload).items():
         for run in runs:
@@ -213,7 +213,7 @@ def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 
 def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
-    """Stacked bars by phase, a bar a policy; ``frame`` is that of control_plane_series.start_up."""
+    """Draw :func:`start_up` as one bar per policy, stacked by phase."""
     import altair as alt
 
     drawn, panels = [], []
@@ -248,7 +248,7 @@ def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
 
 
 def _sentences(comparison: Comparison, workload: str) -> list[str]:
-    """How long pods take to start and with what, a sentence a policy; none where starting takes no time."""
+    """Describe each policy's start-up time and its main phases, if recorded."""
     baseline = comparison.baseline
     whole = comparison.mean(baseline, workload, "startup_mean")
     if math.isnan(whole):
@@ -258,7 +258,7 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
         after = f"{scale('s', whole).value(whole)} after its creation: {_main_phases(by_phase, whole)}"
     else:
         after = "as soon as it is created"
-    told = [f"Under {baseline} a pod runs {after}."]
+    sentences = [f"Under {baseline} a pod runs {after}."]
     for policy in comparison.policies[1:]:
         row = comparison.row(policy, workload, "startup_mean")
         if row is None:
@@ -268,18 +268,20 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
         interval = shown.interval(row["lo"], row["hi"]) or "(one seed, so perhaps by chance)"
         if diff == 0 or row["lo"] * row["hi"] <= 0:
             seen = f"{shown.difference(diff)} {interval}, {seeds}" if diff else "no difference"
-            told.append(f"Pods of {policy} start neither clearly earlier nor later than those of {baseline} ({seen}).")
+            sentences.append(
+                f"Pods of {policy} start neither clearly earlier nor later than those of {baseline} ({seen})."
+            )
             continue
         rows = {phase: comparison.row(policy, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
         parts = {phase: float(one["diff"]) for phase, one in rows.items() if one is not None}
         word = "later" if diff > 0 else "earlier"
         size = f"{shown.value(abs(diff))} {word} {interval}"
-        told.append(f"Pods of {policy} start {size}: {_main_phases(parts, diff)}.")
-    return told
+        sentences.append(f"Pods of {policy} start {size}: {_main_phases(parts, diff)}.")
+    return sentences
 
 
 def _main_phases(seconds: dict[str, float], whole: float) -> str:
-    """The phases that make up most of a time, or of a difference: "9 s of it is pulling images"."""
+    """Name the phases that make up most of a time, or of a difference: "9 s of it is pulling images"."""
     shares = {phase: value / whole for phase, value in seconds.items() if value / whole >= _NOTABLE}
     most = sorted(shares, key=lambda phase: -shares[phase])
     named = [f"{scale('s', seconds[phase]).value(abs(seconds[phase]))} of it is {PHASE_NAMES[phase]}" for phase in most]

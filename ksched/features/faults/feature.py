@@ -85,7 +85,7 @@ FEATURE = FaultsFeature
 
 
 def fault_table(records: Sequence[FaultRecord]) -> pa.Table:
-    """One row per fault that came about, in order of time."""
+    """Tabulate the injected faults in order of time."""
     ends = [None if record.end_ns is None else record.end_ns // 1000 for record in records]
     return pa.table(
         {
@@ -108,9 +108,9 @@ def _check_targets(setup: Setup, nodes: Sequence[Node]) -> None:
             where=setup.where(("faults",)),
             hint="say with 'for' how long they are down",
         )
-    for path, what in _entries(options.faults):
-        fault = what.fault
-        if what.slow_registry is not None and options.images is None:
+    for path, spec in _entries(options.faults):
+        fault = spec.fault
+        if spec.slow_registry is not None and options.images is None:
             raise InputError(
                 "the registry cannot be slow: images have no size, and every node has them",
                 where=setup.where(path),
@@ -127,7 +127,7 @@ def _check_targets(setup: Setup, nodes: Sequence[Node]) -> None:
             present = [_named_as(node, fault.node) for node in nodes]
             if fault.node or fault.zone or fault.labels:
                 _check_nodes(fault, present, setup, path)
-            label = what.together if isinstance(what, Rate) else None
+            label = spec.together if isinstance(spec, Rate) else None
             if label is not None and not any(label in node.metadata.labels for node in present):
                 raise InputError(f"no node has the label {label}", where=setup.where((*path[:-1], "together")))
 
@@ -157,16 +157,16 @@ def _check_nodes(fault: OfNodes, nodes: list[Node], setup: Setup, path: KeyPath)
     labels = {ZONE_LABEL: fault.zone, **fault.labels} if fault.zone else fault.labels
     for label, value in labels.items():
         where = (*path, "zone") if label == ZONE_LABEL and fault.zone else (*path, "labels", label)
-        what = "zone" if where[-1] == "zone" else f"node with {label}:"
+        noun = "zone" if where[-1] == "zone" else f"node with {label}:"
         wanted.append(
-            (where, what, value, {node.metadata.labels[label] for node in nodes if label in node.metadata.labels})
+            (where, noun, value, {node.metadata.labels[label] for node in nodes if label in node.metadata.labels})
         )
-    for where, what, value, known in wanted:
+    for where, noun, value, known in wanted:
         if value not in known:
             guess = nearest(str(value), known)
             listed = ", ".join(sorted(known)[:10]) or "none: no node has such a label"
             raise InputError(
-                f"there is no {what} {value!r}",
+                f"there is no {noun} {value!r}",
                 where=setup.where(where),
                 hint=f"did you mean {guess!r}?" if guess else f"there are {listed}" if known else listed,
             )

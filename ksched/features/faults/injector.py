@@ -1,4 +1,4 @@
-"""Lets the parts of a cluster fail when an experiment says so, and keeps a record of it."""
+"""Inject scheduled and random faults into a cluster and record them."""
 
 from __future__ import annotations
 
@@ -20,13 +20,12 @@ if TYPE_CHECKING:
     from ksched.cluster.cluster import Cluster
 
 
-# Faults that come by chance: each part fails by itself, and is repaired after a while.
 Begin = Callable[[Rate, list[str], int, str], object]
-"""Called with the rate, the parts that fail, for how long (ns), and what that is called."""
+"""A callback that takes the rate, the failing parts, the duration (ns) and the target's name."""
 
 
 class Rates:
-    """One rate of one run.
+    """The random faults of one rate: each part fails and is repaired independently.
 
     When a part fails and for how long is a hash of the seed, the part and how often it failed before. So it is the same
     under every policy, whatever else happens.
@@ -38,9 +37,9 @@ class Rates:
         self._name = f"{cluster.seed}/faults/rates/{number}"
         self._begin = begin
         self._chosen: dict[str, bool] = {}
-        """Whether a node is of the share that may fail."""
+        """Whether each node is in the share that may fail."""
         self._known: set[str] = set()
-        """What fails together: parts, or the values of the label that nodes share."""
+        """Failure domains: parts, or values of the label that nodes share."""
         fault = rate.fault
         if isinstance(fault, OfNodes):
             nodes, revision = all_nodes(cluster)
@@ -62,14 +61,14 @@ class Rates:
             self._add(event.object)
 
     def _add(self, node: Node) -> None:
-        """A node is there: it may fail from now on."""
+        """Make a new node subject to failures."""
         group = self._group(node)
         if group is not None and group not in self._known:
             self._known.add(group)
             self._wait(group, 0)
 
     def _group(self, node: Node) -> str | None:
-        """What the node fails with, itself if it fails alone; None if it is not meant."""
+        """Return the node's failure domain (possibly itself), or None if it is not targeted."""
         fault = self._rate.fault
         assert isinstance(fault, OfNodes)
         if not fault.means(node) or not self._chosen.get(node.name):
@@ -77,10 +76,10 @@ class Rates:
         return node.name if self._rate.together is None else node.metadata.labels.get(self._rate.together)
 
     def _wait(self, part: str, count: int) -> None:
-        chance = keyed_generator(self._name, part, count)
+        rng = keyed_generator(self._name, part, count)
         kernel = self._cluster.kernel
-        due = kernel.now + int(chance.standard_exponential() * self._rate.mtbf)
-        kernel.call_background(due, self._fail, part, count, self._rate.repair.sample(chance), priority=FAIL)
+        due = kernel.now + int(rng.standard_exponential() * self._rate.mtbf)
+        kernel.call_background(due, self._fail, part, count, self._rate.repair.sample(rng), priority=FAIL)
 
     def _fail(self, part: str, count: int, lasts: int) -> None:
         fault, together = self._rate.fault, self._rate.together
@@ -97,7 +96,7 @@ class Rates:
 
 @dataclass(slots=True)
 class FaultRecord:
-    """One fault that came about; ``end_ns`` is None while it lasts."""
+    """An injected fault; ``end_ns`` is None while it is active."""
 
     begin_ns: int
     end_ns: int | None
@@ -111,12 +110,12 @@ class Faults:
     def __init__(self, cluster: Cluster, options: FaultsOptions) -> None:
         self.records: list[FaultRecord] = []
         self.missed = dict(enumerate(options.schedule))
-        """Those of the schedule that have not come about, by number: it is too early, or there was nothing to fail."""
+        """Indices of scheduled faults that were not injected: not yet due, or without a target."""
         self.over_at = 0
-        """When all that are under way will be over, but for those that stay for good (ns)."""
+        """End time (ns) of the active faults, excluding permanent ones."""
         self._cluster = cluster
         self._failed: Counter[tuple[str, str]] = Counter()
-        """By kind and part, of how many faults the part suffers."""
+        """Number of active faults by kind and part."""
         kernel = cluster.kernel
         for number, entry in enumerate(options.schedule):
             kernel.call_at(max(entry.at, kernel.now), self._begin_scheduled, number, entry, priority=FAIL)
@@ -129,23 +128,23 @@ class Faults:
             del self.missed[number]
             self._begin(entry, parts, entry.lasts, entry.fault.target)
 
-    def _begin(self, what: FaultSpec, parts: list[str], lasts: int | None, target: str) -> None:
-        kernel, fault = self._cluster.kernel, what.fault
-        record = FaultRecord(kernel.now, None, what.kind, target)
+    def _begin(self, spec: FaultSpec, parts: list[str], lasts: int | None, target: str) -> None:
+        kernel, fault = self._cluster.kernel, spec.fault
+        record = FaultRecord(kernel.now, None, spec.kind, target)
         self.records.append(record)
         for part in parts:
-            self._failed[what.kind, part] += 1
-            if self._failed[what.kind, part] == 1:
+            self._failed[spec.kind, part] += 1
+            if self._failed[spec.kind, part] == 1:
                 fault.begin(self._cluster, part)
             if lasts is None:
                 fault.stay(self._cluster, part)
         if lasts is not None:
             self.over_at = max(self.over_at, kernel.now + lasts)
-            kernel.call_later(lasts, self._end, what, parts, record, priority=FAIL)
+            kernel.call_later(lasts, self._end, spec, parts, record, priority=FAIL)
 
-    def _end(self, what: FaultSpec, parts: list[str], record: FaultRecord) -> None:
+    def _end(self, spec: FaultSpec, parts: list[str], record: FaultRecord) -> None:
         record.end_ns = self._cluster.kernel.now
         for part in parts:
-            self._failed[what.kind, part] -= 1
-            if not self._failed[what.kind, part]:
-                what.fault.end(self._cluster, part)
+            self._failed[spec.kind, part] -= 1
+            if not self._failed[spec.kind, part]:
+                spec.fault.end(self._cluster, part)

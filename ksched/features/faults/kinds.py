@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from ksched.cluster.cluster import Cluster
 
 
-# Machines that stop, with all that runs there.
 class NodeCrash(OfNodes):
     """Machines lose power. Without `for` they never come back, and a cloud's node controller deletes their nodes once
     they are not ready."""
@@ -32,7 +31,6 @@ class NodeCrash(OfNodes):
         cluster.kernel.call_later(noticed, PersistentClient(cluster.client).delete, Node, None, part)
 
 
-# Kubelets that hang.
 class KubeletStall(OfNodes):
     """The kubelet hangs: no heartbeat, no status, nothing starts or is stopped. Containers run on."""
 
@@ -43,7 +41,6 @@ class KubeletStall(OfNodes):
         cluster.kubelets.resume(part)
 
 
-# Networks that are cut.
 class Partition(OfClients):
     """Nodes, or a component, do not reach the api-server. Pods run on; a scheduler stands still."""
 
@@ -66,7 +63,6 @@ class Partition(OfClients):
             cluster.api.outages.mend(user)
 
 
-# Networks that are slow.
 class SlowNetwork(OfClients):
     """All between the api-server and nodes, or a component, takes longer."""
 
@@ -81,7 +77,6 @@ class SlowNetwork(OfClients):
             cluster.api.outages.delay(user, None)
 
 
-# An api-server that is down.
 class ApiserverRestart(Fault):
     """The api-server ends, and serves again after `for`. Requests fail, watches break off; clients list again."""
 
@@ -99,7 +94,6 @@ class ApiserverRestart(Fault):
         cluster.api.outages.start_server()
 
 
-# Members of etcd that die.
 class EtcdCrash(OfMember):
     """A member loses power, and what its disk had not synced."""
 
@@ -110,7 +104,6 @@ class EtcdCrash(OfMember):
         cluster.etcd.restart(int(part))
 
 
-# Members of etcd that stand still.
 class EtcdPause(OfMember):
     """A member's process stands still; a lone one leaves the api-server without answers."""
 
@@ -121,7 +114,6 @@ class EtcdPause(OfMember):
         cluster.etcd.resume(int(part))
 
 
-# Members of etcd that are cut off.
 class EtcdPartition(OfMember):
     """A member is cut off from the others; the api-server still reaches it."""
 
@@ -132,7 +124,6 @@ class EtcdPartition(OfMember):
         cluster.etcd.reconnect(int(part))
 
 
-# Members of etcd with a slow disk.
 class EtcdSlowDisk(OfMember):
     """Each sync of a member's disk takes longer."""
 
@@ -145,7 +136,6 @@ class EtcdSlowDisk(OfMember):
         cluster.etcd.slow_disk(int(part), None)
 
 
-# A registry that is slow or down.
 class SlowRegistry(Fault):
     """Images come slowly, or not at all."""
 

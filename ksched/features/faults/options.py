@@ -26,7 +26,7 @@ from ksched.sim.delays import Delay, Duration
 
 
 class FaultSpec(Options):
-    """What fails: exactly one of the kinds."""
+    """A fault specification: exactly one kind of fault."""
 
     model_config = ConfigDict(populate_by_name=True)
 
@@ -46,8 +46,8 @@ class FaultSpec(Options):
         given = [name for name in FaultSpec.model_fields if getattr(self, name) is not None]
         if len(given) != 1:
             kinds = ", ".join(FaultSpec.model_fields)
-            said = f"both {given[0]} and {given[1]}" if given else "nothing"
-            raise ValueError(f"a fault is one of {kinds}; this says {said}")
+            problem = f"both {given[0]} and {given[1]}" if given else "nothing"
+            raise ValueError(f"a fault is one of {kinds}; this says {problem}")
         return self
 
     @property
@@ -57,7 +57,7 @@ class FaultSpec(Options):
 
     @property
     def fault(self) -> Fault:
-        """What is under that key."""
+        """The fault of the chosen kind."""
         fault: Fault = getattr(self, self.kind)
         return fault
 
@@ -78,13 +78,13 @@ class Scheduled(FaultSpec):
 
 
 def _with_days(value: object) -> object:
-    """A duration of which ``d`` may be a unit: times between failures are long."""
+    """Parse a duration that may use ``d`` for days, since times between failures are long."""
     days = re.fullmatch(r"(\d+(?:\.\d+)?)d(.*)", value.strip()) if isinstance(value, str) else None
     return value if days is None else f"{float(days[1]) * 24}h{days[2]}"
 
 
 class Rate(FaultSpec):
-    """Faults that come by chance: the times between them are exponential, and each part fails by itself."""
+    """Random faults: each part fails independently, with exponential times between failures."""
 
     mtbf: Annotated[Duration, BeforeValidator(_with_days)] = Field(
         gt=0, description="mean time between two failures of one node, member or other part; `d` is a day"
@@ -102,7 +102,7 @@ class Rate(FaultSpec):
 
 
 class FaultsOptions(Options):
-    """What fails during a run. Every policy meets the same faults at the same times."""
+    """The faults injected during a run. Every policy meets the same faults at the same times."""
 
     schedule: tuple[Scheduled, ...] = Field((), description="faults at given times")
     rates: tuple[Rate, ...] = Field((), description="faults that come by chance")

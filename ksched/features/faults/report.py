@@ -81,12 +81,12 @@ TABLES = (FAULTS, LOSSES)
 METRICS = (control_plane_down,)
 
 MOST_FAULTS = 100
-"""Faults marked in a chart; of more those that last longest."""
+"""Maximum number of faults marked in a chart; the longest are kept."""
 
 
 def time_marks(comparison: Comparison, workload: str) -> list[tuple[float, float, str]]:
-    """Columns begin_s, end_s, fault: what failed in the runs of a workload, in order. An end may be infinite.
-    Policies meet the same faults; where seeds do not, each fault says in how many of them it occurs."""
+    """List a workload's faults in order, as (begin in s, end in s, label). An end may be infinite. All policies have
+    the same faults; a fault missing from some seeds is labelled with its count."""
     runs = next(iter(runs_of(comparison, workload).values()), [])
     tables = [table for run in runs if (table := RunTables(run).optional("faults")) is not None]
     seeds = Counter(

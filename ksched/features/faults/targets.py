@@ -1,6 +1,6 @@
-"""What every kind of fault is: a few keys, and how a part of the cluster fails and is well again.
+"""Base classes of faults, by target: nodes, etcd members, or clients of the api-server.
 
-A new kind is a class in a file of its own under ``kinds/`` and a key in ``options.py``.
+To add a kind, write a class in ``kinds.py`` and a key in ``options.py``.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ class Fault(Options):
 
     @property
     def target(self) -> str:
-        """What fails, in the words of the result table ``faults``."""
+        """The target as shown in the result table ``faults``."""
         raise NotImplementedError
 
     def parts(self, cluster: Cluster, draw: str) -> list[str]:
-        """The names of the parts of the cluster that fail, as of now; ``draw`` names what is left to chance."""
+        """List the parts currently targeted; ``draw`` keys the random choice."""
         raise NotImplementedError
 
     def begin(self, cluster: Cluster, part: str) -> None:
@@ -36,14 +36,13 @@ class Fault(Options):
         raise NotImplementedError
 
     def end(self, cluster: Cluster, part: str) -> None:
-        """The part is well again."""
+        """Restore one part."""
         raise NotImplementedError
 
     def stay(self, cluster: Cluster, part: str) -> None:
-        """The part has failed for good: what others will do about it."""
+        """Trigger the reaction to a part's permanent failure."""
 
 
-# Which nodes a fault is about.
 class OfNodes(Fault):
     """A fault of nodes: of those that have the name, the zone and the labels, all or a share."""
 
@@ -53,7 +52,7 @@ class OfNodes(Fault):
     share: float | None = Field(None, gt=0, le=1, description="only this share of them, at least one, drawn by seed")
 
     @model_validator(mode="after")
-    def _says_which(self) -> OfNodes:
+    def _check_selector(self) -> OfNodes:
         if not self.target:
             raise ValueError("which nodes? Give node, zone, labels or share; 'share: 1' is all")
         return self
@@ -74,12 +73,12 @@ class OfNodes(Fault):
         return sorted(chosen[: max(1, round(self.share * len(names)))])
 
     def takes(self, name: str, cluster: Cluster, draw: str) -> bool:
-        """Whether a node that joins later is of the share, drawn for itself."""
+        """Draw whether a node that joins later is in the failing share."""
         lot = _lot(name, cluster, draw)
         return self.share is None or lot < self.share * 2**512
 
     def means(self, node: Node) -> bool:
-        """Whether the fault is about this node, leaving the share aside."""
+        """Test whether the fault selects this node, ignoring the share."""
         labels = node.metadata.labels
         wanted = self.labels if self.zone is None else {ZONE_LABEL: self.zone, **self.labels}
         return self.node in (None, node.name) and wanted.items() <= labels.items()
@@ -90,13 +89,12 @@ def _lot(name: str, cluster: Cluster, draw: str) -> int:
 
 
 def all_nodes(cluster: Cluster) -> tuple[list[Node], int]:
-    """The nodes there are, by name, and at which revision, whatever state the api-server is in."""
+    """Return the nodes by name and their revision, even while the api-server is down."""
     found: list[Any] = []
     cluster.api.list_cached(Node, Selection(Node), lambda result, error: found.append(result))
     return found[0].items, int(found[0].resource_version)
 
 
-# Which member of etcd a fault is about.
 class OfMember(Fault):
     """A fault of one member of etcd."""
 
@@ -110,7 +108,6 @@ class OfMember(Fault):
         return [str(self.member)]
 
 
-# Which clients of the api-server a fault is about: those on nodes, or a component of the control plane.
 _USERS = {"scheduler": "kube-scheduler", "controllers": "kube-controller-manager", "kube-proxy": "system:kube-proxy"}
 
 
@@ -135,5 +132,5 @@ class OfClients(OfNodes):
         return [self.component] if self.component else super().parts(cluster, draw)
 
     def users(self, cluster: Cluster, part: str) -> list[str]:
-        """As whom a part speaks to the api-server."""
+        """Return a part's user names at the api-server."""
         return [f"system:node:{part}"] if self.component is None else cluster.api.outages.users(_USERS[self.component])

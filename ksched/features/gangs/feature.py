@@ -69,15 +69,15 @@ FEATURE = GangsFeature
 
 
 def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
-    """The same arrivals; the pods of each gang name a group, which comes with the first of them.
+    """Assign each gang's pods to a group that arrives with the first of them.
 
     ``standalone``: a PodGroup, as since v1.36, else one inside a Workload. A run goes through its replay once.
     """
     created: set[str] = set()
 
     def changed(arrival: Arrival) -> Arrival:
-        told = pods_of(arrival.objects[0]).metadata.annotations
-        name = told.get(GANG)
+        pod_annotations = pods_of(arrival.objects[0]).metadata.annotations
+        name = pod_annotations.get(GANG)
         if name is None:
             return arrival
         reference: dict[str, object]
@@ -94,7 +94,7 @@ def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
         groups: tuple[KubeObject, ...] = ()
         if name not in created:
             created.add(name)
-            least = int(told[GANG_MIN])
+            least = int(pod_annotations[GANG_MIN])
             groups = (gang_of(name, least) if standalone else workload_of(name, _GROUP, least),)
         return replace(arrival, objects=tuple(objects), groups=groups)
 
@@ -104,7 +104,7 @@ def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
 Ints = npt.NDArray[np.int64]
 
 _LATER = np.iinfo(np.int64).max
-"""Sorts what has not happened behind all else."""
+"""A sort key that puts missing times last."""
 
 
 class GroupLog:
@@ -132,7 +132,7 @@ class GroupLog:
             self._in_vain_ns[workload] += held_ns
 
     def to_arrow(self, end_us: int) -> pa.Table:
-        """The table ``groups`` of a run that is over, without gangs that never came."""
+        """Build the table ``groups`` of a finished run, omitting gangs that never arrived."""
         pods = self._pods.first_incarnations()
         code = pc.fill_null(pc.index_in(pods.workload, pa.array(self._names, pa.string())), NEVER)
         code = np.asarray(code.combine_chunks() if isinstance(code, pa.ChunkedArray) else code).astype(np.int64)

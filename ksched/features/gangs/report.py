@@ -134,7 +134,7 @@ MOST_GROUPS = 15
 
 
 def section(comparison: Comparison, workload: str) -> Section | None:
-    """None where no workload is a gang."""
+    """Compare how gangs start; return None without gangs."""
     phases = timelines(comparison, workload)
     if not len(phases):
         return None
@@ -148,7 +148,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def timelines(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Columns policy, group, phase (of PHASES), begin_s, end_s: the groups that wait longest, in one seed's runs."""
+    """Tabulate one seed's longest-waiting groups: columns policy, group, phase (of PHASES), begin_s, end_s."""
     tables = {}
     for policy, runs in runs_of(comparison, workload).items():
         groups = RunTables(runs[0]).optional("groups")
@@ -173,16 +173,16 @@ def timelines(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 
 def _sentences(comparison: Comparison, workload: str) -> list[str]:
-    """How long pods hold nodes for nothing, where they do."""
+    """Describe how long pods hold nodes while idle."""
     idle = {policy: comparison.mean(policy, workload, "group_idle") for policy in comparison.policies}
-    told = [f"{scale('s', value).value(value)} under {policy}" for policy, value in idle.items() if value > 0]
-    if not told:
+    clauses = [f"{scale('s', value).value(value)} under {policy}" for policy, value in idle.items() if value > 0]
+    if not clauses:
         return ["No pod holds a node while its group waits for others."]
-    return [f"A pod of a group holds a node without work for {listed(told)}, on average."]
+    return [f"A pod of a group holds a node without work for {listed(clauses)}, on average."]
 
 
 def _timeline_figure(comparison: Comparison, phases: pd.DataFrame) -> Figure:
-    """A bar a group, a panel a policy; ``phases`` is that of page.sections.groups.timelines."""
+    """Draw :func:`timelines` with one bar per group and one panel per policy."""
     import altair as alt
 
     factor, unit = time_unit(float(phases["end_s"].max()))

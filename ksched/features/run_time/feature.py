@@ -63,18 +63,17 @@ FEATURE = RunTimeFeature
 
 
 class Product:
-    """Several models, each of which knows one cause."""
+    """The product of several models' speeds."""
 
     def __init__(self, models: Sequence[RunTimeModel]) -> None:
         self._models = models
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
         return prod(model.speed(pod, node, neighbours) for model in self._models)
 
 
 def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeModel:
-    """The model. InputError for a file or class that cannot be used."""
+    """Build the model. Raise InputError for a file or class that cannot be used."""
     models: list[RunTimeModel] = []
     if isinstance(options.factors, str):
         models.append(Factors.of_table(Path(options.factors)))
@@ -102,12 +101,12 @@ def _own(options: RunTimeOptions, where: str) -> RunTimeModel:
             f"{options.model} has no method speed", where=where, hint="write def speed(self, pod, node, neighbours)"
         )
     try:
-        made: RunTimeModel = cls(**options.args)
+        instance: RunTimeModel = cls(**options.args)
     except KschedError:
         raise
     except Exception as error:
         raise InputError(f"{options.model}: making it raised {type(error).__name__}: {error}", where=where) from error
-    return made
+    return instance
 
 
 _KINDS = {
@@ -145,12 +144,11 @@ class RunTimeLog:
             column.append(value)
 
     def warnings(self) -> tuple[str, ...]:
-        """That the options change nothing, as they do with the name of a GPU model that no node has."""
+        """Warn if the options have no effect, for example because no node has the named GPU model."""
         times = zip(self._columns["run_s"], self._columns["work_s"], strict=True)
         if not self._columns["run_s"] or any(abs(float(run) - float(work)) > 1e-6 for run, work in times):
             return ()
         return ("pods run as fast as without run_time, as nothing it names is in this trace or no node is so full",)
 
     def to_arrow(self) -> pa.Table:
-        """The table."""
         return pa.table({name: pa.array(self._columns[name], kind) for name, kind in _KINDS.items()})

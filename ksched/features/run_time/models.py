@@ -1,4 +1,4 @@
-"""The run-time models that ship with ksched."""
+"""Built-in run-time models: speed tables, resource contention and measured pairs of jobs."""
 
 from __future__ import annotations
 
@@ -13,17 +13,16 @@ from ksched.features.run_time.options import Neighbours, Pairs
 from ksched.objects.resources import CPU
 from ksched.traces.rows import Rows, read_csv
 
-# A speed for each kind of node, from a table.
 SPEED: Final = "speed"
 GPU_MODEL: Final = "gpu_model"
 OF_POD: Final = ("app", "user", "queue", "model")
 """Columns that are about the pod."""
 LABEL: Final = "label:"
-"""Before the name of a column that is a label of nodes; one with a slash in it needs none."""
+"""Prefix of columns that name a node label; optional if the name contains a slash."""
 
 
 class Factors:
-    """Rows of (what has to hold, speed). The first that fits counts; where none does a pod runs at speed 1.
+    """Rows of (conditions, speed). The first match applies; without one a pod runs at speed 1.
 
     GPU models may be written in any case.
     """
@@ -36,7 +35,7 @@ class Factors:
 
     @classmethod
     def of_table(cls, path: Path) -> Factors:
-        """From CSV, or from YAML or JSON with a list of rows or a map of GPU models."""
+        """Load from CSV, or from YAML or JSON with a list of rows or a map of GPU models."""
         if path.suffix.lower() in (".yaml", ".yml", ".json"):
             data = read_document(path, "a table of speeds").data
             if isinstance(data, dict):
@@ -53,7 +52,6 @@ class Factors:
         return cls(_read(rows))
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
         for wanted, speed in self._rows:
             if all(_value(pod, node, key) == value for key, value in wanted.items()):
                 return speed
@@ -70,7 +68,7 @@ def _value(pod: RunningPod, node: Machine, key: str) -> str | None:
 
 
 def _condition(rows: Rows, key: str) -> str:
-    """What a column is about. Those of pods may be written in any case, labels are as they are."""
+    """Resolve a column name to the attribute it matches. Only label names are case-sensitive."""
     written = rows.names[key]
     if key in (GPU_MODEL, *OF_POD):
         return key
@@ -95,7 +93,6 @@ def _read(rows: Rows) -> list[tuple[dict[str, str], float]]:
     ]
 
 
-# Slowdown by what other pods take: in proportion, or where they want more than there is.
 class SlowedByNeighbours:
     """Run time grows linearly with the share of the node that the others take."""
 
@@ -103,13 +100,12 @@ class SlowedByNeighbours:
         self._options = options
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
-        options, room = self._options, node.allocatable(self._options.resource)
+        options, capacity = self._options, node.allocatable(self._options.resource)
         if options.by == "usage":
             taken = node.usage(options.resource) - pod.usage(options.resource)
         else:
             taken = node.requested(options.resource) - pod.requests.get(options.resource, 0)
-        return 1 / (1 + options.slowdown * taken / room) if room else 1.0
+        return 1 / (1 + options.slowdown * taken / capacity) if capacity else 1.0
 
 
 class CpuShares:
@@ -124,35 +120,33 @@ class CpuShares:
         self._got: dict[RunningPod, float] = {}
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
-        room, wanted = node.allocatable(CPU), pod.usage(CPU)
-        if not wanted or node.usage(CPU) <= room or not room:
+        capacity, wanted = node.allocatable(CPU), pod.usage(CPU)
+        if not wanted or node.usage(CPU) <= capacity or not capacity:
             return 1.0
         if self._node is not node:  # asked once for each pod of the node, and the answer is for all
-            self._node, self._got = node, divided(node.pods, room)
+            self._node, self._got = node, divided(node.pods, capacity)
         return self._got[pod] / wanted
 
 
-def divided(pods: Sequence[RunningPod], room: float) -> dict[RunningPod, float]:
-    """How much of ``room`` millicores each pod gets."""
+def divided(pods: Sequence[RunningPod], capacity: float) -> dict[RunningPod, float]:
+    """Divide ``capacity`` millicores among the pods."""
     # The least weight is that of a container without a request: 2 shares, where a cpu has 1024.
     weights = {pod: max(pod.requests.get(CPU, 0) * 1.024, 2.0) for pod in pods}
     left = sum(weights.values())
     got = {}
     for pod in sorted(pods, key=lambda pod: pod.usage(CPU) / weights[pod]):
-        got[pod] = min(float(pod.usage(CPU)), room * weights[pod] / left)
-        room -= got[pod]
+        got[pod] = min(float(pod.usage(CPU)), capacity * weights[pod] / left)
+        capacity -= got[pod]
         left -= weights[pod]
     return got
 
 
-# Speeds as they were measured: of a job alone, and beside one other on the same GPU or node.
 _TURNS = 0.5
-"""The speed of two that were not measured together, or did not fit in the GPU's memory together: they take turns."""
+"""Time-slicing speed of two jobs that were not measured together or exceeded the GPU's memory."""
 
 
 class Measured(NamedTuple):
-    """What was measured: ``job`` with so many ``gpus`` on ``gpu_model``, ``beside`` another or alone (None)."""
+    """The key of a measurement: ``job`` with ``gpus`` of ``gpu_model``, ``beside`` another job or alone (None)."""
 
     gpu_model: str
     job: str
@@ -182,7 +176,7 @@ class MeasuredPairs:
 
     @classmethod
     def of(cls, options: Pairs) -> MeasuredPairs:
-        """From the file that they name."""
+        """Load the file that the options name."""
         path = Path(options.file)
         if path.name.removesuffix(".gz").endswith(".json"):
             from ksched.traces.formats.gavel import throughputs  # it imports pandas, which most runs need not
@@ -193,7 +187,6 @@ class MeasuredPairs:
         return cls(found, options.reference, str(path))
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """See :class:`ksched.cluster.kubelet.execution.work.RunTimeModel`."""
         gpu_model, job = node.gpu_model.casefold(), _job(pod)
         gpus = pod.gpu.count * pod.gang_min if pod.gpu is not None else 0
         alone = self._measured(gpu_model, job, gpus, None)
@@ -216,7 +209,7 @@ class MeasuredPairs:
         return speed
 
     def _measured(self, gpu_model: str, job: str, gpus: int, beside: str | None) -> float | None:
-        """Where the GPU model or the number of GPUs was not told apart, what holds for all."""
+        """Look up a speed, falling back to entries for any GPU model or count."""
         for model in (gpu_model, ""):
             for number in (gpus, 0):
                 found = self._speeds.get(Measured(model, job, number, beside))

@@ -36,7 +36,8 @@ class Pairs(Options):
 
 
 class RunTimeOptions(Options):
-    """What makes a pod run faster or slower than its trace or manifest says. Speeds of several keys are multiplied."""
+    """Causes for a pod to run faster or slower than its trace or manifest specifies. Speeds of several keys are
+    multiplied."""
 
     factors: dict[str, PositiveFloat] | str | None = Field(
         None,
@@ -56,7 +57,7 @@ class RunTimeOptions(Options):
     )
 
     @model_validator(mode="after")
-    def _says_something(self) -> RunTimeOptions:
+    def _check_not_empty(self) -> RunTimeOptions:
         if self.args and self.model is None:
             raise ValueError("args are for a model of your own, and there is none: add 'model: file.py:Class'")
         if self.label is not None and not isinstance(self.factors, dict):
@@ -66,7 +67,7 @@ class RunTimeOptions(Options):
         return self
 
     def located(self, folder: Path) -> RunTimeOptions:
-        """The same with the files it names looked up in ``folder``."""
+        """Return a copy with its files resolved against ``folder``."""
         changes: dict[str, Any] = {}
         if isinstance(self.factors, str):
             changes["factors"] = str(folder / self.factors)

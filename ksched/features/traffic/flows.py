@@ -1,8 +1,8 @@
-"""Requests between the workloads of a run, as rates: a rate holds until pods or rules change.
+"""Model requests between workloads as rates that hold until pods or rules change.
 
-Single requests are not followed. Each pod of the caller makes an equal part of them, and its node shares them out as it
-would single connections: evenly over the pods its rules name, or all to one pod where a client stays with one. What
-comes out are the numbers that single connections have on average.
+Each calling pod sends an equal share. Its node distributes that like single connections: evenly over the backends in
+its rules, or to one pod under session affinity. The results are expected values. Pods are counted by node and zone, so
+the cost of a change is independent of the cluster's size.
 """
 
 from __future__ import annotations
@@ -23,9 +23,8 @@ from ksched.sim.kernel import SECOND
 from ksched.traces import Trace
 
 
-# Where the pods are that call and are called, counted so that a change costs the same in a cluster of any size.
 class Spread:
-    """How many of ``total`` backends listen, and how many of these by node and zone."""
+    """Counts of the listening backends among ``total``: overall, by node and by zone."""
 
     def __init__(self, total: int, by_node: Counter[str], by_zone: Counter[str]) -> None:
         self.total = total
@@ -44,9 +43,9 @@ class Group:
         self.existing: set[str] = set()
         self.zones: dict[str, dict[str, dict[str, Caller]]] = {}
         self.counts: Counter[str] = Counter()
-        """How many run, by zone."""
+        """Number of running pods by zone."""
         self._places: dict[str, tuple[str, Caller]] = {}
-        """Zone of each that runs, by uid."""
+        """Zone of each running pod, by uid."""
         self._nodes: dict[str, str] = {}
         """Node by address."""
         self._spreads: dict[int, tuple[Backends, Spread]] = {}
@@ -55,7 +54,7 @@ class Group:
         return uid in self._places
 
     def add(self, uid: str, caller: Caller, zone: str) -> None:
-        """One more runs."""
+        """Add a running pod."""
         self.zones.setdefault(zone, {}).setdefault(caller.node, {})[uid] = caller
         self.counts[zone] += 1
         self._places[uid] = zone, caller
@@ -63,7 +62,7 @@ class Group:
         self._spreads.clear()
 
     def remove(self, uid: str) -> None:
-        """It does not run any more."""
+        """Remove a pod that stopped running."""
         zone, caller = self._places.pop(uid)
         there = self.zones[zone][caller.node]
         del there[uid]
@@ -74,11 +73,11 @@ class Group:
         self._spreads.clear()
 
     def on(self, node: str, zone: str) -> dict[str, Caller]:
-        """Those that run on a node, by uid."""
+        """Return the pods running on a node, by uid."""
         return dict(self.zones.get(zone, {}).get(node, {}))
 
     def spread(self, backends: Backends, zones: dict[str, str]) -> Spread:
-        """Which of these backends are pods of this group that listen, counted. ``zones``: that of each node."""
+        """Count the backends that are listening pods of this group. ``zones``: that of each node."""
         known = self._spreads.get(id(backends))
         if known is None or known[0] is not backends:
             found = (self._nodes.get(one.ip) for one in backends.values())
@@ -105,19 +104,19 @@ class _Flow:
         self.call = call
         self.service = service
         self.since = call.begin
-        """Up to when requests are in the log."""
+        """The time up to which requests are logged."""
         self.shares: Shares | None = None
-        """How they end, since then; None: not worked out yet."""
+        """Shares of the outcomes since then; None until computed."""
 
 
 class Traffic:
-    """All calls of a run. They are worked out when something changes, and only up to that moment."""
+    """All calls of a run, evaluated lazily up to each change."""
 
     def __init__(self, cluster: Cluster, options: TrafficOptions, trace: Trace) -> None:
         self.members = members = Members(trace, options.listed)
         calls = [call for call in options.listed if members.has(call)]
         self.services = members.services(calls, options.service)
-        """The Service in front of each workload that is called, by the name it is called by."""
+        """The Service of each called workload, by its name in the calls."""
         self._kernel = cluster.kernel
         self._proxies = cluster.proxies
         self._machines = cluster.kubelets.by_node
@@ -125,7 +124,7 @@ class Traffic:
         self._log = TrafficLog(calls, options)
         self._flows = [_Flow(number, call, self.services[call.called].key) for number, call in enumerate(calls)]
         self._groups = {name: Group() for call in calls for name in (call.caller, call.called)}
-        """By name; None are the nodes, by which calls from outside come in."""
+        """Groups by name; None holds the nodes that receive external calls."""
         self._of_name: dict[str | None, list[_Flow]] = {name: [] for name in self._groups}
         self._of_service: dict[str, list[_Flow]] = {}
         for flow in self._flows:
@@ -133,7 +132,7 @@ class Traffic:
                 self._of_name[name].append(flow)
             self._of_service.setdefault(flow.service, []).append(flow)
         self._zones: dict[str, str] = {}
-        """Of all nodes."""
+        """The zone of each node."""
         self._down: set[str] = set()
         """Nodes whose machine has failed."""
         self._connections = Connections(cluster.kernel, cluster.streams, cluster.proxies, lambda _: True, "traffic")
@@ -143,14 +142,14 @@ class Traffic:
         cluster.kubelets.on_machine.append(self._machine_changed)
 
     def finish(self) -> TrafficLog:
-        """What has become of all requests until now."""
+        """Log all requests up to now and return the log."""
         self._settle(self._flows)
         return self._log
 
     # -- changes -----------------------------------------------------------------------------------------------
 
     def _settle(self, flows: Sequence[_Flow]) -> None:
-        """Write down what these had until now; to be called before something about them changes."""
+        """Log these flows up to now. Call this before they change."""
         now = self._kernel.now
         for flow in flows:
             until = now if flow.call.end is None else min(now, flow.call.end)
@@ -166,7 +165,7 @@ class Traffic:
             self._settle(self._of_service[service])
 
     def _flows_at(self, node: str) -> list[_Flow]:
-        """Those that have to do with a node: by pods there, or by coming from outside."""
+        """Find the flows that involve a node, through its pods or external calls."""
         zone = self._zones.get(node, "")
         names = [name for name, group in self._groups.items() if name is None or group.on(node, zone)]
         return list(dict.fromkeys(flow for name in names for flow in self._of_name[name]))
@@ -183,7 +182,7 @@ class Traffic:
                     group.remove(uid)
 
     def _take_in(self, node: str) -> None:
-        """Let calls from outside come in by a node."""
+        """Let a node receive external calls."""
         outside = self._groups.get(None)
         if outside is not None and node in self._zones and node not in outside:
             outside.add(node, Caller(node, "0.0.0.0", outside=True), self._zones[node])
@@ -228,7 +227,7 @@ class Traffic:
     # -- how requests end --------------------------------------------------------------------------------------
 
     def _shares(self, flow: _Flow) -> Shares:
-        """How the requests of a call end as things are; {} while no pod calls or the called workload has no pods."""
+        """Compute a call's current outcome shares; empty if either side has no pods."""
         callers, called = self._groups[flow.call.caller], self._groups[flow.call.called]
         count = callers.counts.total()
         shares: Shares = {}
@@ -254,7 +253,7 @@ class Traffic:
         return shares
 
     def _alike(self, flow: _Flow, nodes: Nodes, quiet: int) -> Iterable[Nodes]:
-        """The callers of a zone, those together whose connections have the same pods to go to."""
+        """Group a zone's callers by their set of backends."""
         if not nodes:
             return ()
         port = self._port(next(iter(nodes)), flow)
@@ -269,7 +268,7 @@ class Traffic:
         return next((port for port in ports if port.protocol == flow.call.protocol), None)
 
     def _stays(self, port: ServicePort, quiet: int) -> bool:
-        """Whether a client that calls this often stays with one pod."""
+        """Test whether session affinity keeps a client with this call rate on one pod."""
         proxy = self._proxies.config
         return (
             (port.protocol == "UDP" and quiet < UDP_TIMEOUT)
@@ -278,7 +277,7 @@ class Traffic:
         )
 
     def _ends(self, zone: str, nodes: Nodes, number: int, spread: Spread) -> Iterator[tuple[Answer, float]]:
-        """How the requests of callers on some nodes of a zone end, each connection with the same chances."""
+        """Compute the outcomes for callers in one zone whose connections have equal probabilities."""
         both = nodes.keys() & spread.by_node.keys()
         here = sum([len(nodes[node]) * spread.by_node[node] for node in both]) / number
         near, far = spread.by_zone[zone] - here, spread.listening - spread.by_zone[zone]
@@ -294,6 +293,6 @@ class Traffic:
 
 
 def _add(shares: Shares, ends: Iterable[tuple[Answer, float]], part: float) -> None:
-    """Add how a ``part`` of the requests ends."""
+    """Add the outcomes of a ``part`` of the requests."""
     for answer, share in ends:
         shares[answer] = shares.get(answer, 0.0) + part * share

@@ -17,7 +17,7 @@ REACHED = ("node", "zone", "far")
 
 
 class Answer(NamedTuple):
-    """How a request ended: how far the pod was that answered, or NOBODY, and how many connections it took."""
+    """The outcome of a request: the distance of the answering pod (or NOBODY) and the number of connections."""
 
     reached: int
     tries: int
@@ -30,13 +30,13 @@ class TrafficLog:
         self._calls = calls
         self._options = options
         self._open: list[tuple[int, dict[Answer, float]]] = [(-1, {}) for _ in calls]
-        """Of each call, the interval that may get more, and its requests so far."""
+        """Each call's open interval and its requests so far."""
         self._keys = array("q")
-        """Four of each row: time in us, call, how far, tries."""
+        """Four values per row: time in us, call, distance, tries."""
         self._requests = array("d")
 
     def add(self, call: int, begin: int, end: int, shares: Mapping[Answer, float]) -> None:
-        """From ``begin`` to ``end`` (ns) requests ended so, each with its share of all."""
+        """Record the shares of request outcomes from ``begin`` to ``end`` (ns)."""
         length = self._options.interval
         per_ns = self._calls[call].rate / 1e9
         while begin < end:
@@ -58,7 +58,7 @@ class TrafficLog:
             self._requests.append(count)
 
     def to_arrow(self) -> pa.Table:
-        """The table, once all requests have been added."""
+        """Build the table, once all requests have been added."""
         for call in range(len(self._calls)):
             self._close(call)
         keys = np.array(self._keys, dtype=np.int64).reshape(-1, 4).T

@@ -1,4 +1,4 @@
-"""Which pods of a trace the names of calls mean, and the Services in front of them."""
+"""Resolve the names in calls to a trace's pods and their Services."""
 
 from __future__ import annotations
 
@@ -59,17 +59,17 @@ class Members:
             )
 
     def has(self, call: Call) -> bool:
-        """Whether the trace has both sides of a call."""
+        """Test whether the trace has both sides of a call."""
         return call.called not in self.unknown and call.caller not in self.unknown
 
     def of(self, pod: Pod) -> list[str]:
-        """The names that mean this pod."""
+        """Return the names that select this pod."""
         labels = pod.metadata.labels
         found = (self._labels.get((key, labels[key])) for key in (APP_LABEL, WORKLOAD_LABEL) if key in labels)
         return [name for name in found if name is not None]
 
     def warnings(self) -> tuple[str, ...]:
-        """What calls are left out."""
+        """Warn about ignored calls."""
         if not self.unknown:
             return ()
         names = ", ".join(self.unknown[:3]) + (", ..." if len(self.unknown) > 3 else "")
@@ -78,7 +78,7 @@ class Members:
         )
 
     def marked(self, replay: Replay) -> Replay:
-        """The replay with labels by which a Service can tell the pods of workloads that are named."""
+        """Label the pods of named workloads in the replay, so that Services can select them."""
         return replay.changed(self._mark) if self._marked else replay
 
     def _mark(self, arrival: Arrival) -> Arrival:
@@ -92,12 +92,12 @@ class Members:
         return replace(arrival, objects=tuple(with_pods(obj, labelled) for obj in arrival.objects))
 
     def services(self, calls: Iterable[Call], spec: Mapping[str, Any]) -> dict[str, Service]:
-        """The Service in front of each workload that is called; ``spec`` are further fields of all."""
+        """Build a Service for each called workload; ``spec`` holds extra fields for all of them."""
         labels = {name: label for label, name in self._labels.items()}
         ways: dict[str, list[Call]] = {}
         for call in calls:
             ways.setdefault(call.called, []).append(call)
-        made: dict[str, Service] = {}
+        by_name: dict[str, Service] = {}
         for number, (name, ways_to) in enumerate(ways.items()):
             key, value = labels[name]
             protocols = sorted({call.protocol for call in ways_to})
@@ -108,5 +108,5 @@ class Members:
                 **spec,
             }
             metadata = {"name": object_name(name, number), "namespace": DEFAULT_NAMESPACE}
-            made[name] = Service.model_validate({"metadata": metadata, "spec": given})
-        return made
+            by_name[name] = Service.model_validate({"metadata": metadata, "spec": given})
+        return by_name

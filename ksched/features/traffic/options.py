@@ -26,7 +26,7 @@ from ksched.sim.kernel import MICROSECOND, MILLISECOND, MINUTE, SECOND
 
 
 def _bytes(value: Any) -> Any:
-    """``20Ki`` as a number, as Kubernetes writes quantities."""
+    """Parse a Kubernetes quantity such as ``20Ki``."""
     return Quantity.parse(value).value() if isinstance(value, str) else value
 
 
@@ -56,7 +56,7 @@ class Call(Options):
 
 
 class Latencies(Options):
-    """How long a request and its answer are under way, by distance."""
+    """Round-trip times by distance."""
 
     node: Duration = Field(50 * MICROSECOND, description="between pods of one node")
     zone: Duration = Field(250 * MICROSECOND, description="between nodes of one zone")
@@ -64,7 +64,7 @@ class Latencies(Options):
 
 
 class TrafficOptions(Options):
-    """Who calls whom in a run, and how the network between them is."""
+    """The calls between workloads and the network that carries them."""
 
     calls: tuple[Call, ...] | str = Field(
         (), description="the calls; or a file of Alibaba's microservice traces, MSCallGraph_*.csv"
@@ -85,7 +85,7 @@ class TrafficOptions(Options):
     @field_validator("service")
     @classmethod
     def _is_a_spec(cls, value: dict[str, Any]) -> dict[str, Any]:
-        """Checked as the api-server checks a Service."""
+        """Validate as the api-server validates a Service."""
         known = [field.alias or name for name, field in ServiceSpec.model_fields.items()]
         for name in value:
             if name not in known:
@@ -118,7 +118,7 @@ class TrafficOptions(Options):
         return self.calls
 
     def located(self, folder: Path) -> TrafficOptions:
-        """The same with the calls that a file in ``folder`` lists."""
+        """Return a copy with the calls read from their file in ``folder``."""
         if not isinstance(self.calls, str):
             return self
         from ksched.traces.call_graph import read_call_graph  # workers, which read no such file, do without pandas

@@ -60,7 +60,7 @@ def traffic_between_zones(run: RunTables) -> float:
 
 
 def _answered(run: RunTables) -> pd.DataFrame | None:
-    """The rows of requests that were answered; None without any."""
+    """Return the rows of answered requests, or None if there are none."""
     rows = run.optional("traffic")
     if rows is None:
         return None

@@ -10,7 +10,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.behavior import Use
 from ksched.cluster.kubelet.execution.metrics import SUMS, MetricsServer, UsageMeter
 from ksched.features.usage.options import Drawn, UsageOptions
-from ksched.features.usage.series import Both, Constant, Course, Drawing, Recorded, recorded_usage
+from ksched.features.usage.series import Both, Constant, Drawing, Recorded, UsageSeries, recorded_usage
 from ksched.objects import CPU, MEMORY, Container, Node, Pod
 from ksched.objects.resources import amount
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
@@ -50,7 +50,7 @@ FEATURE = UsageFeature
 
 
 class _Source:
-    """What a container uses that starts: as recorded, else drawn."""
+    """The source of a starting container's usage: recorded if available, otherwise random."""
 
     def __init__(self, cluster: Cluster, options: UsageOptions, trace: Trace | None) -> None:
         self._kernel = cluster.kernel
@@ -60,15 +60,14 @@ class _Source:
         self._recorded: dict[str, dict[tuple[str, int], Recorded]] = dict(zip((CPU, MEMORY), known, strict=True))
 
     def of(self, pod: Pod, container: Container) -> Use:
-        """See :class:`ksched.cluster.kubelet.execution.behavior.Usage`."""
         annotations = pod.metadata.annotations
         work = (annotations.get(WORKLOAD_ANNOTATION, pod.key), completion_index(annotations))
         options = self._options
         return Both(
-            self._course(work, container, CPU, options.cpu), self._course(work, container, MEMORY, options.memory)
+            self._series(work, container, CPU, options.cpu), self._series(work, container, MEMORY, options.memory)
         )
 
-    def _course(self, work: tuple[str, int], container: Container, resource: str, drawn: Drawn) -> Course:
+    def _series(self, work: tuple[str, int], container: Container, resource: str, drawn: Drawn) -> UsageSeries:
         recorded = self._recorded[resource].get(work)
         if recorded is not None:
             return recorded
@@ -116,6 +115,5 @@ class UsageLog:
         )
 
     def to_arrow(self) -> pa.Table:
-        """The table."""
         columns = dict(zip(_KINDS, zip(*self._rows, strict=True), strict=True))
         return pa.table({name: pa.array(columns[name]).cast(kind) for name, kind in _KINDS.items()})

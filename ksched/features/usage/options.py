@@ -9,11 +9,11 @@ from ksched.sim.delays import Duration
 from ksched.units import HOUR, MINUTE, SECOND
 
 _MOST = 10
-"""Pods that use more times their request than this on average are a percentage that was meant."""
+"""Largest mean ratio of usage to request; a larger one was probably meant as a percentage."""
 
 
 class Drawn(Options):
-    """How much of its request a pod uses, drawn by seed for each pod."""
+    """The share of its request that a pod uses, drawn per pod from the seed."""
 
     share: NonNegativeFloat = Field(1.0, description="of the request, on average over pods")
     spread: NonNegativeFloat = Field(
@@ -31,7 +31,7 @@ class Drawn(Options):
 
 
 class UsageOptions(Options):
-    """What pods use where neither they nor the trace say it, and how their nodes are asked for it."""
+    """Usage of pods for which neither manifest nor trace gives one, and its collection from nodes."""
 
     trace: bool = Field(True, description="take what the trace knows of usage; the rest is drawn")
     cpu: Drawn = Field(Drawn(), description="without it, pods use what they request")

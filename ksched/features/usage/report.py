@@ -33,7 +33,7 @@ def overloaded_time(run: RunTables) -> float:
 
 
 def _time_mean(run: RunTables, column: str) -> float:
-    """The mean of a column whose rows are about the time since the row before, in percent."""
+    """Average a column over time, in percent; each row covers the time since the previous one."""
     rows = run.optional("usage")
     if rows is None or len(rows) < 2 or rows["t_us"].iloc[-1] == rows["t_us"].iloc[0]:
         return math.nan

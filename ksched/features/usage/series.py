@@ -1,4 +1,4 @@
-"""The course of what a container uses: constant, as recorded, or drawn."""
+"""Time series of a container's usage: constant, recorded in a trace, or random."""
 
 from __future__ import annotations
 
@@ -24,37 +24,36 @@ _DAY = 24 * HOUR
 _NORMAL = NormalDist()
 
 
-class Course(Protocol):
-    """Of one resource."""
+class UsageSeries(Protocol):
+    """The usage of one resource over time."""
 
     def at(self, since: int) -> tuple[int, int | None]:
-        """How much it is ``since`` ns after the start, and when that changes next."""
+        """Return the usage ``since`` ns after the start, and the time of its next change."""
 
 
 class Constant(NamedTuple):
-    """Always the same."""
+    """Constant usage."""
 
     amount: int
 
     def at(self, since: int) -> tuple[int, int | None]:
-        """See :class:`Course`."""
         return self.amount, None
 
 
 class Recorded(NamedTuple):
-    """What a trace measured, window by window: ``begins`` (ns after the start, the first 0) and the ``amounts``."""
+    """Usage measured in windows: ``begins`` (ns after the start, the first 0) and ``amounts``."""
 
     begins: Sequence[int]
     amounts: Sequence[int]
 
     def at(self, since: int) -> tuple[int, int | None]:
-        """See :class:`Course`. The last window goes on where the pod runs longer than it did."""
+        """- The last window is extended if the pod outlives the recording."""
         window = bisect_right(self.begins, since) - 1
         return self.amounts[window], self.begins[window + 1] if window + 1 < len(self.begins) else None
 
 
 class Drawing(NamedTuple):
-    """A share of the ``request``, at most ``most``. ``key`` says what the chance is for."""
+    """A random share of ``request``, capped at ``most``. ``key`` names the random stream."""
 
     options: Drawn
     request: int
@@ -65,7 +64,6 @@ class Drawing(NamedTuple):
     peak: int
 
     def at(self, since: int) -> tuple[int, int | None]:
-        """See :class:`Course`."""
         drawn, step = self.options, since // self.step
         amount = self.request * drawn.share * _factor(drawn.spread, self.key)
         if drawn.varies:
@@ -78,20 +76,19 @@ class Drawing(NamedTuple):
 
 
 class Both(NamedTuple):
-    """What a container uses: see :class:`ksched.cluster.kubelet.execution.behavior.Use`."""
+    """A container's CPU and memory usage; implements the kubelet's ``Use``."""
 
-    cpu: Course
-    memory: Course
+    cpu: UsageSeries
+    memory: UsageSeries
 
     def at(self, since: int) -> tuple[Used, int | None]:
-        """See :class:`ksched.cluster.kubelet.execution.behavior.Use`."""
         (cpu, cpu_until), (memory, memory_until) = self.cpu.at(since), self.memory.at(since)
         changes = [until for until in (cpu_until, memory_until) if until is not None]
         return Used(cpu, memory, 0), min(changes, default=None)
 
 
 def _factor(deviation: float, key: str) -> float:
-    """A lognormal factor with mean 1 and this standard deviation."""
+    """Draw a lognormal factor with mean 1 and this standard deviation."""
     if not deviation:
         return 1.0
     variance = math.log1p(deviation**2)
@@ -99,17 +96,16 @@ def _factor(deviation: float, key: str) -> float:
     return math.exp(math.sqrt(variance) * _NORMAL.inv_cdf(lot) - variance / 2)
 
 
-# What the pods of a trace used when it was recorded.
 _OF_PODS: Final = 1
 _OF_REQUEST: Final = 1
 _OF_NODE: Final = 2
 
 Pod = tuple[str, int]
-"""A workload by the name its pods carry, and which of them it is."""
+"""A workload's name and a pod's index in it."""
 
 
 def recorded_usage(trace: Trace) -> tuple[dict[Pod, Recorded], dict[Pod, Recorded]]:
-    """(cpu in millicores, memory in bytes) of each pod of which the trace tells it."""
+    """Read each pod's recorded (CPU in millicores, memory in bytes) from the trace."""
     usage = trace.table("usage")
     if usage is None:
         return {}, {}
@@ -121,7 +117,7 @@ def recorded_usage(trace: Trace) -> tuple[dict[Pod, Recorded], dict[Pod, Recorde
     found = []
     for name, request in (("cpu_mean", "cpu_milli"), ("mem_mean", "memory_b")):
         amounts = column(usage, name) * np.where(relative, column(trace.pods, request)[rows], 1)
-        found.append(_courses(pods, column(usage, "t0"), amounts, valid(usage, name)))
+        found.append(_series_by_pod(pods, column(usage, "t0"), amounts, valid(usage, name)))
     return found[0], found[1]
 
 
@@ -136,14 +132,14 @@ def _names(trace: Trace, rows: np.ndarray[Any, Any]) -> list[Pod]:
     return [(object_name(name, number), place) for name, number, place in zip(names, ids, index, strict=True)]
 
 
-def _courses(pods: list[Pod], begins: Any, amounts: Any, known: Any) -> dict[Pod, Recorded]:
-    """Windows by pod in order of time, counted from the first."""
+def _series_by_pod(pods: list[Pod], begins: Any, amounts: Any, known: Any) -> dict[Pod, Recorded]:
+    """Group windows by pod in order of time, relative to the first."""
     windows: dict[Pod, list[tuple[int, int]]] = {}
     for row in np.flatnonzero(known).tolist():
         windows.setdefault(pods[row], []).append((begins.item(row), round(amounts.item(row))))
-    made = {}
+    by_pod = {}
     for pod, of_pod in windows.items():
         of_pod.sort()
         first = of_pod[0][0]
-        made[pod] = Recorded([1000 * (begin - first) for begin, _ in of_pod], [amount for _, amount in of_pod])
-    return made
+        by_pod[pod] = Recorded([1000 * (begin - first) for begin, _ in of_pod], [amount for _, amount in of_pod])
+    return by_pod

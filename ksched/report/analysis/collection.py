@@ -1,4 +1,4 @@
-"""One pass over all runs: metric values, values on common pods, overlaps, censoring. Keeps scalars, never tables."""
+"""Pair the runs and collect metric values, overlaps and censoring in one pass that retains only scalars."""
 
 from __future__ import annotations
 
@@ -30,9 +30,8 @@ from ksched.report.metrics.outcomes import was_placed
 from ksched.report.metrics.registry import Metric
 
 
-# The finished runs of an experiment arranged for pairing: workload -> pair (seed) -> policy.
 def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict[str, str]:
-    """The baseline as axis -> value name, checked against the axes that ran."""
+    """Return the baseline as axis -> value name, checked against the axes that ran."""
     axes = results.axes
     if given is None:
         given = results.plan.get("baseline") or results.experiment.get("baseline") or _default_baseline(axes)
@@ -90,11 +89,11 @@ class Grid:
         self.workloads = tuple(sorted(order, key=lambda w: order[w]))
 
     def of(self, workload: str) -> list[tuple[str, dict[str, Run]]]:
-        """(pair, policy -> run) of a workload, by seed."""
+        """Return (pair, policy -> run) of a workload, by seed."""
         return sorted(self.pairs[workload].items(), key=lambda item: natural_key(item[0]))
 
     def unpaired(self) -> list[str]:
-        """What the comparison had to leave out, in words."""
+        """Describe the runs that could not be paired."""
         lost = []
         for workload in self.workloads:
             for pair, runs in self.of(workload):
@@ -107,7 +106,7 @@ class Grid:
 
 
 def joined(axes: Mapping[str, str], names: Sequence[str]) -> str:
-    """One name for the values of some axes: "best-fit", or "best-fit, weight 5"."""
+    """Build one name for the values of some axes: "best-fit", or "best-fit, weight 5"."""
     if len(names) == 1:
         return axes.get(names[0], "-")
     plain = (POLICY_AXIS, "trace", "cluster")
@@ -126,7 +125,7 @@ Bools = npt.NDArray[np.bool_]
 
 @dataclass
 class Collected:
-    """What one pass over all runs leaves in memory."""
+    """The values retained from one pass over all runs."""
 
     values: dict[Cell, dict[str, dict[str, float]]] = field(default_factory=dict)
     """cell -> metric -> part -> value."""
@@ -147,7 +146,7 @@ class Collected:
 
 
 def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
-    """One pair of runs at a time, so that memory does not grow with the number of runs."""
+    """Evaluate one pair of runs at a time, so that memory does not grow with the number of runs."""
     collected = Collected()
     placing = set()
     for workload in grid.workloads:

@@ -1,4 +1,4 @@
-"""Every policy against the baseline, metric by metric, paired by everything that is not the policy.
+"""Compare each policy with the baseline on every metric, pairing runs by all other axes.
 
 Two runs form a pair when they agree on all axes but the compared ones: same trace, same cluster, same seed. The axes
 compared are those the baseline names (``baseline: {policy: default}``), so a weight can be compared like a policy.
@@ -30,7 +30,7 @@ from ksched.report.page.numbers import scale
 SIGNIFICANT = 0.05
 """Family-wise error rate: a difference counts when its Holm-corrected p is below this."""
 SKEWED = 1.0
-"""From this skewness of the differences on (of at least SKEWED_FROM of them) t is too short, and a note says so."""
+"""Skewness (of at least SKEWED_FROM differences) from which a note warns that the t interval is too narrow."""
 SKEWED_FROM = 5
 PRIMARY, SECONDARY = "primary", "secondary"
 INCOMPARABLE = "incomparable"
@@ -128,21 +128,21 @@ class Comparison:
         return found
 
     def row(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Any] | None:
-        """One row of ``frame``; None for the baseline itself and for what is not defined."""
+        """Return one row of ``frame``; None for the baseline itself and for what is not defined."""
         return self._rows.get((policy, workload, metric, part))
 
     def mean(self, policy: str, workload: str, metric: str, part: str = "") -> float:
-        """A policy's own mean over its seeds; NaN where not defined, or where it placed no pod."""
+        """Return a policy's own mean over its seeds; NaN where not defined, or where it placed no pod."""
         if (policy, workload) in self.refusals and metric not in STILL_COMPARED:
             return math.nan
         return self._means.get((policy, workload, metric, part), math.nan)
 
     def differences(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, float]:
-        """Seed -> difference to the baseline; empty where there is no pair."""
+        """Map each seed to its difference from the baseline; empty without pairs."""
         return self._differences.get((policy, workload, metric, part), {})
 
     def summary(self) -> pd.DataFrame:
-        """Mean, standard deviation, minimum and maximum over seeds per (policy, workload, metric, part)."""
+        """Compute the mean, standard deviation, minimum and maximum over seeds per (policy, workload, metric, part)."""
         defined = self.per_run.dropna(subset=["value"])
         grouped = defined.groupby(KEYS, sort=False)["value"]
         return grouped.agg(n="count", mean="mean", sd="std", min="min", max="max").reset_index()
@@ -157,11 +157,15 @@ def compare(
 ) -> Comparison:
     """Compare every policy with the baseline.
 
-    ``baseline``: a policy's name, or axis -> value name; by default what the experiment file says, else its first
-    policy. ``metrics``: a user's own, beside the built-in and installed ones and those the experiment file names.
-    ``primary``: names of the metrics that are tested as one family (default: what the experiment file declares, else
-    ksched.report.analysis.primary.default_primary). A metric that fails on a run is left out and named in ``failed_metrics``.
-    Raises InputError for an unknown axis or value, for a metric that cannot be loaded and for an unknown primary one.
+    A metric that fails on a run is omitted and listed in ``failed_metrics``.
+
+    Args:
+        baseline: A policy's name, or axis -> value name. Defaults to the experiment's, else its first policy.
+        metrics: Metrics to add to the built-in, installed and declared ones.
+        primary: Names of the metrics tested as one family. Defaults to the experiment's, else ``default_primary``.
+
+    Raises:
+        InputError: An axis, value or primary metric is unknown, or a metric cannot be loaded.
     """
     reference = baseline_of(results, baseline)
     grid = Grid(results, reference)
@@ -200,8 +204,8 @@ def compare(
 
 
 def metric_pairs(results: Results, known: Mapping[str, Metric]) -> pd.DataFrame:
-    """The pairs (``Comparison.pairs``) of some metrics against the experiment's own baseline, and nothing else. Raises
-    PluginError when a metric fails."""
+    """Compute only ``Comparison.pairs``, for some metrics against the experiment's baseline. Raises PluginError when a
+    metric fails."""
     return pairs_and_work(results, known)[0]
 
 
@@ -217,12 +221,13 @@ def pairs_and_work(
 
 
 def metrics_of(results: Results, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
-    """Every metric a comparison of these results has: built-in, installed, named in the experiment file, ``more``."""
+    """Collect every metric a comparison of these results has: built-in, installed, named in the experiment file,
+    ``more``."""
     return all_metrics([*_named_metrics(results), *more])
 
 
 def declared_primary(results: Results) -> list[str]:
-    """The names under ``primary:`` in the experiment file; empty when there are none."""
+    """Return the names under ``primary:`` in the experiment file; empty when there are none."""
     declared = results.experiment.get("primary") or []
     if not isinstance(declared, list):
         raise InputError("expected a list of metrics", where=_where(results, "primary"))
@@ -241,7 +246,7 @@ def _family(
     per_run: pd.DataFrame,
     declared: Sequence[str],
 ) -> list[Key]:
-    """The primary metrics that have a value in some run, the most important first."""
+    """Return the primary metrics that have a value in some run, the most important first."""
     if declared:
         family = named_primary(declared, known, parts, where=_where(results, "primary"))
     else:
@@ -254,7 +259,7 @@ def _family(
 
 
 def _named_metrics(results: Results) -> list[Metric]:
-    """The metrics the experiment file names; files among them are relative to where that file was."""
+    """Load the metrics that the experiment file names, relative to its original folder."""
     where = _where(results, "metrics")
     named = results.experiment.get("metrics") or []
     if not isinstance(named, list):
@@ -263,7 +268,7 @@ def _named_metrics(results: Results) -> list[Metric]:
 
 
 def _parts(collected: Collected, known: Mapping[str, Metric]) -> dict[str, list[str]]:
-    """Metric -> its parts over all runs; counts by reason the largest first, others in order of appearance."""
+    """List each metric's parts over all runs: counts by reason in descending order, others as they appear."""
     parts: dict[str, list[str]] = {}
     for name, metric in known.items():
         totals: dict[str, float] = {}
@@ -308,7 +313,7 @@ def _pairs(
 def _values(
     collected: Collected, metric: Metric, part: str, cell: tuple[str, str, str], baseline: str
 ) -> tuple[float, float]:
-    """(the policy's value, the baseline's) of one pair; of common pods where the metric asks for them."""
+    """Return (the policy's value, the baseline's) of one pair; of common pods where the metric asks for them."""
     if metric.common is not None:
         return collected.common.get(cell, {}).get(metric.name, {}).get(part, (math.nan, math.nan))
     workload, pair, _ = cell
@@ -360,7 +365,7 @@ def _correct(family: Sequence[dict[str, Any]]) -> None:
 
 
 def _shape(differences: Sequence[float]) -> tuple[float, ...]:
-    """The differences scaled so that proportional ones are equal; all zero where there is no difference."""
+    """Normalize differences so that proportional ones are equal; zeros stay zero."""
     d = np.nan_to_num(np.asarray(differences, dtype=np.float64), nan=0.0)
     largest = d[np.argmax(np.abs(d))] if len(d) else 0.0
     return tuple(np.round(d / largest, 9).tolist()) if largest else ()
@@ -390,7 +395,7 @@ def _row(
 def _skew_note(
     found: statistics.PairedDifference, differences: npt.NDArray[np.float64], unit: str, key: str
 ) -> Iterable[str]:
-    """The studentised interval beside the other one where differences are skewed: it keeps its promise better."""
+    """Describe the studentised interval for skewed differences, where its coverage is better."""
     d = differences[np.isfinite(differences)]
     if math.isnan(found.low) or len(d) < SKEWED_FROM or abs(statistics.skewness(d)) < SKEWED:
         return

@@ -31,7 +31,7 @@ _SCORE_COLUMNS = [
 
 @dataclass(frozen=True)
 class Departure:
-    """One policy on one workload. ``entry`` is the file's; ``decision`` None means that the two never part."""
+    """One policy on one workload. ``entry`` is the file's; ``decision`` None means that the two never diverge."""
 
     policy: str
     baseline: str
@@ -41,7 +41,7 @@ class Departure:
 
     @property
     def sentence(self) -> str:
-        """Which pod went where, in one sentence."""
+        """A sentence that names the pod and its nodes."""
         entry = self.entry
         if self.decision is None:
             return f"{self.policy} decides like {self.baseline} throughout (seed {entry['seed']})."
@@ -59,8 +59,8 @@ class Departure:
 
 
 def departures(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None = None) -> list[Departure]:
-    """The entries that concern this comparison's baseline, by default those of divergence.json; none where that file
-    is missing. InputError when it is damaged."""
+    """Select the entries for this comparison's baseline, by default from divergence.json if it exists. Raise InputError
+    when it is damaged."""
     path = comparison.results.directory / FILE
     if entries is None:
         entries = _read(path).get("entries", ())
@@ -101,7 +101,7 @@ def _name(axes: Mapping[str, str], compared: Sequence[str]) -> str:
 
 
 def departures_table(found: Sequence[Departure]) -> pd.DataFrame:
-    """One row a policy and workload: which decision, which pod, which nodes."""
+    """Tabulate the diverging decision, pod and nodes per policy and workload."""
     rows = [
         {
             "policy": one.policy,
@@ -119,16 +119,16 @@ def departures_table(found: Sequence[Departure]) -> pd.DataFrame:
 
 
 def scores_table(found: Sequence[Departure]) -> pd.DataFrame:
-    """One row a policy, workload, node, judge (the policy or the baseline) and plugin: the scores of both."""
+    """Tabulate the scores per policy, workload, node, judge (policy or baseline) and plugin."""
     rows: list[dict[str, Any]] = []
     for one in found:
         for row in one.entry["rows"]:
             for side, judge in (("policy", one.policy), ("baseline", one.baseline)):
-                said = row[side]
+                result = row[side]
                 shared = {"policy": one.policy, "workload": one.workload, "node": row["node"], "judge": judge}
-                shared |= {"total": said["total"], "reason": said["reason"]}
-                rows += [{**shared, "plugin": plugin, **score} for plugin, score in said["scores"].items()]
-                if not said["scores"]:
+                shared |= {"total": result["total"], "reason": result["reason"]}
+                rows += [{**shared, "plugin": plugin, **score} for plugin, score in result["scores"].items()]
+                if not result["scores"]:
                     rows.append(shared)
     frame = pd.DataFrame(rows, columns=_SCORE_COLUMNS)
     whole = dict.fromkeys(("normalized", "weight", "points", "total"), "Int64")

@@ -1,4 +1,4 @@
-"""What an experiment can and cannot tell: what its seeds vary, and whether its workload separates policies at all."""
+"""Diagnose an experiment: variation between seeds, differences in placement, and policies that placed no pod."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _WORDS = {
 
 
 def fingerprint(tables: RunTables) -> Fingerprint:
-    """Digests of pods, arrival order and times, nodes and placements of one run."""
+    """Compute digests of pods, arrival order and times, nodes and placements of one run."""
     # Replicas, not pods: how often a pod is restarted is an outcome, not a property of the workload.
     by_name = tables.replicas.assign(node=last_nodes(tables)).sort_values(REPLICA_KEY, kind="stable")
     arrival = tables.replicas.sort_values("t_submit_us", kind="stable")
@@ -62,8 +62,8 @@ def _digest(frame: pd.DataFrame) -> str:
     return hashlib.sha256(hashes.tobytes()).hexdigest()
 
 
-def what_varies(prints: Sequence[Fingerprint]) -> tuple[list[str], list[str]]:
-    """(what differs between the seeds, what is the same in all), in plain words. Both empty below two runs."""
+def seed_variation(prints: Sequence[Fingerprint]) -> tuple[list[str], list[str]]:
+    """Name the aspects that vary between seeds and those that do not. Both empty below two runs."""
     if len(prints) < 2:
         return [], []
     varied = {f.name for f in fields(Fingerprint) if len({getattr(p, f.name) for p in prints}) > 1}
@@ -80,13 +80,12 @@ def what_varies(prints: Sequence[Fingerprint]) -> tuple[list[str], list[str]]:
 
 
 def moved_share(pods: pd.DataFrame, reference: pd.DataFrame) -> tuple[int, int]:
-    """(pods placed in both runs, of these on different nodes); the rows of the two frames match."""
+    """Return (pods placed in both runs, of these on different nodes); the rows of the two frames match."""
     mine, theirs = pods["node"].astype("object").to_numpy(), reference["node"].astype("object").to_numpy()
     both = ~(pd.isna(mine) | pd.isna(theirs))
     return int(both.sum()), int((mine[both] != theirs[both]).sum())
 
 
-# Policies that placed no pod: why, and which metrics still say something about them.
 STILL_COMPARED = (
     "scheduled_pods",
     "unscheduled_pods",
@@ -104,7 +103,7 @@ STILL_COMPARED = (
 
 @dataclass
 class Refusals:
-    """How often nodes were rejected, over the decisions of runs in which no pod was placed."""
+    """Counts of node rejections in runs that placed no pod."""
 
     nodes: int = 0
     """Most nodes that one decision looked at."""
@@ -120,7 +119,7 @@ class Refusals:
             self.counts[row["plugin"], row["reason"]] += row["nodes_sum"]
 
     def sentence(self) -> str:
-        """all 1,213 nodes rejected by SsdMemory: no SSD"""
+        """Summarize the rejections: "all 1,213 nodes rejected by SsdMemory: no SSD"."""
         if not self.counts:
             return "no node was ever looked at for them"
         (plugin, reason), most = self.counts.most_common(1)[0]
@@ -133,18 +132,18 @@ class Refusals:
 
 
 def placed_nothing(run: RunTables) -> bool:
-    """Whether pods were created and none ever got a node."""
+    """Test whether pods were created and none ever got a node."""
     return bool(len(run.pods)) and not run.pods["t_scheduled_us"].notna().any()
 
 
 def sentences(
     refusals: Mapping[tuple[str, str], Refusals], policies: Iterable[str], workloads: Iterable[str]
 ) -> list[str]:
-    """A sentence for each policy that placed no pod; ``refusals`` by (policy, workload)."""
-    told, many = [], len(list(workloads))
+    """Write a sentence for each policy that placed no pod; ``refusals`` by (policy, workload)."""
+    messages, many = [], len(list(workloads))
     for policy in policies:
         mine = {workload: found for (name, workload), found in refusals.items() if name == policy}
         if mine:
             where = f" on {len(mine)} of {many} workloads" if many > 1 else ""
-            told.append(f"{policy} placed no pod{where}: {next(iter(mine.values())).sentence()}.")
-    return told
+            messages.append(f"{policy} placed no pod{where}: {next(iter(mine.values())).sentence()}.")
+    return messages

@@ -1,7 +1,7 @@
-"""Enough seeds: is the interval of every policy's paired difference narrow enough to stop?
+"""Decide whether every policy's confidence interval is narrow enough to stop adding seeds.
 
-``ksched compare EXPERIMENT --until "pending p99=5%"`` asks after every batch of seeds. The rule and what it costs in
-coverage are in ksched.report.statistics.stopping. What was decided stands in DIR/until.json, and the report says it.
+``ksched compare EXPERIMENT --until "pending p99=5%"`` checks after each batch of seeds and stores the decision in
+DIR/until.json for the report. See ksched.report.statistics.stopping for the rule and its coverage.
 """
 
 from __future__ import annotations
@@ -48,7 +48,8 @@ class Target:
 
 
 def parse_target(text: str, known: Mapping[str, Metric]) -> Target:
-    """``pending p99=5%`` or ``makespan=60``. InputError for an unknown metric and for a width that is none."""
+    """Parse ``pending p99=5%`` or ``makespan=60``. Raise InputError for an unknown metric and for a width that is
+    none."""
     where = f"--until {text}"
     name, equals, width = text.rpartition("=")
     found = _WIDTH.fullmatch(width)
@@ -122,7 +123,7 @@ def _share(state: statistics.Precision) -> float:
 
 
 def write_stop(directory: Path, stop: Stop, run_ids: Sequence[str]) -> None:
-    """Note why no more seeds were run, and over which runs that was decided; at once or not at all."""
+    """Atomically store the reason for stopping and the runs it was based on."""
     temporary = directory / f".{STOP_FILE}.{os.getpid()}"
     text = json.dumps({"enough": stop.enough, "text": stop.text, "run_ids": sorted(set(run_ids))}, indent=1)
     try:

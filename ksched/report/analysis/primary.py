@@ -25,15 +25,14 @@ _LAST = ("makespan", "failed_pods")
 
 
 def asked_about(experiment: Mapping[str, Any]) -> list[Key]:
-    """What an experiment's other keys show it to be about: with ``energy`` the energy, with ``run_time`` the time until
-    pods are done, of which waiting is only a part."""
+    """Infer metrics from an experiment's keys: energy for ``energy``, completion time for ``run_time``."""
     about = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}
-    said = {**experiment, **(experiment.get("axes") or {})}
-    return [(metric, "") for key, metrics in about.items() if said.get(key) for metric in metrics]
+    settings = {**experiment, **(experiment.get("axes") or {})}
+    return [(metric, "") for key, metrics in about.items() if settings.get(key) for metric in metrics]
 
 
 def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:
-    """The family of an experiment that declares none, after what it is about: scheduled pods, p99 and mean pending
+    """Choose the default family: the inferred metrics, then scheduled pods, p99 and mean pending
     time, stranded capacity, imbalance and allocation of the resource most in demand under the baseline, makespan,
     failed pods.
 
@@ -48,7 +47,8 @@ def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:
 def named_primary(
     names: Iterable[str], known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], *, where: str
 ) -> list[Key]:
-    """The declared family; a metric without a part stands for all its parts. InputError for unknown names."""
+    """Resolve the declared family; a metric without a part stands for all its parts. Raise InputError for unknown
+    names."""
     family: list[Key] = []
     for name in names:
         metric, part = find_name(name, known, where=where)
@@ -65,8 +65,8 @@ def named_primary(
 
 
 def find_name(text: str, known: Mapping[str, Metric], *, where: str) -> Key:
-    """(metric, part or "") of a metric as people write it: ``pending_p99``, ``pending p99``, ``imbalance_mean.gpu``, or
-    its title. InputError with the nearest name for anything else."""
+    """Resolve a user's spelling to (metric, part or ""): ``pending_p99``, ``pending p99``, ``imbalance_mean.gpu``, or
+    its title. Raise InputError with the nearest name for anything else."""
     spoken = {_plain(metric.title): name for name, metric in known.items()} | {_plain(name): name for name in known}
     for name, dot, part in ((text, "", ""), text.partition(".")):
         if _plain(name) in spoken and (part or not dot):
@@ -81,7 +81,7 @@ def _plain(text: str) -> str:
 
 
 def by_pressure(per_run: pd.DataFrame, baseline: str) -> list[str]:
-    """Resources, the most contended first (highest peak allocation of the baseline)."""
+    """Return resources, the most contended first (highest peak allocation of the baseline)."""
     peaks = per_run[(per_run["metric"] == "allocation_max") & (per_run["policy"] == baseline)]
     means = peaks.groupby("part", sort=False)["value"].mean()
     return sorted((str(r) for r in means.index), key=lambda r: (-round(float(means[r]), 6), r))

@@ -25,7 +25,7 @@ _EPSILON = 1e-12
 
 
 class Work(NamedTuple):
-    """What a run did, as shares of what was submitted to it.
+    """The work that a run did, as shares of the work submitted.
 
     Attributes:
         jobs: Jobs that completed, services that were served, or jobs that were placed.

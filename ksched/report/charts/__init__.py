@@ -20,14 +20,14 @@ __all__ = ["Figure", "all_figures", "overview_figures", "pdf", "published_curves
 
 
 def all_figures(comparison: Comparison) -> dict[str, list[Figure]]:
-    """Workload -> its figures; those under "" are about all workloads."""
+    """Draw the figures of each workload; the key "" holds the overview."""
     progress = {workload: series.progress(comparison, workload) for workload in comparison.workloads}
     drawn = {"": overview_figures(comparison, progress)}
     return drawn | {w: workload_figures(comparison, w, progress[w]) for w in comparison.workloads}
 
 
 def overview_figures(comparison: Comparison, progress: Mapping[str, pd.DataFrame]) -> list[Figure]:
-    """Figures over all workloads; ``progress``: workload -> its curves (series.progress)."""
+    """Draw figures over all workloads; ``progress``: workload -> its curves (series.progress)."""
     if len(comparison.policies) < 2 or len(comparison.workloads) < 2 or not len(comparison.frame):
         return sweeps(comparison)
     return [
@@ -40,7 +40,7 @@ def overview_figures(comparison: Comparison, progress: Mapping[str, pd.DataFrame
 
 
 def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFrame | None = None) -> list[Figure]:
-    """The figures of one workload, most telling first; those without data are left out."""
+    """Draw the figures of one workload that have data, most informative first."""
     figures = by_seed(comparison, workload)
     if len(comparison.policies) > 1:
         figures += forest.over_metrics(comparison, workload)

@@ -12,7 +12,7 @@ from ksched.report.page.headlines import ordered
 
 
 def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
-    """Bars by reason and policy; ``frame`` is that of series.failures."""
+    """Draw bars by reason and policy; ``frame`` is that of series.failures."""
     import altair as alt
 
     present = ordered(list(frame["policy"]), comparison.policies)

@@ -24,7 +24,7 @@ _MEASURE_TITLES = {
 def progress(
     comparison: Comparison, curves: pd.DataFrame, measure: str, timed: bool, faults: pd.DataFrame | None = None
 ) -> Figure:
-    """One measure of the cluster (a key of series.MEASURES), a panel a resource; ``faults`` are marked."""
+    """Draw one of series.MEASURES with a panel per resource, marking ``faults``."""
     import altair as alt
 
     title, axis = _MEASURE_TITLES[measure]
@@ -36,7 +36,7 @@ def progress(
     resources = list(dict.fromkeys(frame["resource"]))
     trimmed = measure == "allocated" and not timed
     if trimmed:
-        frame = pd.concat([_after_parting(frame[frame["resource"] == r], measure) for r in resources])
+        frame = pd.concat([_after_divergence(frame[frame["resource"] == r], measure) for r in resources])
     base = alt.Chart()
     axis_x = alt.Axis(grid=False, tickCount=6, labelFlush=False, labelOverlap="greedy", labelSeparation=4)
     scale = alt.Scale(zero=not trimmed, nice=not trimmed)
@@ -76,9 +76,8 @@ def progress(
     return Figure(measure, f"{title} {over}", caption, drawn)
 
 
-def _after_parting(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
-    """The end of the curves, from shortly before policies part for good by 0.3 % of capacity; the whole curves when
-    they never do, or do early."""
+def _after_divergence(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
+    """Crop the curves to just before policies diverge for good by 0.3% of capacity, unless that is early or never."""
     by_x = frame.groupby("x")[measure]
     together = by_x.max() - by_x.min() <= 0.3
     if together.iloc[-1] or not together.any():
@@ -93,7 +92,7 @@ def _facet_width(facets: int) -> int:
 
 
 def time_unit(longest_s: float) -> tuple[float, str]:
-    """(seconds in the unit, its name) for an axis of so many seconds."""
+    """Choose the unit of a time axis; return its length in seconds and its name."""
     for least, factor, name in ((172_800, 86_400, "days"), (7_200, 3_600, "hours"), (300, 60, "minutes")):
         if longest_s >= least:
             return float(factor), name
@@ -101,7 +100,7 @@ def time_unit(longest_s: float) -> tuple[float, str]:
 
 
 def load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> list[Figure]:
-    """How the advantage over the baseline depends on load, over all workloads; nothing for replays by time."""
+    """Draw the gain over the baseline against load, over all workloads; nothing for timed replays."""
     import altair as alt
 
     frame = series.gain_by_load(comparison, curves)

@@ -1,4 +1,4 @@
-"""Cumulative curves of waiting and completion times, a curve a policy."""
+"""Cumulative curves of waiting and completion times, one per policy."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ksched.report.charts.figure import Figure, colour, csv_data
 
 
 def waiting(comparison: Comparison, frame: pd.DataFrame) -> Figure:
-    """Share of pods bound within so many seconds; ``frame`` is that of distributions.waiting."""
+    """Draw the share of pods bound within so many seconds; ``frame`` is that of distributions.waiting."""
     lowest = math.floor(min(90.0, float(frame["lo"].min())) / 10) * 10
     caption = (
         "Share of all pods that had a node within so many seconds; a curve that ends below 100 % has pods without."
@@ -22,7 +22,7 @@ def waiting(comparison: Comparison, frame: pd.DataFrame) -> Figure:
 
 
 def completion(comparison: Comparison, frame: pd.DataFrame) -> Figure:
-    """Share of jobs done within so many seconds; ``frame`` is that of distributions.completion."""
+    """Draw the share of jobs done within so many seconds; ``frame`` is that of distributions.completion."""
     caption = (
         "Share of all jobs that were done within so many seconds of their submission; the curve to the left is faster."
     )
@@ -31,7 +31,7 @@ def completion(comparison: Comparison, frame: pd.DataFrame) -> Figure:
 
 
 def _curves(comparison: Comparison, frame: pd.DataFrame, across: str, up: str, lowest: int) -> dict[str, Any]:
-    """Line: mean over seeds; band: lowest to highest seed."""
+    """Draw the mean over seeds as a line and their range as a band."""
     import altair as alt
 
     base = alt.Chart()

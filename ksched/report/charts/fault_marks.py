@@ -1,4 +1,4 @@
-"""Faults on charts over time: a band from the begin of each to its end, with what failed written into it."""
+"""Mark faults on time charts as labelled bands."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from ksched.report.analysis.comparison import Comparison
 _COLOUR = "#d64545"
 """Readable on a light page and a dark one."""
 MOST_LABELS = 6
-"""Of more faults a chart says what failed to those who point at them."""
+"""With more faults than this, labels appear only as tooltips."""
 _APART = 0.045
-"""Of the width of the axis: how far labels, which stand upright, have to be from each other."""
+"""Minimum distance between the vertical labels, as a share of the axis."""
 
 
 def collect_marks(comparison: Comparison, workload: str) -> pd.DataFrame:
@@ -25,7 +25,7 @@ def collect_marks(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 
 def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor: float) -> dict[str, Any]:
-    """The spec of a chart over time with the faults (of collect_marks) above its marks.
+    """Overlay a time chart's spec with the intervals from :func:`collect_marks`.
 
     Its x axis ends at ``last``, in a unit of ``factor`` seconds. A heat map keeps its colours: there a fault is an
     outline.

@@ -1,4 +1,4 @@
-"""What all figures share: a name, the data inside, colours, a theme, and files for a paper."""
+"""The figure type, with inline data, colours, a theme and export to SVG and PDF."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Figure:
     spec: dict[str, Any]
 
     def svg(self) -> str:
-        """The figure as SVG for a paper, on white, with ids that do not depend on what was drawn before."""
+        """Render the figure as SVG for a paper, on white, with ids that do not depend on what was drawn before."""
         import vl_convert
 
         config = {**theme(dark=False, background="white"), "aria": False}
@@ -49,19 +49,19 @@ class Figure:
 
 
 def pdf(svg: str) -> bytes:
-    """A figure's SVG as PDF with its fonts inside; the same bytes every time."""
+    """Convert an SVG to a reproducible PDF with embedded fonts."""
     import vl_convert
 
-    made = b""
+    document = b""
     for _ in range(_MOST_TRIES):
         # The writer takes resources and fonts in the order of a hash table with a random seed. Lists of
         # resources can be sorted: no byte moves across their ends, so the offsets in the file stay true. Fonts are
         # whole objects, so files are made until one has them in order; there are two or three.
-        made = _RESOURCES.sub(_sorted_lines, vl_convert.svg_to_pdf(svg))
-        fonts = [int(number) for number in _FONT_OBJECT.findall(made)]
+        document = _RESOURCES.sub(_sorted_lines, vl_convert.svg_to_pdf(svg))
+        fonts = [int(number) for number in _FONT_OBJECT.findall(document)]
         if fonts == sorted(fonts):
             break
-    return made
+    return document
 
 
 def _sorted_lines(found: re.Match[bytes]) -> bytes:
@@ -69,7 +69,7 @@ def _sorted_lines(found: re.Match[bytes]) -> bytes:
 
 
 def _without_hover(spec: dict[str, Any]) -> dict[str, Any]:
-    """The spec without the invisible points that carry tooltips: a printed figure has no tooltips."""
+    """Remove the invisible tooltip points from a spec for printing."""
     if "spec" in spec:
         return {**spec, "spec": _without_hover(spec["spec"])}
     if "layer" not in spec:
@@ -78,7 +78,7 @@ def _without_hover(spec: dict[str, Any]) -> dict[str, Any]:
 
 
 def theme(*, dark: bool, background: str | None = None) -> dict[str, Any]:
-    """Vega-Lite config: quiet axes, system fonts, readable on a light or a dark page."""
+    """Build the Vega-Lite config: quiet axes, system fonts, readable on a light or a dark page."""
     ink, faint, line = ("#d7dae0", "#9aa1ad", "#363c47") if dark else ("#23272f", "#5b6270", "#e3e6eb")
     return {
         "background": background,
@@ -95,7 +95,7 @@ def theme(*, dark: bool, background: str | None = None) -> dict[str, Any]:
 
 
 def colour(comparison: Comparison, present: Sequence[str]) -> alt.Color:
-    """One colour a policy in all figures; the baseline is grey."""
+    """Assign each policy the same colour in all figures; the baseline is grey."""
     import altair as alt
 
     others = [p for p in comparison.policies if p != comparison.baseline]
@@ -106,8 +106,7 @@ def colour(comparison: Comparison, present: Sequence[str]) -> alt.Color:
 
 
 def csv_data(frame: pd.DataFrame) -> alt.InlineData:
-    """The frame as inline CSV (half the size of JSON rows); columns of texts stay texts even when they look like
-    numbers, as the names of weights do."""
+    """Encode a frame as inline CSV (half the size of JSON), keeping numeric-looking text as text."""
     import altair as alt
 
     text = frame.to_csv(index=False, float_format="%.5g", lineterminator="\n")
@@ -116,7 +115,7 @@ def csv_data(frame: pd.DataFrame) -> alt.InlineData:
 
 
 def _stable_ids(svg: str) -> str:
-    """Vega numbers clip paths and gradients by a counter of the process; number them by appearance instead."""
+    """Renumber clip paths and gradients by appearance, since Vega uses a process-wide counter."""
     names = dict.fromkeys(re.findall(r'\bid="([A-Za-z_]+\d+)"', svg))
     renamed = {name: f"{name.rstrip('0123456789')}_{i}" for i, name in enumerate(names)}
     return re.sub(r'(\bid="|url\(#|href="#)([A-Za-z_]+\d+)(?=["\)])', lambda m: m[1] + renamed.get(m[2], m[2]), svg)

@@ -17,13 +17,13 @@ _PLAIN = (
     "{undecided: 'not sure', exploratory: 'not tested', untested: 'no interval', equal: 'the same'}[datum.label] "
     "|| datum.label"
 )
-"""The words of tables/ as the page says them."""
+"""Display names of the terms in tables/."""
 MOST_PANELS = 36
-"""A forest of more panels is no picture any more; the matrix shows so many workloads."""
+"""Maximum number of panels; the matrix covers more workloads."""
 
 
 def over_workloads(comparison: Comparison) -> list[Figure]:
-    """The metric that separates the policies, a panel a workload."""
+    """Draw the metric that separates the policies, with a panel per workload."""
     if len(comparison.workloads) > MOST_PANELS:
         return []
     column = separating_column(comparison)
@@ -33,7 +33,7 @@ def over_workloads(comparison: Comparison) -> list[Figure]:
 
 
 def over_metrics(comparison: Comparison, workload: str) -> list[Figure]:
-    """The headline metrics of one workload, a panel a metric."""
+    """Draw one workload's headline metrics, with a panel per metric."""
     wanted = [(c.metric, c.part) for c in headline_columns(comparison)[:HEADLINES]]
     rows = comparison.frame[comparison.frame["workload"] == workload]
     keys = pd.Series(list(zip(rows["metric"], rows["part"], strict=True)), index=rows.index, dtype="object")
@@ -45,7 +45,7 @@ def over_metrics(comparison: Comparison, workload: str) -> list[Figure]:
 
 
 def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) -> list[Figure]:
-    """Points with intervals, one panel a metric or workload, each with its own axis; nothing when there are no rows."""
+    """Draw points with intervals, with a panel and axis per metric or workload; nothing without rows."""
     import altair as alt
 
     some = rows.groupby(facet, sort=False)["verdict"].transform(lambda verdicts: (verdicts != "equal").any())

@@ -23,7 +23,7 @@ _INK = "#23272f"
 
 
 def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[Figure]:
-    """Allocation per node over time, a panel a policy, of the most contended resource; ``faults`` are marked."""
+    """Draw the most contended resource's allocation per node over time, a panel per policy, marking ``faults``."""
     import altair as alt
 
     pressed = resources_by_pressure(comparison)
@@ -89,7 +89,7 @@ def _label(labels: tuple[str, ...]) -> str:
 
 
 def matrix(comparison: Comparison) -> list[Figure]:
-    """Policies over workloads by the metric that separates them: green is better, a star is established."""
+    """Draw the separating metric by policy and workload: green is better, a star is significant."""
     import altair as alt
 
     column = separating_column(comparison)

@@ -13,11 +13,11 @@ _PANELS = dict(
     zip(FILES, ("Allocated, % of all GPUs", "Fragments, % of all GPUs", "Fragments, % of idle GPUs"), strict=True)
 )
 _STEP = 2
-"""Every so many percent is a point: what lies between cannot be seen."""
+"""Distance between points in percent; finer detail is invisible."""
 
 
 def published_curves(comparison: Comparison, published: Published, workload: str) -> list[Figure]:
-    """A panel a curve, a colour a policy; nothing where no run on the workload was published."""
+    """Draw a panel per curve and a colour per policy; nothing if the workload has no published run."""
     import altair as alt
 
     means = published.means

@@ -16,8 +16,8 @@ _AHEAD = "#2f6fde"
 
 
 def rank_plot(comparison: Comparison) -> list[Figure]:
-    """Every policy's mean rank with half a critical difference to either side: bars that do not overlap are policies
-    that differ. Nothing when there are too few workloads or policies to rank."""
+    """Draw mean ranks with half a critical difference on either side, so that disjoint bars differ significantly.
+    Nothing when there are too few workloads or policies to rank."""
     import altair as alt
 
     column = separating_column(comparison)

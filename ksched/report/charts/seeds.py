@@ -1,4 +1,4 @@
-"""Every run of one workload as a dot: how far the policies are apart, and how far their seeds."""
+"""Dot plots of a workload's runs, showing the spread between policies and between seeds."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ _BETTER = {"lower": "\N{LEFTWARDS ARROW} better", "higher": "better \N{RIGHTWARD
 
 
 def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
-    """The first headline metrics in which policies differ, a panel each; nothing where none does."""
+    """Draw a panel for each of the first headline metrics in which policies differ."""
     import altair as alt
 
     rows = comparison.per_run[comparison.per_run["workload"] == workload].dropna(subset=["value"])
     # Where a policy placed no pod, its metrics mean nothing.
     rows = rows[[(policy, workload) not in comparison.refusals for policy in rows["policy"]]]
     panels: list[alt.LayerChart] = []
-    for column in _telling(comparison, workload):
+    for column in _ordered_columns(comparison, workload):
         mine = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
         if mine["value"].nunique() > 1 and len(panels) < MOST_PANELS:
             name = name_of(column.metric, column.title, column.part)
@@ -37,8 +37,8 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     return [Figure("seeds", "Every run", caption, alt.concat(*panels, columns=MOST_PANELS).to_dict())]
 
 
-def _telling(comparison: Comparison, workload: str) -> list[Column]:
-    """Headline metrics in their order, but for the second place: there is the first one that got worse."""
+def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
+    """Order the headline metrics so that the first one that got worse comes second."""
     columns = headline_columns(comparison)
     mine = comparison.frame[(comparison.frame["workload"] == workload) & (comparison.frame["verdict"] == "worse")]
     worse = set(zip(mine["metric"], mine["part"], strict=True))

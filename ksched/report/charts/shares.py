@@ -1,4 +1,4 @@
-"""Who had how much of the cluster over time."""
+"""Chart each owner's share of the cluster over time."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ksched.report.views.shares import OTHERS
 
 
 def shares_figure(shares: pd.DataFrame, by: str) -> Figure:
-    """Stacked areas by owner, a panel a policy; columns policy, time_s, owner and share in percent."""
+    """Draw stacked areas by owner, a panel per policy, from columns policy, time_s, owner and share (%)."""
     import altair as alt
 
     factor, unit = time_unit(float(shares["time_s"].max()))

@@ -14,13 +14,13 @@ from ksched.report.page.numbers import scale
 from ksched.report.views.sweeps import differing, sweep, swept_axes
 
 MOST_LINES = 12
-"""More lines in one panel cannot be told apart; such a grid is read as a matrix."""
+"""Maximum number of lines per panel; larger grids are shown as a matrix."""
 WIDE_RATIO = 20
-"""From this ratio of the largest to the smallest number on the axis is logarithmic."""
+"""Ratio of largest to smallest value from which the axis is logarithmic."""
 
 
 def sweeps(comparison: Comparison) -> list[Figure]:
-    """A figure for every swept axis: those with several values that are all numbers."""
+    """Draw a figure for each axis with several values that are all numeric."""
     if not len(comparison.frame):
         return []
     return [figure for axis in swept_axes(comparison) for figure in _figure(comparison, axis)]
@@ -102,7 +102,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
 
 
 def _scale(points: Sequence[float]) -> Any:
-    """Logarithmic where the numbers span decades, with a linear part around zero where they include it."""
+    """Choose a logarithmic scale if the numbers span decades, linear around zero if they include it."""
     import altair as alt
 
     positive = [p for p in points if p > 0]
@@ -114,7 +114,7 @@ def _scale(points: Sequence[float]) -> Any:
 
 
 def _colour(comparison: Comparison, lines: Sequence[str]) -> Any:
-    """One colour a line; the baseline's own line, where there is one, is grey as everywhere."""
+    """Assign a colour to each line; the baseline is grey."""
     import altair as alt
 
     others = [line for line in lines if line != comparison.baseline]

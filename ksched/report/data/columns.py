@@ -1,4 +1,4 @@
-"""How the columns of a table are described: name, type, meaning, unit."""
+"""Descriptions of tables and their columns: name, type, meaning, unit."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Table(NamedTuple):
 
 
 def time_column(name: str, meaning: str) -> Column:
-    """A column of times."""
+    """Describe a column of times."""
     return Column(name, "integer", meaning, TIME)
 
 

@@ -22,7 +22,7 @@ _MILLI = 1000
 
 
 def energy_options(run: RunTables) -> EnergyOptions | None:
-    """The experiment's key ``energy``; None where it has none."""
+    """Return the experiment's key ``energy``; None where it has none."""
     written = run.run.experiment.get("energy")
     if written is None or written is False:
         return None
@@ -30,7 +30,7 @@ def energy_options(run: RunTables) -> EnergyOptions | None:
 
 
 def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequence[float] = 1.0) -> float:
-    """What all nodes draw over the run, each hour of the day times its ``rate``."""
+    """Integrate the power of all nodes over the run, weighting each hour of the day by its ``rate``."""
     edges, paid = _paid_hours(run.run.t_end_us, rate)
     found = _intervals(run)
     watts = _watts(found, options)
@@ -39,14 +39,14 @@ def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequenc
 
 
 def final_watts(run: RunTables, options: EnergyOptions) -> float:
-    """What all nodes draw when the run ends."""
+    """Return the power of all nodes at the end of the run."""
     nodes = run.nodes[run.nodes["t_remove_us"].isna()]
     held = nodes.rename(columns={"final_cpu_milli": "cpu", "final_gpu_milli": "gpu", "final_pods": "pods"})
     return float(_watts(held, options).sum()) * options.overhead
 
 
 def _paid_hours(end_us: int, rate: float | Sequence[float]) -> tuple[Floats, Floats]:
-    """Times, and the hours until each, every hour times its rate; between them it grows evenly."""
+    """Return times and the rate-weighted hours up to each, for linear interpolation."""
     hours = max(1, -(-end_us // _HOUR_US))
     by_hour = np.broadcast_to(np.asarray(rate, dtype=np.float64), (HOURS,) if np.ndim(rate) else ())
     each = np.resize(by_hour, hours)
@@ -62,7 +62,7 @@ def _intervals(run: RunTables) -> pd.DataFrame:
 
 
 def _watts(held: pd.DataFrame, options: EnergyOptions) -> Floats:
-    """What the node of each row draws while it holds so much."""
+    """Compute the power of each row's node at its allocation."""
     watts = NodePower(options).watts(
         held["node"].to_numpy(dtype="object"),
         held["cpu"].to_numpy() / _MILLI,

@@ -21,10 +21,10 @@ SMALL_CORES = 8
 SHORT_S = 3600
 """Usual limits of the literature on backfilling (Srinivasan et al., 2002): up to 8 processors, up to an hour."""
 LEAST_RUN_S = 10
-"""Run times below it count as it does in the bounded slowdown (Feitelson)."""
+"""Lower bound on the run time in the bounded slowdown (Feitelson)."""
 
 OWNERS = ("user", "tenant", "queue")
-"""Whose a job may be."""
+"""The kinds of job owner."""
 
 CLASSES: Mapping[str, str] = {
     "GPU": "jobs that ask for GPUs",
@@ -82,5 +82,5 @@ def end_seconds(run: RunTables) -> Floats:
 
 
 def seconds(times_us: pd.Series[Any]) -> Floats:
-    """Times in seconds, NaN for what never happened."""
+    """Convert times to seconds, with NaN for missing ones."""
     return np.asarray(times_us.to_numpy(dtype="float64", na_value=np.nan) / 1e6)

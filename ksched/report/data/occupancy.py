@@ -1,4 +1,4 @@
-"""What pods held on each node over time, exactly, from the tables ``pods`` and ``nodes``."""
+"""Compute each node's exact allocation over time from the tables ``pods`` and ``nodes``."""
 
 from __future__ import annotations
 

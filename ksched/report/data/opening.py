@@ -1,4 +1,4 @@
-"""Opening a result directory: which runs it holds, checked against its plan. Reads the small JSON files only."""
+"""Open a result directory and check its runs against its plan, reading only the JSON files."""
 
 from __future__ import annotations
 
@@ -144,7 +144,8 @@ def _check_schema(facts: Mapping[str, Any], path: Path) -> None:
 
 
 def _cells(plan: Mapping[str, Any]) -> list[tuple[str, dict[str, str]]]:
-    """(run id, axes) of every cell of the plan; several cells share a run when an axis makes no difference to it."""
+    """Return (run id, axes) of every cell of the plan; several cells share a run when an axis makes no difference to
+    it."""
     return [
         (str(run["run_id"]), {str(k): str(v) for k, v in cell.items()})
         for run in plan.get("runs", ())
@@ -217,7 +218,7 @@ def _check_distinct(finished: Sequence[Run]) -> None:
 
 
 def _read_experiment(path: Path) -> dict[str, Any]:
-    """The copy of the experiment file; a report needs only its name, question, baseline and axes."""
+    """Read the copy of the experiment file; a report needs only its name, question, baseline and axes."""
     if not path.exists():
         return {}
     document = read_document(path, "experiment file")

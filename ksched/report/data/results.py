@@ -1,4 +1,4 @@
-"""Reading a result directory: which runs there are, and their tables as pandas DataFrames or Arrow tables.
+"""Read the runs of a result directory and their tables, as pandas DataFrames or Arrow tables.
 
 ::
 
@@ -35,14 +35,14 @@ from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
 
 STOP_FILE = "until.json"
-"""Why no more seeds were run; see ksched.report.analysis.precision."""
+"""The file with the reason for running no more seeds; see ksched.report.analysis.precision."""
 SEED_AXIS = "seed"
 POLICY_AXIS = "policy"
 _RESOURCE_COLUMN = "allocated_"
 REPLICA_KEY = ["workload", "replica"]
 """Columns that identify a replica in every run of a trace."""
 _ACCOUNTS = ("jobs", "replicas")
-Made = TypeVar("Made")
+T = TypeVar("Made")
 _REQUIRED = {
     "pods": [
         "pod",
@@ -88,7 +88,7 @@ class Run:
         return f"{axes} (run {self.run_id})" if axes else f"run {self.run_id}"
 
     def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
-        """One table of this run as Arrow. InputError when it is missing, damaged or lacks a column.
+        """Read one table of this run as Arrow. Raise InputError when it is missing, damaged or lacks a column.
 
         For runs stored without them, ``jobs`` and ``replicas`` are derived from ``pods``.
         """
@@ -128,7 +128,7 @@ class Run:
             ) from error
 
     def table(self, table: str, columns: Sequence[str] | None = None) -> pd.DataFrame:
-        """One table of this run as a DataFrame; nullable integers stay exact (pandas Int64)."""
+        """Read one table of this run as a DataFrame; nullable integers stay exact (pandas Int64)."""
         return to_pandas(self.arrow(table, columns))
 
 
@@ -193,7 +193,7 @@ class RunTables:
 
     @cached_property
     def nodes(self) -> pd.DataFrame:
-        """One row a node."""
+        """One row per node."""
         return self.run.table("nodes")
 
     @cached_property
@@ -203,7 +203,7 @@ class RunTables:
 
     @cached_property
     def decisions(self) -> pd.DataFrame:
-        """One row a scheduling decision."""
+        """One row per scheduling decision."""
         return self.run.table("decisions")
 
     @cached_property
@@ -217,7 +217,7 @@ class RunTables:
         return self.optional("fragmentation")
 
     def optional(self, table: str) -> pd.DataFrame | None:
-        """A table that only some runs have; None where this one has not."""
+        """Read a table, or return None if this run lacks it."""
         if table not in self._optional:
             self._optional[table] = self.run.table(table) if table in self.run.counts else None
         return self._optional[table]
@@ -234,7 +234,7 @@ class RunTables:
 
     @cached_property
     def resources(self) -> tuple[str, ...]:
-        """Resources the samples speak of and the cluster has: cpu, memory, and gpu where there are GPUs."""
+        """The sampled resources that the cluster has: cpu, memory and possibly gpu."""
         found = []
         for column in self.samples.columns:
             if not str(column).startswith(_RESOURCE_COLUMN):
@@ -288,16 +288,16 @@ def last_attempts(run: RunTables, values: npt.NDArray[Any], default: object) -> 
     return np.asarray(np.append(values, np.array([default], dtype=values.dtype))[last[:-1]])
 
 
-def once_a_run(compute: Callable[[RunTables], Made]) -> Callable[[RunTables], Made]:
-    """Decorator for what several metrics read: computed for the first of them, and kept with the run's tables."""
+def once_a_run(compute: Callable[[RunTables], T]) -> Callable[[RunTables], T]:
+    """Cache a function's result with the run's tables, so that several metrics share it."""
     name = f"{compute.__module__}.{compute.__name__}"
 
     @wraps(compute)
-    def kept(run: RunTables) -> Made:
+    def kept(run: RunTables) -> T:
         if name not in run.__dict__:
             run.__dict__[name] = compute(run)
-        made: Made = run.__dict__[name]
-        return made
+        cached: T = run.__dict__[name]
+        return cached
 
     return kept
 
@@ -345,12 +345,12 @@ class Results:
 
     @property
     def stopped(self) -> str:
-        """Why no more seeds of the file were run; empty unless that was decided over exactly the runs that are here."""
+        """The reason for running no more seeds; empty unless it was decided on exactly these runs."""
         noted = read_json(self.directory / STOP_FILE)
         return str(noted["text"]) if noted.get("run_ids") == sorted({run.run_id for run in self.finished}) else ""
 
     def of_seeds(self, seeds: Sequence[str]) -> Results:
-        """The same results with the runs of some seeds only."""
+        """Restrict the results to some seeds."""
         kept = set(seeds)
         return Results(
             self.directory,
@@ -382,7 +382,8 @@ class Results:
 
     @property
     def runs(self) -> pd.DataFrame:
-        """One row a run, failed ones included: axes, then run_id, status, trace_hash, t_end_s (horizon in seconds)."""
+        """One row per run, failed ones included: axes, then run_id, status, trace_hash, t_end_s (horizon in
+        seconds)."""
         names = axis_columns(self.axes, ("run_id", "status", "trace_hash", "t_end_s"))
         rows: list[dict[str, Any]] = [
             {
@@ -401,7 +402,7 @@ class Results:
         return pd.DataFrame(rows)
 
     def table(self, name: str, columns: Sequence[str] | None = None, **where: str) -> pd.DataFrame:
-        """A table of all runs in one frame, the axes as leading columns, named as in :attr:`axis_columns`.
+        """Concatenate a table of all runs in one frame, the axes as leading columns, named as in :attr:`axis_columns`.
         ``where`` keeps runs by axis value::
 
         results.table("samples", ["t_us", "allocated_cpu"], policy="best-fit")
@@ -428,7 +429,7 @@ class Results:
 
 
 def natural_key(text: str) -> tuple[int, float, str]:
-    """Numbers by value before texts by alphabet: 5, 25, 100, best-fit."""
+    """Sort numbers by value before text in alphabetical order: 5, 25, 100, best-fit."""
     try:
         return (0, float(text), text)
     except ValueError:
@@ -452,7 +453,7 @@ def _known_table(name: str) -> str:
 
 
 def _written_axes(plan: Mapping[str, Any], experiment: Mapping[str, Any]) -> dict[str, list[str]]:
-    """Axis -> value names as far as plan or experiment file spell them; the order is what matters here."""
+    """Map axes to their value names in the order of the plan or experiment file."""
     for source in (plan.get("axes"), experiment.get("axes")):
         if isinstance(source, Mapping) and source:
             return {str(name): _value_names(raw) for name, raw in source.items()}

@@ -1,4 +1,4 @@
-"""The runs of result directories as one table: which there are, how they went, and several directories side by side.
+"""List the runs of result directories, join several directories, and compare the identities of runs.
 
 ::
 
@@ -59,7 +59,8 @@ class Listing:
     runs: tuple[ListedRun, ...]
 
     def select(self, only: Iterable[str] = (), status: str | None = None) -> Listing:
-        """The runs that match every ``axis=value`` of ``only`` and have this status. InputError for unknown ones."""
+        """Return the runs that match every ``axis=value`` of ``only`` and have this status. Raise InputError for
+        unknown ones."""
         if status is not None and status not in STATUSES:
             guess = nearest(status, STATUSES)
             hint = f"did you mean {guess!r}?" if guess else f"one of: {', '.join(STATUSES)}"
@@ -70,7 +71,7 @@ class Listing:
 
 
 def list_runs(directory: Path | str) -> Listing:
-    """Look into a result directory. InputError when it is none, or of another schema version."""
+    """List a result directory's runs; raise InputError if it is invalid or has another schema version."""
     opened = ResultDirectory(Path(directory))
     plan = opened.plan()
     if not plan:
@@ -113,7 +114,7 @@ def results(
     status: str | None = None,
     metrics: Iterable[Metric | str] = (),
 ) -> pd.DataFrame:
-    """One row a run: its axes, then RUN_COLUMNS of ksched.result_directory.layout: run_id, status, version of
+    """Return one row per run: its axes, then RUN_COLUMNS of ksched.result_directory.layout: run_id, status, version of
     Kubernetes, numbers of pods and decisions, end in virtual seconds, wall-clock and CPU seconds, peak memory of its
     process, ``error`` if it failed.
 
@@ -140,7 +141,7 @@ def side_by_side(
     metrics: Iterable[Metric | str] = (),
     by: Sequence[str] = (),
 ) -> pd.DataFrame:
-    """Several directories joined on the axes ``by`` (default: all that they share).
+    """Join several directories on the axes ``by`` (default: all shared axes).
 
     One row a combination of values; for each directory the number of finished cells (``<directory>: runs``) and the
     mean of every metric over them (``<directory>: <metric>``). InputError when there is no axis to join on.
@@ -174,7 +175,7 @@ def _listings(directories: Iterable[Path | str]) -> Iterator[Listing]:
 
 
 def _labels(directories: Sequence[Path | str]) -> list[str]:
-    """Short names that tell the directories apart."""
+    """Return short, distinct names for the directories."""
     paths = [Path(directory).resolve() for directory in directories]
     for path in paths:
         if paths.count(path) > 1:
@@ -238,7 +239,7 @@ def _summary(run: ListedRun) -> dict[str, Any]:
 
 
 def _values(listing: Listing, metrics: Sequence[Metric]) -> dict[str, dict[str, float]]:
-    """Run id -> column -> value; a metric with parts has a column for each, ``allocation_mean.gpu``."""
+    """Map run id -> column -> value; a metric with parts has a column for each, ``allocation_mean.gpu``."""
     wanted = {run.run_id for run in listing.runs if run.status == "done"}
     if not metrics or not wanted:
         return {}
@@ -254,14 +255,13 @@ def _values(listing: Listing, metrics: Sequence[Metric]) -> dict[str, dict[str, 
     return found
 
 
-# Why two runs are not the same run: what their identities are made of, side by side.
 _PARTS = ("config", "trace", "plugins", "ksched", "seed", "schema_version")
-"""What a run's id is the hash of, as run.json has it."""
+"""The keys of run.json that are hashed into a run's id."""
 ABSENT = "(absent)"
 
 
 def run_differences(one: Path | str, other: Path | str) -> pd.DataFrame:
-    """What differs between the identities of two runs: columns ``what`` (a dotted path below configuration, trace,
+    """Compare the identities of two runs: columns ``what`` (a dotted path below configuration, trace,
     plugin sources, ksched or seed), ``one``, ``other``. Empty for the same run.
 
     A run is named by its folder (``DIR/runs/ID``), by ``DIR/ID`` where a unique beginning of the id is enough, or by
@@ -283,7 +283,7 @@ def _identity(facts: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
 
 
 def _flat(value: Any, path: str) -> Iterator[tuple[str, Any]]:
-    """Every plain value with its dotted path; entries of a list go by their name if they have one."""
+    """Flatten values to dotted paths, identifying list entries by name where they have one."""
     if isinstance(value, Mapping):
         for key, inner in value.items():
             if key == "name" and len(value) > 1 and path.endswith(f"[{inner}]"):

@@ -1,8 +1,6 @@
-"""What every column of a result directory means: name, type, unit. The reference pages are made from this.
-
-A name in angle brackets, ``<axis>``, stands for one column per axis of the experiment. The tests hold this against what
-runs and reports write. It is here because nothing in this package is part of a run's identity: words change no result.
-"""
+"""The name, type, unit and meaning of every column in a result directory. The reference pages are generated from this
+module, and tests check it against real output. ``<axis>`` means one column per axis of the experiment. This package is
+no part of a run's identity, so rewording changes no result."""
 
 from __future__ import annotations
 
@@ -148,7 +146,7 @@ RECORDED: dict[str, Table] = {
         *(table for module in features.modules("report") for table in module.TABLES),
     )
 }
-"""The tables of one run. From ``fragmentation`` on a run has them only if it uses what they tell of."""
+"""The tables of one run. Those from ``fragmentation`` on are optional."""
 
 RUNS = Table(
     "runs",

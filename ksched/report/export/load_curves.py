@@ -23,21 +23,21 @@ from ksched.report.data.results import POLICY_AXIS, Results, Run
 
 # Text in CSV files that spreadsheets open: names of policies and workloads must not be taken for formulas.
 _FORMULA = re.compile(r"'*(?![-+]?[\d.]+$)[=+\-@\t\r\n＝＋－＠]")
-"""How a cell begins that a spreadsheet computes instead of showing; negative numbers are not meant."""
+"""Prefixes that make a spreadsheet evaluate a cell, excluding negative numbers."""
 
 
 def as_text(cell: str) -> str:
-    """``cell`` with an apostrophe before it where it would be a formula: ``'=1+1``."""
+    """Escape a cell that would be a formula with an apostrophe: ``'=1+1``."""
     return f"'{cell}" if _FORMULA.match(cell) else cell
 
 
 def original(cell: str) -> str:
-    """The text that :func:`as_text` was given."""
+    """Undo :func:`as_text`."""
     return cell[1:] if cell.startswith("'") and _FORMULA.match(cell) else cell
 
 
 def to_csv(frame: pd.DataFrame) -> str:
-    """A frame as CSV, names of columns and all text in it by :func:`as_text`."""
+    """Format a frame as CSV, escaping column names and text with :func:`as_text`."""
     safe = frame.rename(columns=lambda name: as_text(str(name)))
     for position, kind in enumerate(frame.dtypes):
         if not pd.api.types.is_numeric_dtype(kind):
@@ -67,7 +67,7 @@ class Curves(NamedTuple):
 
 
 def export(results: Results) -> dict[str, bytes]:
-    """The three CSV files of all finished runs, in the order of the plan."""
+    """Build the three CSV files of all finished runs, in the order of the plan."""
     tables: dict[str, list[list[object]]] = {file: [] for file in FILES}
     for run in results.finished:
         gpus = _gpus(run)
@@ -82,19 +82,19 @@ def export(results: Results) -> dict[str, bytes]:
 
 
 def key(run: Run) -> tuple[str, ...]:
-    """What identifies a run in the files: its :data:`KEYS`."""
+    """Return a run's :data:`KEYS`, which identify it in the files."""
     workload = run.axes.get(WORKLOAD_AXIS, run.trace.get("name"))
     values = (workload, run.axes.get(POLICY_AXIS), run.config["replay"].get("ratio"), run.seed)
     return tuple("" if value is None else str(value) for value in values)
 
 
 def curves_of(run: Run) -> Curves:
-    """The curves of one run (:func:`curves`)."""
+    """Return the curves of one run (:func:`curves`)."""
     return curves(run, _gpus(run))
 
 
 def cells(values: Floats) -> list[str]:
-    """The curve as it is printed, empty where demand never was near."""
+    """Format a curve, with empty cells at demand levels that were not reached."""
     return ["" if np.isnan(value) else str(value) for value in values.tolist()]
 
 
@@ -103,7 +103,8 @@ def _gpus(run: Run) -> int:
 
 
 def curves(run: Run, gpus: int) -> Curves:
-    """The curves of one run on so many GPUs. InputError when the experiment did not record fragmentation."""
+    """Compute one run's curves for the given GPU capacity. Raise InputError when the experiment did not record
+    fragmentation."""
     if "fragmentation" not in run.counts:
         raise InputError(
             "the runs have no table 'fragmentation', which load-curves needs",
@@ -127,7 +128,7 @@ def curves(run: Run, gpus: int) -> Curves:
 
 
 def _stretches(at: Floats) -> list[slice]:
-    """The arrivals at each percent; where there are none those one percent off. ``at`` never falls."""
+    """Find the arrivals at each percent, falling back to those one percent away. ``at`` never falls."""
     bounds = np.searchsorted(at, np.arange(-1, LAST_PERCENT + 3)).tolist()
     found = []
     for i in range(1, LAST_PERCENT + 2):
@@ -137,7 +138,7 @@ def _stretches(at: Floats) -> list[slice]:
 
 
 def _means(stretches: Sequence[slice], values: Floats) -> Floats:
-    """Mean of ``values`` over each stretch, NaN over an empty one."""
+    """Average ``values`` over each range; NaN for an empty one."""
     parts = [values[stretch] for stretch in stretches]
     return np.array([np.add.reduce(part) / len(part) if len(part) else np.nan for part in parts])
 

@@ -44,7 +44,7 @@ class Published(NamedTuple):
     only_published: int
 
     def sentence(self, workload: str | None = None) -> str:
-        """How many cells agree, by policy, on one workload or on all."""
+        """Describe how many cells agree, by policy, on one workload or on all."""
         found = self.agreement if workload is None else self.agreement[self.agreement["workload"] == workload]
         whole, parts = [], []
         for policy, rows in found.groupby("policy"):
@@ -53,23 +53,25 @@ class Published(NamedTuple):
                 whole.append(str(policy))
             else:
                 parts.append(f"{policy} {equal:,} of {compared:,} ({_off(rows)})")
-        said = [f"all of {', '.join(whole)}"] if whole else []
+        clauses = [f"all of {', '.join(whole)}"] if whole else []
         compared, runs = int(found["cells"].sum()), int(found.loc[found["file"] == FILES[0], "runs"].sum())
-        return f"Cells equal as printed, of {compared:,} in the {runs:,} runs published: {'; '.join([*said, *parts])}."
+        return (
+            f"Cells equal as printed, of {compared:,} in the {runs:,} runs published: {'; '.join([*clauses, *parts])}."
+        )
 
     def left_out(self) -> str:
-        """Which runs only one side has; empty where both have the same."""
-        said = []
+        """Describe the runs that only one side has, if any."""
+        clauses = []
         if self.only_ours:
             by_policy = ", ".join(f"{runs:,} of {policy}" for policy, runs in self.only_ours.items())
-            said.append(f"Not published: {by_policy}.")
+            clauses.append(f"Not published: {by_policy}.")
         if self.only_published:
-            said.append(f"Published but not in these results: {self.only_published:,} runs.")
-        return " ".join(said)
+            clauses.append(f"Published but not in these results: {self.only_published:,} runs.")
+        return " ".join(clauses)
 
 
 def compare_with(comparison: Comparison, folder: Path) -> Published:
-    """Compare. InputError where a file cannot be used, the runs have no load curves, or no run was published."""
+    """Compare with published curves; raise InputError for an unusable file, missing curves or no common run."""
     theirs = {file: read(folder, file, PERCENTS) for file in FILES}
     means: list[dict[str, Any]] = []
     agreement: list[dict[str, Any]] = []
@@ -111,10 +113,10 @@ def _agreement(ours: pd.DataFrame, published: pd.DataFrame) -> dict[str, Any]:
 
 
 def _off(rows: pd.DataFrame) -> str:
-    """In what the cells of these rows differ."""
+    """Describe how the cells of these rows differ."""
     largest, one_sided = float(rows["largest"].max()), int(rows["one_sided"].sum())
-    said = [f"largest difference {largest:.4g}"] if largest > 0 else []
-    return ", ".join([*said, f"{one_sided:,} empty on one side only"] if one_sided else said)
+    clauses = [f"largest difference {largest:.4g}"] if largest > 0 else []
+    return ", ".join([*clauses, f"{one_sided:,} empty on one side only"] if one_sided else clauses)
 
 
 def _means(printed: pd.DataFrame) -> list[float]:
@@ -122,16 +124,16 @@ def _means(printed: pd.DataFrame) -> list[float]:
 
 
 def same(mine: str, published: str) -> bool:
-    """Whether two cells are the same as printed."""
+    """Test whether two cells are the same as printed."""
     if mine == published:
         return True
     return bool(mine and published) and math.isclose(float(mine), float(published), rel_tol=LAST_DIGITS, abs_tol=0.0)
 
 
 def read(folder: Path, file: str, percents: Sequence[str] = ()) -> Rows:
-    """The rows of a file, plain or gzipped, which must have the columns ``percents`` and may have more.
+    """Read the rows of a file, plain or gzipped, which must have the columns ``percents`` and may have more.
 
-    InputError with file and line where something is not as it should be.
+    Raise InputError with the file and line for invalid content.
     """
     path = next((path for path in (folder / file, folder / f"{file}.gz") if path.is_file()), None)
     if path is None:
@@ -161,7 +163,7 @@ def _by_run(rows: Iterable[tuple[str, dict[str, str]]]) -> Rows:
 
 
 def _rows(path: Path, percents: Sequence[str]) -> Iterator[tuple[str, dict[str, str]]]:
-    """Every row with its place."""
+    """Read each row with its location."""
     table = read_text(path, (*KEYS, *percents))
     columns = [column.to_pylist() for column in table.columns.values()]
     for line, *values in zip(table.lines, *columns, strict=True):

@@ -1,4 +1,4 @@
-"""Metrics of who waits: by class of job, and by user, tenant and queue where the trace names them."""
+"""Fairness metrics: waiting times by job class, user, tenant and queue."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ _BY_CLASS = "; ".join(f"{name}: {limits}" for name, limits in CLASSES.items())
 
 
 def _reduced(values: pd.Series[float], statistic: str) -> float:
-    """Of the known values, NaN without any."""
+    """Reduce the known values; return NaN if there are none."""
     known = values.dropna().to_numpy(dtype="float64")
     return REDUCED[statistic][1](known) if len(known) else math.nan
 
 
-def _metric(what: str, statistic: str, by: str = "") -> Metric:
-    """Of all jobs, or by class, user, tenant or queue."""
-    title, unit, column, meaning = _VALUES[what]
+def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
+    """Build a metric over all jobs, or by class, user, tenant or queue."""
+    title, unit, column, meaning = _VALUES[quantity]
 
     def function(run: RunTables) -> float | Mapping[str, float]:
         jobs = run.jobs
@@ -54,10 +54,10 @@ def _metric(what: str, statistic: str, by: str = "") -> Metric:
             found = {str(name): _reduced(values, statistic) for name, values in groups}
         return {name: value for name, value in found.items() if not math.isnan(value)}
 
-    common = "t_finished_us" if what == "slowdown" else None
+    common = "t_finished_us" if quantity == "slowdown" else None
     whom = {"": "", "class": f", by class of job ({_BY_CLASS})"}.get(by, f", by {by} where the trace names them")
     return Metric(
-        f"{what}_by_{by}_{statistic}" if by else f"{what}_{statistic}",
+        f"{quantity}_by_{by}_{statistic}" if by else f"{quantity}_{statistic}",
         f"{title} by {by}, {statistic}" if by else f"{title}, {statistic}",
         unit, "lower", function, common=common, whole_jobs=common is not None,
         meaning=f"{REDUCED[statistic][0]} of the {meaning}{whom}.",
@@ -98,14 +98,14 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
 
 
 def jain(values: object) -> float:
-    """Jain, Chiu and Hawe's index of fairness (1984); NaN if all values are 0."""
+    """Compute Jain, Chiu and Hawe's index of fairness (1984); NaN if all values are 0."""
     x = np.asarray(values, dtype="float64")
     return float(x.sum() ** 2 / (len(x) * (x**2).sum())) if x.any() else math.nan
 
 
 @once_a_run
 def finish_time_fairness(run: RunTables) -> Floats:
-    """By finished job its completion time over what it would take on an equal share of the cluster (Themis, 2020).
+    """Divide each finished job's completion time by that on an equal share of the cluster (Themis, 2020).
 
     That is its nominal run time, multiplied by demand over capacity while the job was there, at least 1.
     """
@@ -158,7 +158,12 @@ def deadline_misses(run: RunTables) -> float:
 
 FAIRNESS: tuple[Metric, ...] = (
     *(_metric("slowdown", statistic) for statistic in _STATISTICS),
-    *(_metric(what, statistic, by) for by in ("class", *OWNERS) for what in _VALUES for statistic in _STATISTICS),
+    *(
+        _metric(quantity, statistic, by)
+        for by in ("class", *OWNERS)
+        for quantity in _VALUES
+        for statistic in _STATISTICS
+    ),
     *map(_share, OWNERS),
     jain_index,
     *map(_of_fairness, _FAIRNESS),

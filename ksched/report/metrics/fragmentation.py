@@ -48,7 +48,7 @@ BUCKETS = tuple(FRAGMENTATION.names[FRAGMENTATION.names.index("used") + 1 :])
 
 
 def _idle_gpu(run: RunTables) -> tuple[pd.Series[float], float] | None:
-    """Idle GPU milli by bucket at the end of the run, and the milli of all devices."""
+    """Compute the idle GPU milli by bucket at the end of the run, and the milli of all devices."""
     if run.fragmentation is None or not len(run.fragmentation):
         return None
     return run.fragmentation.iloc[-1][list(BUCKETS)].astype("float64"), 1000 * float(run.nodes["gpu_count"].sum())

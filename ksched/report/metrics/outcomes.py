@@ -1,4 +1,4 @@
-"""The built-in metrics: what became of the pods, how long they waited and took, how the cluster was filled."""
+"""The core metrics: pod outcomes, waiting and completion times, and cluster allocation."""
 
 from __future__ import annotations
 
@@ -259,4 +259,4 @@ BUILT_IN: tuple[Metric, ...] = (
     wasted_work,
     *ENERGY,
 )
-"""In the order of tables."""
+"""The core metrics in table order. The registry appends those of the features."""

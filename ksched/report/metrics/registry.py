@@ -1,4 +1,4 @@
-"""What a metric is, and which there are.
+"""Define and look up metrics.
 
 A metric is a function of the tables of one run (:class:`~ksched.report.RunTables`). It returns one number, or
 a mapping from a part (a resource, a reason) to a number. NaN means "not defined for this run" and is never compared::
@@ -43,7 +43,7 @@ T = TypeVar("T")
 BETTER = ("lower", "higher", "none")
 
 RESOURCE_NAMES = {"cpu": "CPU", "memory": "memory", "gpu": "GPU"}
-"""How resources are written in titles and sentences."""
+"""Display names of resources."""
 
 
 @dataclass(frozen=True)
@@ -75,11 +75,12 @@ class Metric:
             object.__setattr__(self, "meaning", " ".join((inspect.getdoc(self.function) or "").split()))
 
     def label(self, part: str) -> str:
-        """The title of one part: "Imbalance, mean: GPU"."""
+        """Return the title of one part: "Imbalance, mean: GPU"."""
         return f"{self.title}: {RESOURCE_NAMES.get(part, part)}" if part else self.title
 
     def __call__(self, run: RunTables) -> dict[str, float]:
-        """The values by part; a plain number has the part ''. Raises PluginError when the function misbehaves."""
+        """Compute the values by part; a plain number has the part ''. Raises PluginError when the function
+        misbehaves."""
         try:
             outcome = self.function(run)
             values = outcome if isinstance(outcome, Mapping) else {"": outcome}
@@ -92,9 +93,9 @@ class Metric:
             raise self._failure(run, "it returned an infinite number")
         return found
 
-    def _failure(self, run: RunTables, what: str) -> PluginError:
+    def _failure(self, run: RunTables, problem: str) -> PluginError:
         return PluginError(
-            f"metric {self.name!r} failed: {what}",
+            f"metric {self.name!r} failed: {problem}",
             where=f"run {run.run.run_id}",
             hint="a metric takes the tables of one run and returns a number or a mapping part -> number",
         )
@@ -110,7 +111,7 @@ def metric(
     common: str | None = None,
     whole_jobs: bool = False,
 ) -> Callable[[Function], Metric]:
-    """Decorator: make a :class:`Metric` of a function. It is not registered globally; see the module's text."""
+    """Decorate a function as a :class:`Metric`, without registering it globally."""
 
     def decorate(function: Function) -> Metric:
         return Metric(name, title, unit, better, function, parts_default, common, whole_jobs)
@@ -119,7 +120,7 @@ def metric(
 
 
 def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
-    """Built-in metrics, those of installed packages (by entry point name), then ``extra``; names must be unique."""
+    """Collect core, feature, installed (by entry point name) and ``extra`` metrics; names must be unique."""
     from ksched.report.metrics.outcomes import BUILT_IN
 
     found = {built_in.name: built_in for built_in in BUILT_IN}
@@ -130,16 +131,16 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     for entry in installed:
         where = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"
         given = _load(entry.load, where)
-        made = _of(given, where)
+        resolved = _of(given, where)
         # An undecorated function is called what its package registered it as.
-        _add(found, made if made is given else replace(made, name=entry.name), where)
+        _add(found, resolved if resolved is given else replace(resolved, name=entry.name), where)
     for given in extra:
         _add(found, _of(given, "metrics"), "metrics")
     return found
 
 
 def find_metric(reference: str, *, base: Path | None = None, where: str | None = None) -> Metric:
-    """The metric behind ``module:function`` or ``path/to/file.py:function``; files are relative to ``base``
+    """Resolve the metric behind ``module:function`` or ``path/to/file.py:function``; files are relative to ``base``
     (default: here). Raises InputError when there is none."""
     target, colon, attribute = reference.rpartition(":")
     if not colon or not target:
@@ -176,7 +177,7 @@ def _load(load: Callable[[], T], where: str) -> T:
 
 
 def _of(given: object, where: str) -> Metric:
-    """A metric as it is; a plain function named like itself and without a direction."""
+    """Wrap a plain function as a metric with its name and no direction; pass metrics through."""
     if isinstance(given, Metric):
         return given
     if not inspect.isroutine(given):
@@ -189,17 +190,16 @@ def _of(given: object, where: str) -> Metric:
     return Metric(name, name.replace("_", " ").capitalize(), "", "none", given)
 
 
-def _add(found: dict[str, Metric], made: Metric, where: str) -> None:
-    if made.name in found:
-        raise InputError(f"there are two metrics called {made.name!r}", where=where, hint="give one another name")
-    found[made.name] = made
+def _add(found: dict[str, Metric], resolved: Metric, where: str) -> None:
+    if resolved.name in found:
+        raise InputError(f"there are two metrics called {resolved.name!r}", where=where, hint="give one another name")
+    found[resolved.name] = resolved
 
 
-# The statistics that metrics of times are made with.
 REDUCED: dict[str, tuple[str, Callable[[Any], float]]] = {
     "mean": ("Mean", lambda values: float(values.mean())),
     "p50": ("Median", lambda values: float(np.percentile(values, 50))),
     "p95": ("95th percentile", lambda values: float(np.percentile(values, 95))),
     "p99": ("99th percentile", lambda values: float(np.percentile(values, 99))),
 }
-"""Ending of a metric's name -> its word, and the number made of values, of which there is at least one."""
+"""Metric name suffix -> its display name and the function that reduces a non-empty sample."""

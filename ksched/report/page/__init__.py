@@ -1,1 +1,1 @@
-"""What a report says and shows: sentences, tables, the HTML page."""
+"""The presentation of a report: sentences, tables and the HTML page."""

@@ -1,4 +1,4 @@
-"""What became of the jobs under each policy: the table of final states, and which policies did less work."""
+"""Report the final states of jobs and the policies that did less work."""
 
 from __future__ import annotations
 

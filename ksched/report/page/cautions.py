@@ -1,4 +1,4 @@
-"""What a reader must know before believing the figures."""
+"""Warnings about the validity of a comparison."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from ksched.report import statistics
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.diagnosis import what_varies
+from ksched.report.analysis.diagnosis import seed_variation
 from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, ordered
@@ -15,13 +15,13 @@ from ksched.report.page.numbers import capitalised, listed, row_scale, scale
 
 
 def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:
-    """True when every compared figure (of a workload) is equal under all policies in every pair."""
+    """Test whether every compared figure (of a workload) is equal under all policies in every pair."""
     rows = comparison.frame if workload is None else comparison.frame[comparison.frame["workload"] == workload]
     return bool(len(rows)) and bool((rows["verdict"] == "equal").all())
 
 
 def warnings(comparison: Comparison) -> list[str]:
-    """What a reader must know before believing the figures; each a paragraph."""
+    """Collect the warnings about a comparison, one paragraph each."""
     found = of_runs(comparison)
     if cannot_separate(comparison):
         found.append(
@@ -52,14 +52,14 @@ def warnings(comparison: Comparison) -> list[str]:
 
 
 def of_runs(comparison: Comparison) -> list[str]:
-    """What the runs themselves warned of, with the policies and workloads it concerns unless it concerns all."""
+    """Collect the runs' own warnings, naming policies and workloads unless all are affected."""
     cell_of = {tuple(sorted(axes.items())): cell for cell, axes in comparison.cells.items()}
     concerned: dict[str, dict[tuple[str, str], None]] = {}
     for run in comparison.results.finished:
         cell = cell_of[tuple(sorted((name, value) for name, value in run.axes.items() if name != SEED_AXIS))]
         for text in run.facts.get("warnings") or ():
             concerned.setdefault(text, {})[cell] = None
-    told = []
+    messages = []
     for text, cells in concerned.items():
         policies, workloads = (list(dict.fromkeys(names)) for names in zip(*cells, strict=True))
         who = listed(policies) if len(policies) < len(comparison.policies) else ""
@@ -68,8 +68,8 @@ def of_runs(comparison: Comparison) -> list[str]:
             who, where = listed([f"{policy} on {workload}" for policy, workload in cells]), ""
         about = f"{who} {where}".strip()
         sentence = f"{about}: {text}." if about else f"{text}."
-        told.append(sentence if who else capitalised(sentence))
-    return told
+        messages.append(sentence if who else capitalised(sentence))
+    return messages
 
 
 def _lost(comparison: Comparison) -> list[str]:
@@ -82,10 +82,10 @@ def _lost(comparison: Comparison) -> list[str]:
 
 
 def _never_ran(comparison: Comparison) -> list[str]:
-    """How many pods a run never got a node, and why, where every pod could have had one in time."""
+    """Warn about pods that were never scheduled although all could have been, with the reasons."""
     if not any(run.pending_time_meaningful for run in comparison.results.finished):
         return []
-    told: dict[str, list[str]] = {}
+    messages: dict[str, list[str]] = {}
     for policy in comparison.policies:
         rows = comparison.per_run[comparison.per_run["policy"] == policy]
         means = rows.groupby(["metric", "part"])["value"].sum() / max(
@@ -100,8 +100,10 @@ def _never_ran(comparison: Comparison) -> list[str]:
                 f"{name} ({shown(count)})" for name, count in reasons.nlargest(3).items() if count >= missed / 10
             )
             text = f"{shown(missed)} of {shown(total)} pods never ran: {why}."
-            told.setdefault(text, []).append(policy)
-    return [text if len(who) == len(comparison.policies) else f"{listed(who)}: {text}" for text, who in told.items()]
+            messages.setdefault(text, []).append(policy)
+    return [
+        text if len(who) == len(comparison.policies) else f"{listed(who)}: {text}" for text, who in messages.items()
+    ]
 
 
 def _same_outcome(comparison: Comparison) -> list[str]:
@@ -127,28 +129,28 @@ def _replication(comparison: Comparison) -> list[str]:
     return []
 
 
-def what_seeds_vary(comparison: Comparison) -> str:
-    """What the seeds vary, found by comparing the runs of the baseline with each other."""
+def describe_seed_variation(comparison: Comparison) -> str:
+    """Describe the variation between seeds, by comparing the baseline's runs."""
     if len(comparison.seeds) < 2:
         return "There is one seed, so nothing shows how much of a difference is chance."
-    told: dict[str, list[str]] = {}
+    messages: dict[str, list[str]] = {}
     for workload, prints in comparison.fingerprints.items():
-        changing, _ = what_varies(prints)
+        changing, _ = seed_variation(prints)
         if len(prints) < 2:
             text = "the baseline has fewer than two finished runs"
         elif not changing:
             text = "nothing in the baseline's arrivals, nodes or placements"
         else:
             text = listed(changing)
-        told.setdefault(text, []).append(workload)
-    if len(told) == 1:
-        return f"From seed to seed changes {next(iter(told))}."
-    return " ".join(f"On {', '.join(where)} changes {text}." for text, where in told.items())
+        messages.setdefault(text, []).append(workload)
+    if len(messages) == 1:
+        return f"From seed to seed changes {next(iter(messages))}."
+    return " ".join(f"On {', '.join(where)} changes {text}." for text, where in messages.items())
 
 
-def what_seeds_can_show(comparison: Comparison, workload: str, column: Column) -> list[str]:
-    """How small a difference the present seeds show, and how many one percent needs; a sentence a policy."""
-    told = []
+def describe_power(comparison: Comparison, workload: str, column: Column) -> list[str]:
+    """Describe, per policy, the detectable difference and the seeds needed to detect one percent."""
+    messages = []
     for policy in comparison.policies[1:]:
         row = comparison.row(policy, workload, column.metric, column.part)
         pairs = comparison.pairs
@@ -171,15 +173,15 @@ def what_seeds_can_show(comparison: Comparison, workload: str, column: Column) -
         if note.note or note.needed is None:
             continue
         detectable = f"{row_scale(row).value(note.detectable)} ({note.detectable_percent:.0f} % of the baseline)"
-        told.append(
+        messages.append(
             f"{policy}: {note.n} seeds reliably show differences from {detectable} on; to see 1 % takes about "
             f"{note.needed:,}, cautiously {note.needed_cautious:,}."
         )
-    return told
+    return messages
 
 
 def horizon(comparison: Comparison) -> str:
-    """When runs end, and what that means for times."""
+    """Describe when runs end and how that censors times."""
     rows = comparison.censoring
     if not any(run.pending_time_meaningful for run in comparison.results.finished):
         return "No pod ends in this replay, so there are no times; means weigh every arrived pod alike."
@@ -197,7 +199,7 @@ CENSORING = ("created", "never placed", "their share of the demand", "unfinished
 
 
 def censoring_table(comparison: Comparison) -> list[tuple[str, list[str]]]:
-    """(policy, cells under CENSORING): which pods are missing from the times, means over all runs."""
+    """Tabulate the censored pods as (policy, cells under CENSORING), averaged over runs."""
     numbers = comparison.censoring.drop(columns=["workload", "seed"])
     means = numbers.groupby("policy", sort=False).mean()
     found = []
@@ -210,24 +212,24 @@ def censoring_table(comparison: Comparison) -> list[tuple[str, list[str]]]:
 
 
 def _shares(mean: Mapping[str, float]) -> str:
-    """Never scheduled pods by what they asked for, since a few of them may be the largest."""
+    """Describe the demand of unscheduled pods, since a few of them may be the largest."""
     shares = {name: mean[f"never_scheduled_{key}"] for key, name in RESOURCE_NAMES.items()}
     return ", ".join(f"{100 * share:.1f} % {name}" for name, share in shares.items() if not math.isnan(share))
 
 
 def different_pods(comparison: Comparison) -> list[str]:
-    """Policies that schedule or finish other pods than the baseline: how many, a sentence a policy."""
-    told = []
+    """Describe, per policy, how many scheduled or finished pods differ from the baseline's."""
+    messages = []
     for policy in comparison.policies[1:]:
         mine = comparison.overlap[comparison.overlap["policy"] == policy]
         if not len(mine):
             continue
-        for word, told_word in (("scheduled", "placed"), ("finished", "finished")):
+        for word, verb in (("scheduled", "placed"), ("finished", "finished")):
             here, there = (float(mine[f"{word}_{where}_only"].mean()) for where in ("here", "there"))
             if here or there:
                 counts = scale("pods", here, there)
-                told.append(
-                    f"{policy}: {counts.plain(here)} pods a run are {told_word} under it alone, {counts.plain(there)} "
+                messages.append(
+                    f"{policy}: {counts.plain(here)} pods a run are {verb} under it alone, {counts.plain(there)} "
                     f"under {comparison.baseline} alone."
                 )
-    return told
+    return messages

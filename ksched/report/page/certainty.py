@@ -1,4 +1,5 @@
-"""How sure one difference is, and how that is said. No sentence of a report claims more than this allows."""
+"""Classify and describe the statistical significance of a difference. No sentence of a report claims more than this
+allows."""
 
 from __future__ import annotations
 
@@ -11,11 +12,11 @@ from ksched.report import statistics
 from ksched.report.analysis.comparison import INCOMPARABLE
 
 FEW_SEEDS = 10
-"""Below so many seeds it is their number that a reader can do something about."""
+"""Below this number of seeds, running more is the suggested remedy."""
 
 
 class Certainty(Enum):
-    """From the verdict and the interval of a row of the comparison."""
+    """A significance class, derived from a comparison row's verdict and interval."""
 
     EQUAL = "the same in every pair"
     SHOWN = "holds after the correction for the number of metrics tested"
@@ -26,7 +27,7 @@ class Certainty(Enum):
 
 
 def certainty(row: Mapping[str, Any]) -> Certainty:
-    """How sure the difference in a row is."""
+    """Classify the significance of a row's difference."""
     if row["verdict"] == "equal":
         return Certainty.EQUAL
     if row["verdict"] in ("better", "worse", "higher", "lower", INCOMPARABLE):
@@ -39,16 +40,16 @@ def certainty(row: Mapping[str, Any]) -> Certainty:
     return Certainty.LIKELY if row["diff"] and (math.isnan(row["lo"]) or row["lo"] * row["hi"] > 0) else Certainty.OPEN
 
 
-def says_nothing(row: Mapping[str, Any]) -> bool:
-    """Whether the interval is so wide that it leaves everything open: from less than none, or from none to double."""
+def is_uninformative(row: Mapping[str, Any]) -> bool:
+    """Test whether the interval is too wide to inform: from less than none, or from none to double."""
     if math.isnan(row["lo"]) or not row["lo"] <= 0 <= row["hi"]:
         return False
     return bool((row["hi"] - row["lo"]) / 2 >= max(abs(row["value"]), abs(row["baseline"])))
 
 
-def doubt(row: Mapping[str, Any], tested: int) -> str:
-    """What keeps a difference from being sure, as the end of a sentence; "" where it is. ``tested``: how many metrics
-    were tested together."""
+def caveat(row: Mapping[str, Any], tested: int) -> str:
+    """Return a clause on why a difference is not significant, or "" if it is. ``tested``: how many metrics were tested
+    together."""
     n = int(row["n"])
     found = certainty(row)
     if found is Certainty.ONE_SEED:
@@ -56,7 +57,7 @@ def doubt(row: Mapping[str, Any], tested: int) -> str:
     if found is Certainty.ONE_RUN:
         return "exact for this workload, which the seeds do not change, and no evidence for another"
     if found is Certainty.OPEN:
-        return f"{n} seeds say nothing about it" if says_nothing(row) else "that may well be chance"
+        return f"{n} seeds say nothing about it" if is_uninformative(row) else "that may well be chance"
     if found is Certainty.LIKELY:
         if row["verdict"] == "exploratory":
             return "perhaps by chance, as it was not tested"

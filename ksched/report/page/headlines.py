@@ -1,4 +1,4 @@
-"""Which metrics come first: the few a reader wants at a glance, the most telling first."""
+"""Select and format the headline metrics, most informative first."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ksched.report.page.numbers import scale
 
 @dataclass(frozen=True)
 class Column:
-    """One of the few metrics that come first."""
+    """A headline metric."""
 
     metric: str
     part: str
@@ -26,13 +26,13 @@ OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and se
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
 UNEQUAL_WORK_LEGEND = f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work"
 LEAST = 0.5
-"""From so much of a unit on a value is written in it: 0.8 h beside 2.1 h, but 70 s beside 2.1 h."""
+"""Smallest value written in a shared unit: 0.8 h beside 2.1 h, but 70 s beside 2.1 h."""
 HEADLINES = 6
-"""How many of the headline metrics are shown at a glance."""
+"""The number of headline metrics shown at a glance."""
 
 
 def headline_columns(comparison: Comparison) -> list[Column]:
-    """The metrics a reader wants first, as far as they are defined here: the primary ones, then others."""
+    """List the headline metrics that are defined, primary ones first."""
     timed = any(run.pending_time_meaningful for run in comparison.results.finished)
     when = "mean" if timed else "final"
     resources = resources_by_pressure(comparison)
@@ -57,24 +57,23 @@ def headline_columns(comparison: Comparison) -> list[Column]:
 
 
 def heading(comparison: Comparison, column: Column) -> str:
-    """The title of a column of headline metrics; metrics that are not tested are marked."""
-    told = (column.metric, column.part) in comparison.primary
-    return column.title if told else f"{column.title} (not tested)"
+    """Return a headline column's title, marked if its metric is not tested."""
+    is_primary = (column.metric, column.part) in comparison.primary
+    return column.title if is_primary else f"{column.title} (not tested)"
 
 
 def resources_by_pressure(comparison: Comparison) -> list[str]:
-    """Resources, the most contended first (highest peak allocation of the baseline)."""
+    """Return resources, the most contended first (highest peak allocation of the baseline)."""
     return by_pressure(comparison.per_run, comparison.baseline)
 
 
 def cell(comparison: Comparison, policy: str, workload: str, column: Column) -> dict[str, Any] | None:
-    """The comparison row of one cell of a matrix, or None (the baseline itself, or not defined)."""
+    """Return the comparison row of one cell of a matrix, or None (the baseline itself, or not defined)."""
     return comparison.row(policy, workload, column.metric, column.part)
 
 
 def mean_text(comparison: Comparison, policy: str, workload: str, column: Column) -> str:
-    """A policy's own mean over its seeds, for cells that show values; in the same unit as those of the other policies
-    unless it is far smaller."""
+    """Format a policy's mean over seeds, in the unit of the other policies unless it is far smaller."""
     mean = comparison.mean(policy, workload, column.metric, column.part)
     unit = comparison.metrics[column.metric].unit
     common = scale(unit, *(comparison.mean(p, workload, column.metric, column.part) for p in comparison.policies))
@@ -112,7 +111,7 @@ def legends(comparison: Comparison) -> list[str]:
 
 
 def separating_column(comparison: Comparison) -> Column:
-    """The first headline metric in which the policies differ at all."""
+    """Return the first headline metric in which the policies differ at all."""
     columns = headline_columns(comparison)
     rows = comparison.frame
     for column in columns:
@@ -123,5 +122,5 @@ def separating_column(comparison: Comparison) -> Column:
 
 
 def ordered(values: Sequence[str], known: Sequence[str]) -> list[str]:
-    """``values`` in the order of ``known``."""
+    """Sort ``values`` in the order of ``known``."""
     return [k for k in known if k in set(values)]

@@ -34,7 +34,7 @@ MOST_HEADS = 5
 SPEC_BUDGET = 2_500_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
 MOST_CARDS = 12
-"""Policies that are described one by one; of more the table says enough."""
+"""Maximum number of policies described individually."""
 
 
 def render(
@@ -43,8 +43,8 @@ def render(
     departed: Sequence[Departure] = (),
     sections: Mapping[str, Sequence[Section]] | None = None,
 ) -> str:
-    """The page. ``figures``: workload -> its figures; those under "" are about all workloads. ``departed``: where
-    each policy first departs from the baseline. ``sections``: workload -> its sections."""
+    """Render the page. ``figures``: workload -> its figures; those under "" are about all workloads. ``departed``:
+    where each policy first departs from the baseline. ``sections``: workload -> its sections."""
     import jinja2
 
     environment = jinja2.Environment(
@@ -94,7 +94,7 @@ def render(
         many=many,
         columns=METRIC_COLUMNS,
         whole=whole(comparison),
-        seeds=cautions.what_seeds_vary(comparison),
+        seeds=cautions.describe_seed_variation(comparison),
         power=_power(comparison),
         horizon=cautions.horizon(comparison),
         censoring_columns=cautions.CENSORING,
@@ -115,7 +115,7 @@ def render(
 def _within_budget(
     figures: Mapping[str, Sequence[charts.Figure]], sections: Mapping[str, Sequence[Section]]
 ) -> dict[str, Sequence[charts.Figure]]:
-    """As many workloads as the page can carry, in their order; all or none of the figures of one."""
+    """Select the workloads whose figures fit the page's budget, in order and each in full."""
     kept, used = {}, 0
     for workload, some in figures.items():
         everything = [*some, *(figure for part in sections.get(workload, ()) for figure in part.figures)]
@@ -127,14 +127,14 @@ def _within_budget(
 
 
 def _unbroken(text: str) -> str:
-    """Numbers stay with their units and intervals in one line."""
+    """Prevent line breaks between numbers and their units or intervals."""
     text = re.sub(r"\[[^\]]*\]|\([^)]* to [^)]*\)", lambda match: match[0].replace(" ", "\u00a0"), text)
     return re.sub(r"(?<=[0-9]) (?=(%|points|pods|ms|s|min|h|d)\b|%)", "\u00a0", text)
 
 
 @cache
 def _bundle() -> str:
-    """Vega, Vega-Lite and Vega-Embed as one script."""
+    """Bundle Vega, Vega-Lite and Vega-Embed as one script."""
     import vl_convert
 
     script = str(vl_convert.javascript_bundle())  # type: ignore[call-arg]  # its stub has no default
@@ -148,7 +148,7 @@ def _bundle() -> str:
 
 
 def _script_json(value: Any) -> str:
-    """JSON that is safe inside a script element."""
+    """Encode JSON that is safe inside a script element."""
     text = json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     return text.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
 
@@ -169,7 +169,7 @@ def _context(comparison: Comparison) -> list[tuple[str, str]]:
 
 
 def _moved(comparison: Comparison, policy: str) -> str:
-    """How much of the placement differs from the baseline's."""
+    """Describe how much of the placement differs from the baseline's."""
     overlap = comparison.overlap[comparison.overlap["policy"] == policy]
     common, moved = int(overlap["common"].sum()), int(overlap["moved"].sum())
     if common == 0:
@@ -181,7 +181,8 @@ def _moved(comparison: Comparison, policy: str) -> str:
 
 
 def _matrices(comparison: Comparison, columns: Sequence[Column]) -> list[Matrix]:
-    """One workload: policies down, these metrics across. Many: for each metric workloads down, policies across."""
+    """Tabulate policies against these metrics if there is one workload. Otherwise tabulate workloads against policies
+    for each metric."""
     policies, workloads = comparison.policies, comparison.workloads
     if not columns:
         return []
@@ -201,11 +202,11 @@ def _matrices(comparison: Comparison, columns: Sequence[Column]) -> list[Matrix]
 
 
 def _power(comparison: Comparison) -> tuple[str, list[str]]:
-    """(metric, sentences) of the metric and the first workload that the verdict is about."""
+    """Return (metric, sentences) of the metric and the first workload that the verdict is about."""
     column = separating_column(comparison)
     workload = comparison.workloads[0]
     where = f" on {workload}" if len(comparison.workloads) > 1 else ""
-    return f"{column.title}{where}", cautions.what_seeds_can_show(comparison, workload, column)
+    return f"{column.title}{where}", cautions.describe_power(comparison, workload, column)
 
 
 def _workload(
@@ -240,22 +241,22 @@ def _workload(
 
 
 def _score_tables(one: Departure) -> list[Matrix]:
-    """What the policy and the baseline said about the nodes that mattered, a table each."""
+    """Tabulate the scores of the relevant nodes, once for the policy and once for the baseline."""
     tables = []
     for side, judge, chosen in (
         ("policy", one.policy, one.entry["node"]),
         ("baseline", one.baseline, one.entry["baseline_node"]),
     ):
-        said = {row["node"]: row[side] for row in one.entry["rows"]}
-        plugins = list(dict.fromkeys(plugin for verdict in said.values() for plugin in verdict["scores"]))
-        rows = [(node, _score_cells(verdict, plugins, node == chosen)) for node, verdict in said.items()]
+        by_node = {row["node"]: row[side] for row in one.entry["rows"]}
+        plugins = list(dict.fromkeys(plugin for verdict in by_node.values() for plugin in verdict["scores"]))
+        rows = [(node, _score_cells(verdict, plugins, node == chosen)) for node, verdict in by_node.items()]
         if rows:
             tables.append(Matrix(f"Scores under {judge}", [*plugins, "total"], rows, "node"))
     return tables
 
 
 def _score_cells(verdict: Mapping[str, Any], plugins: Sequence[str], chosen: bool) -> list[Cell]:
-    """Points by plugin, below each the normalised score and its weight; a rejected node has its reason instead."""
+    """Format each plugin's points above its normalised score and weight, or a rejected node's reason."""
     if verdict["total"] is None:
         reason = verdict["reason"] or ("not looked at" if not verdict["looked_at"] else "rejected")
         return [*(Cell(NOTHING) for _ in plugins), Cell(NOTHING, reason)]

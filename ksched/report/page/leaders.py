@@ -1,4 +1,4 @@
-"""The leading policies: the best by mean, and those whose difference to it is not shown."""
+"""Find the policy with the best mean and those not significantly different from it."""
 
 from __future__ import annotations
 
@@ -70,8 +70,8 @@ def _without_spread(found: statistics.PairedDifference) -> bool:
 
 
 def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison | None:
-    """Policies ranked over the workloads on which all have a value; None below FEWEST_WORKLOADS such workloads or
-    FEWEST_POLICIES policies, where ranks tell nothing apart. Policies that did less work rank behind the others."""
+    """Rank policies over the workloads where all have a value; None below FEWEST_WORKLOADS or FEWEST_POLICIES. Policies
+    that did less work rank behind the others."""
     better = comparison.metrics[column.metric].better
     sign = 1 if better == "lower" else -1
     complete = []

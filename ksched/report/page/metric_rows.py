@@ -1,4 +1,4 @@
-"""Every metric of one workload with everything that was computed about its differences, for readers who check it."""
+"""Tabulate the full statistics of every metric on one workload."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ class MetricRows:
 
 
 def whole(comparison: Comparison) -> bool:
-    """Whether the page has room for every metric."""
+    """Test whether all metrics fit on the page."""
     return len(comparison.frame) <= MOST_ROWS
 
 
 def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
-    """Every metric that has a value; reasons have a table of their own."""
+    """Tabulate every metric that has a value; reasons have a table of their own."""
     defined = comparison.per_run[comparison.per_run["workload"] == workload].dropna(subset=["value"])
     first = None if whole(comparison) else {(c.metric, c.part) for c in headline_columns(comparison)}
     found: list[MetricRows] = []

@@ -1,4 +1,4 @@
-"""How numbers, lists and titles are written: one scale a row, true minus signs, intervals, p-values."""
+"""Format numbers, intervals, p-values, lists and titles."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _TIME_UNITS = ((86_400.0 * 2, 86_400.0, "d"), (7_200.0, 3_600.0, "h"), (120.0, 6
 
 @dataclass(frozen=True)
 class Scale:
-    """How numbers of one row are written: divided by ``factor``, with ``digits`` decimals, followed by ``suffix``.
+    """The number format of one row: divided by ``factor``, with ``digits`` decimals, followed by ``suffix``.
 
     All numbers of a row share one scale, so that they can be compared by eye.
     """
@@ -26,33 +26,33 @@ class Scale:
     suffix: str
 
     def plain(self, value: float) -> str:
-        """1,931.4 or an en dash."""
+        """Format as "1,931.4", or as an en dash if undefined."""
         if math.isnan(value):
             return NOTHING
         text = f"{abs(value) / self.factor:,.{self.digits}f}"
         return f"{MINUS}{text}" if value < 0 and text.strip("0.,") else text
 
     def signed(self, value: float) -> str:
-        """+1.3, or with a true minus sign; 0 has none."""
+        """Format as "+1.3" or with a true minus sign; zero has no sign."""
         text = self.plain(value)
         return f"+{text}" if value > 0 and text.strip("0.,") else text
 
     def value(self, value: float) -> str:
-        """1,931.4 s"""
+        """Format with the unit: "1,931.4 s"."""
         return f"{self.plain(value)}{self.suffix}" if not math.isnan(value) else NOTHING
 
     def difference(self, value: float) -> str:
-        """+1.3 s; of percentages in points, since "2 % more" of a percentage is ambiguous."""
+        """Format as "+1.3 s"; percentages use points, since "2 % more" would be ambiguous."""
         suffix = " points" if self.suffix == " %" else self.suffix
         return f"{self.signed(value)}{suffix}" if not math.isnan(value) else NOTHING
 
     def interval(self, low: float, high: float) -> str:
-        """[−1.9, −0.7], or nothing when there is no interval."""
+        """Format as [−1.9, −0.7], or nothing when there is no interval."""
         return "" if math.isnan(low) else f"[{self.signed(low)}, {self.signed(high)}]"
 
 
 def scale(unit: str, *magnitudes: float) -> Scale:
-    """The scale for numbers of a unit around these magnitudes."""
+    """Return the scale for numbers of a unit around these magnitudes."""
     size = max((abs(m) for m in magnitudes if not math.isnan(m)), default=0.0)
     if unit == "s":
         if 0 < size < 1:
@@ -74,17 +74,17 @@ def _digits(size: float) -> int:
 
 
 def row_scale(row: Mapping[str, Any]) -> Scale:
-    """The scale of one row of the comparison."""
+    """Return the scale of one row of the comparison."""
     return scale(str(row["unit"]), row["value"], row["baseline"])
 
 
 def p_text(p: float) -> str:
-    """0.012, or < 0.001."""
+    """Format as 0.012, or < 0.001."""
     return NOTHING if math.isnan(p) else "< 0.001" if p < 0.001 else f"{p:.3f}"
 
 
 def change(row: Mapping[str, Any]) -> str:
-    """The difference as a reader wants it: relative where that is clear, else absolute; with its interval."""
+    """Format a difference with its interval: relative if unambiguous, otherwise absolute."""
     least = -math.inf
     # A ratio whose denominator may be zero has no interval; the difference itself has.
     unbounded = math.isnan(row["relative_lo"]) and not math.isnan(row["lo"])
@@ -111,16 +111,16 @@ def change(row: Mapping[str, Any]) -> str:
 
 
 def _fine_digits(*numbers: float) -> int:
-    """Decimals for percentages: enough that a small difference does not read as none."""
+    """Choose enough decimals that a small percentage does not round to zero."""
     size = max((abs(x) for x in numbers if not math.isnan(x)), default=0.0)
     return 1 if size >= 1 or size == 0 else 2 if size >= 0.1 else 3
 
 
 def listed(items: Sequence[str]) -> str:
-    """a, b and c"""
+    """Join as "a, b and c"."""
     return items[0] if len(items) == 1 else f"{', '.join(items[:-1])} and {items[-1]}"
 
 
 def capitalised(text: str) -> str:
-    """cpu -> Cpu; CPU stays."""
+    """Capitalise the first letter only: "cpu" becomes "Cpu", "CPU" stays."""
     return text[:1].upper() + text[1:]

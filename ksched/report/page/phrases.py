@@ -1,4 +1,4 @@
-"""Metrics in plain words: how a difference of each is said. A metric without an entry is said by its title.
+"""Metrics and their differences as phrases. A metric without an entry uses its title.
 
 To give a metric its words, add a line to :data:`PHRASES`. In the texts ``{size}`` is how much ("90 %", "5.8 points",
 "12 s") and ``{part}`` the resource, class or user a part of the metric is about.
@@ -12,15 +12,15 @@ from typing import Any, NamedTuple
 
 from ksched.report.data.job_classes import OWNERS
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.certainty import Certainty, certainty, says_nothing
+from ksched.report.page.certainty import Certainty, certainty, is_uninformative
 from ksched.report.page.numbers import COUNTED, Scale, row_scale
 
 FEW = 0.01
-"""Relative differences below so many percent are only said to be smaller."""
+"""Relative differences below this percentage are reported only as being below it."""
 
 
 class Phrase(NamedTuple):
-    """A metric as a noun, and what is said where a policy has more or less of it than the baseline."""
+    """A metric's noun and its phrases for values above and below the baseline."""
 
     name: str
     more: str
@@ -33,8 +33,8 @@ def _waits(which: str, measure: str) -> Phrase:
     return Phrase(name, f"{name} {{size}} longer", f"{name} {{size}} shorter")
 
 
-def _until_done(what: str, who: str) -> Phrase:
-    name = f"time until {what} are done {who}"
+def _until_done(label: str, who: str) -> Phrase:
+    name = f"time until {label} are done {who}"
     return Phrase(name, f"{{size}} more {name}", f"{{size}} less {name}")
 
 
@@ -91,13 +91,13 @@ PHRASES: Mapping[str, Phrase] = {
 
 
 def name_of(metric: str, title: str, part: str) -> str:
-    """A metric as a noun in a sentence: "waiting on average", "uneven use of CPU"."""
+    """Phrase a metric as a noun in a sentence: "waiting on average", "uneven use of CPU"."""
     known = PHRASES.get(metric)
     return known.name.format(part=_part(part)) if known else noun(title, part)
 
 
 def clause(row: Mapping[str, Any]) -> str:
-    """One difference to the baseline: "90 % less waiting on average"; how sure it is stands elsewhere."""
+    """Phrase a difference from the baseline, without its significance: "90 % less waiting on average"."""
     known = PHRASES.get(row["metric"])
     if row["diff"] == 0:
         return (known.same if known else "") or f"{row_name(row)} the same"
@@ -107,7 +107,7 @@ def clause(row: Mapping[str, Any]) -> str:
 
 
 def size(row: Mapping[str, Any]) -> str:
-    """How much, without a sign: in percent of the baseline's mean where there is one, percentages in points."""
+    """Format an unsigned difference: in percent of the baseline's mean if possible, in points for percentages."""
     if row["unit"] == "%":
         return f"{_short(row['diff'])} points"
     if math.isnan(row["relative"]):
@@ -116,19 +116,19 @@ def size(row: Mapping[str, Any]) -> str:
 
 
 def brief(row: Mapping[str, Any]) -> str:
-    """A difference for a cell of a table: "90 % less (80 to 100)", with a question mark where it may be chance."""
+    """Format a difference for a cell: "90 % less (80 to 100)", with a question mark if not significant."""
     sure = certainty(row)
     if sure is Certainty.EQUAL:
         return "the same"
     if sure is Certainty.OPEN:
-        return f"{row['n']} seeds say nothing" if says_nothing(row) else "no clear difference"
+        return f"{row['n']} seeds say nothing" if is_uninformative(row) else "no clear difference"
     word = "more" if row["diff"] > 0 else "fewer" if row["unit"] in COUNTED else "less"
     mark = "" if sure in (Certainty.SHOWN, Certainty.ONE_RUN) else "?"
     return f"{size(row)} {word}{mark}{_range(row)}"
 
 
 def _range(row: Mapping[str, Any]) -> str:
-    """The 95 % interval without signs, smaller end first; nothing where there is none."""
+    """Format the 95% confidence interval, if any, unsigned and with the smaller end first."""
     points = row["unit"] == "%"
     if not points and math.isnan(row["relative_lo"]):
         return ""
@@ -145,7 +145,7 @@ def _range(row: Mapping[str, Any]) -> str:
 
 
 def _short(number: float, whole: float | None = None) -> str:
-    """Two or three digits; never rounded up to ``whole``, which would say that nothing is left."""
+    """Format with two or three digits, never rounding up to ``whole``, which would imply that nothing is left."""
     number, most = abs(number), abs(whole) if whole is not None else math.inf
     if number < FEW:
         return f"under {FEW:g}"
@@ -156,7 +156,7 @@ def _short(number: float, whole: float | None = None) -> str:
 
 
 def row_name(row: Mapping[str, Any]) -> str:
-    """The metric of a row of the comparison, as a noun in a sentence."""
+    """Phrase the metric of a row of the comparison, as a noun in a sentence."""
     return name_of(str(row["metric"]), str(row["title"]), str(row["part"]))
 
 
@@ -165,7 +165,7 @@ def _part(part: str) -> str:
 
 
 def noun(title: str, part: str) -> str:
-    """A title as a noun in a sentence: "Imbalance, mean: CPU" becomes "mean imbalance of CPU"."""
+    """Phrase a title as a noun in a sentence: "Imbalance, mean: CPU" becomes "mean imbalance of CPU"."""
     name = _part(part)
     plain = title.removesuffix(f": {name}") if part else title
     first, comma, kind = plain.partition(", ")

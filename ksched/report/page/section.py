@@ -1,4 +1,4 @@
-"""One section of the report's page: what a module of ksched.report.page.sections returns."""
+"""The type of a section of the report's page."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ksched.report.page.tables import Matrix
 
 @dataclass(frozen=True)
 class Section:
-    """A titled part of what the page says of one workload.
+    """A titled part of one workload's report.
 
     A section without sentences, tables and figures does not appear. ``data`` are frames that the report writes beside
     the page as ``tables/<name>.parquet`` and ``.csv``, with a first column ``workload``.
@@ -26,6 +26,6 @@ class Section:
     data: Mapping[str, pd.DataFrame] = field(default_factory=dict)
 
     @property
-    def says_something(self) -> bool:
+    def has_content(self) -> bool:
         """Whether there is anything to show."""
         return bool(self.sentences or self.tables or self.figures)

@@ -1,4 +1,4 @@
-"""Tables of the page: cells with a small second line, and the ways to make them of metrics."""
+"""Build the page's tables from metrics."""
 
 from __future__ import annotations
 
@@ -35,17 +35,16 @@ class Matrix:
 
 
 def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str], title: str = "") -> list[Matrix]:
-    """Policies down, these metrics across, each with its difference to the baseline. Metrics (``name``, or one part of
-    it, ``name.part``) that no run of the workload has, or that are 0 in all of them, are left out; a list with one
-    table, or an empty one where nothing is left, so that it can be added to others."""
+    """Tabulate policies against metrics, with differences from the baseline. Metrics (``name``, or one part of it,
+    ``name.part``) that no run of the workload has, or that are 0 in all of them, are left out; a list with one table,
+    or an empty one where nothing is left, so that it can be added to others."""
     columns = metric_columns(comparison, metrics, workload)
     rows = [(p, [metric_cell(comparison, p, workload, c) for c in columns]) for p in comparison.policies]
     return [Matrix(title, [c.title for c in columns], rows, corner="policy")] if columns else []
 
 
 def metric_columns(comparison: Comparison, metrics: Iterable[str], workload: str | None = None) -> list[Column]:
-    """The metrics among these that some run (of the workload) has and that are not 0 in all of them; a metric without a
-    part stands for all its parts."""
+    """Select the metrics that are nonzero in some run (of the workload); a name without a part selects all parts."""
     runs = comparison.per_run if workload is None else comparison.per_run[comparison.per_run["workload"] == workload]
     defined = runs[runs["value"].fillna(0) != 0]
     present = list(dict.fromkeys(zip(defined["metric"], defined["part"], strict=True)))
@@ -65,8 +64,8 @@ def part_table(
     heads: Mapping[str, str] | None = None,
     note: str = "",
 ) -> list[Matrix]:
-    """The parts of one metric (classes, users, queues) down, policies across; like :func:`metric_table` a list with one
-    table or none. ``heads``: part -> what stands beside its row."""
+    """Tabulate a metric's parts (classes, users, queues) against policies, as a list of at most one table. ``heads``:
+    part -> what stands beside its row."""
     columns = {c.part: c for c in metric_columns(comparison, [metric], workload)}
     heads = heads or {part: part for part in columns}
     rows = [
@@ -78,7 +77,7 @@ def part_table(
 
 
 def metric_cell(comparison: Comparison, policy: str, workload: str, column: Column) -> Cell:
-    """A policy's own mean and below it the difference to the baseline, coloured where that is established."""
+    """Build a cell with a policy's mean above its difference from the baseline, coloured if significant."""
     own = value_text(comparison, policy, workload, column)
     row = cell(comparison, policy, workload, column)
     if policy == comparison.baseline:
@@ -91,14 +90,14 @@ def metric_cell(comparison: Comparison, policy: str, workload: str, column: Colu
 
 
 def table_head(comparison: Comparison, column: Column, *, marked: bool = True) -> str:
-    """A metric in plain words at the head of a column; ``marked`` if it is not among those that are tested."""
+    """Format a metric as a column header; ``marked`` flags it if it is not tested."""
     name = name_of(column.metric, column.title, column.part)
     tested = (column.metric, column.part) in comparison.primary
     return f"{capitalised(name)}{' (not tested)' if marked and not tested else ''}"
 
 
 def brief_cell(comparison: Comparison, policy: str, workload: str, column: Column) -> Cell:
-    """A cell of the first screen: the policy's own mean, and below it the difference in words."""
+    """Build a summary cell with the policy's mean above the difference in words."""
     own = value_text(comparison, policy, workload, column)
     row = cell(comparison, policy, workload, column)
     if policy == comparison.baseline or row is None:
@@ -107,8 +106,8 @@ def brief_cell(comparison: Comparison, policy: str, workload: str, column: Colum
 
 
 def _hint(row: Mapping[str, Any]) -> str:
-    said = f"p = {p_text(row['p_holm'])}" if not math.isnan(row["p_holm"]) else ""
+    p_label = f"p = {p_text(row['p_holm'])}" if not math.isnan(row["p_holm"]) else ""
     if row["verdict"] == "exploratory":
-        said = f"not tested; p alone would be {p_text(row['p'])}"
-    parts = [said, str(row["note"])]
+        p_label = f"not tested; p alone would be {p_text(row['p'])}"
+    parts = [p_label, str(row["note"])]
     return "; ".join(part for part in parts if part)

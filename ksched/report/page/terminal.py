@@ -28,7 +28,7 @@ _NAME = 22
 """Longest name of a policy or workload in one line; longer ones are folded."""
 _LEAST_COLUMN = 12
 _COSTS = ("cost", "wasted_work", "lost_requests", "startup_mean", "traffic_between_zones")
-"""What placements cost, the first ones first: few columns fit. The report has them all."""
+"""Cost metrics by importance, since few columns fit. The report has them all."""
 MOST_POLICIES = 6
 MOST_ROWS = 60
 MOST_DEPARTURES = 6
@@ -37,7 +37,7 @@ MOST_DEPARTURES = 6
 def comparison_table(
     comparison: Comparison, *, width: int = 100, divergence: Sequence[Mapping[str, Any]] | None = None
 ) -> RenderableType:
-    """Policies against metrics, as many metrics as fit into ``width`` columns, with verdict and warnings around it.
+    """Tabulate policies against the metrics that fit into ``width`` columns, with the verdict and warnings.
 
     Every cell holds a policy's mean and, below it, the paired difference to the baseline with its 95 % interval; a
     colour marks what is sure after correction, a question mark what is not. ``divergence``: see ``write_report``.
@@ -81,15 +81,17 @@ def _job_table(comparison: Comparison) -> Table:
 
 
 def _policies(comparison: Comparison) -> list[Text]:
-    """What each policy is, wins and costs; nothing where these are too many to be read."""
+    """Describe each policy with its gains and losses, unless there are too many."""
     if len(comparison.policies) > MOST_POLICIES:
         return []
-    known, told = ideas(comparison), []
+    known, paragraphs = ideas(comparison), []
     for policy in comparison.policies:
-        told.append(Text.assemble((policy, "bold"), f"  {known[policy]}" if known[policy] else ""))
-        said = words.statements(comparison, policy) if policy != comparison.baseline else []
-        told += [Text(f"  {_SIGNS.get(one.tone, '.')} {one.text}", style=_STYLES.get(one.tone, "")) for one in said]
-    return [*told, Text("")]
+        paragraphs.append(Text.assemble((policy, "bold"), f"  {known[policy]}" if known[policy] else ""))
+        findings = words.statements(comparison, policy) if policy != comparison.baseline else []
+        paragraphs += [
+            Text(f"  {_SIGNS.get(one.tone, '.')} {one.text}", style=_STYLES.get(one.tone, "")) for one in findings
+        ]
+    return [*paragraphs, Text("")]
 
 
 def _table(comparison: Comparison, width: int, metrics: Sequence[Column]) -> Table:

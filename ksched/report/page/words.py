@@ -1,4 +1,4 @@
-"""What a comparison says, in plain words: the answer, and what each policy wins and costs."""
+"""Summarize a comparison in sentences: the main finding and each policy's gains and losses."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.analysis import diagnosis as unplaced
+from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.page.accounts import less_work_sentences
 from ksched.report.page.cautions import cannot_separate
-from ksched.report.page.certainty import Certainty, certainty, doubt, says_nothing
+from ksched.report.page.certainty import Certainty, caveat, certainty, is_uninformative
 from ksched.report.page.headlines import HEADLINES, Column, cell, headline_columns, mean_text, separating_column
 from ksched.report.page.leaders import Leaders, leaders, ranks
 from ksched.report.page.numbers import Scale, listed, row_scale
@@ -29,7 +29,7 @@ class Statement:
 
 
 def statements(comparison: Comparison, policy: str) -> list[Statement]:
-    """What a policy wins and what it costs against the baseline, then what is not sure."""
+    """List a policy's gains and losses against the baseline, then its nonsignificant differences."""
     columns = headline_columns(comparison)[:HEADLINES]
     # What was not tested says least; it is in the tables.
     tested_keys = {*comparison.primary, ("scheduled_pods", "")} if comparison.primary else None
@@ -42,11 +42,11 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     shown = sorted(by_certainty[Certainty.SHOWN], key=lambda row: order.get(row["verdict"], 2))
     found = [Statement(_qualified(row), row["verdict"] if row["verdict"] in order else "neutral") for row in shown]
     tested = len(comparison.primary)
-    doubted: dict[str, list[str]] = {}
+    by_caveat: dict[str, list[str]] = {}
     for one in (Certainty.LIKELY, Certainty.ONE_SEED, Certainty.ONE_RUN):
         for row in by_certainty[one]:
-            doubted.setdefault(doubt(row, tested), []).append(_qualified(row))
-    found += [Statement(f"{', '.join(told)}; {why}", "undecided") for why, told in doubted.items()]
+            by_caveat.setdefault(caveat(row, tested), []).append(_qualified(row))
+    found += [Statement(f"{', '.join(wording)}; {why}", "undecided") for why, wording in by_caveat.items()]
     silent = [row_name(row) for row in by_certainty[Certainty.OPEN]]
     if silent:
         found.append(Statement(f"no clear difference: {', '.join(silent)}", "undecided"))
@@ -62,7 +62,7 @@ def _qualified(row: Row) -> str:
 
 
 def _across(comparison: Comparison, policy: str, column: Column) -> Statement | None:
-    """One metric over many workloads, counted."""
+    """Count one metric's verdicts over many workloads."""
     rows = comparison.frame
     mine = rows[(rows["policy"] == policy) & (rows["metric"] == column.metric) & (rows["part"] == column.part)]
     if not len(mine):
@@ -73,7 +73,7 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     counts = dict.fromkeys([*words.values(), "not sure"], 0)
     for row in records:
         counts[words.get(row["verdict"], "not sure")] += 1
-    told = [f"{word} on {count}" for word, count in counts.items() if count]
+    wording = [f"{word} on {count}" for word, count in counts.items() if count]
     one = records[0]
     relative = one["unit"] != "%" and bool(mine["relative"].notna().all())
     median = float(mine["relative" if relative else "diff"].median())
@@ -82,13 +82,13 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     tone = "better" if better and not worse else "worse" if worse and not better else "neutral"
     if counts["the same"] == len(mine):
         return Statement(f"{row_name(one)}: the same on all workloads", "equal")
-    text = f"{row_name(one)}: {', '.join(told)} of {len(mine)} workloads (median difference {size})"
+    text = f"{row_name(one)}: {', '.join(wording)} of {len(mine)} workloads (median difference {size})"
     return Statement(text, tone if better or worse else "undecided")
 
 
 def finding(comparison: Comparison) -> str:
-    """The answer, after a sentence for each policy that placed no pod or did less work."""
-    empty = unplaced.sentences(comparison.refusals, comparison.policies, comparison.workloads)
+    """State the main finding, after a sentence for each policy that placed no pod or did less work."""
+    empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
     return " ".join([*empty, *less_work_sentences(comparison), _answer(comparison)])
 
 
@@ -109,8 +109,8 @@ def _answer(comparison: Comparison) -> str:
         if all(comparison.shortfalls(policy, workload) for policy in comparison.policies):
             return "No winner: each policy left work undone that another did."
         rows = [cell(comparison, p, workload, column) for p in comparison.policies[1:]]
-        told = [f"{row['policy']}: {_doubted(comparison, row)}" for row in rows if row is not None]
-        return f"{'. '.join(told)}." if told else f"No winner: {name} is not defined under two policies."
+        wording = [f"{row['policy']}: {_with_caveat(comparison, row)}" for row in rows if row is not None]
+        return f"{'. '.join(wording)}." if wording else f"No winner: {name} is not defined under two policies."
     if comparison.baseline in ahead.excluded:
         return f"No winner in {name}: the value of {comparison.baseline} comes with less work."
     if ahead.best == comparison.baseline or comparison.baseline in ahead.equal:
@@ -119,23 +119,23 @@ def _answer(comparison: Comparison) -> str:
     return f"Among the other policies: {answer}" if ahead.excluded else answer
 
 
-def _doubted(comparison: Comparison, row: Row) -> str:
-    """A difference, and what keeps it from being sure."""
-    why = doubt(row, len(comparison.primary))
+def _with_caveat(comparison: Comparison, row: Row) -> str:
+    """State a difference and why it is not significant."""
+    why = caveat(row, len(comparison.primary))
     return f"{_qualified(row)}; {why}" if why else _qualified(row)
 
 
 def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> str:
     baseline, name = comparison.baseline, name_of(column.metric, column.title, column.part)
-    told = f"No policy does better than {baseline} in {name}"
+    wording = f"No policy does better than {baseline} in {name}"
     if ahead.excluded:
-        told += " without doing less work"
+        wording += " without doing less work"
     level = [p for p in (ahead.best, *ahead.equal) if p != baseline]
     if level:
-        told += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"
+        wording += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"
     if ahead.open:
-        told += f". Whether {baseline} is really ahead of {listed(ahead.open)} is not sure"
-    return f"{told}."
+        wording += f". Whether {baseline} is really ahead of {listed(ahead.open)} is not sure"
+    return f"{wording}."
 
 
 def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: Leaders) -> str:
@@ -150,28 +150,30 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     do = "does" if len(beats) == 1 else "do"
     certain = f" What is sure: {listed(beats)} {do} better than {baseline}." if beats else ""
     if sure is Certainty.OPEN:
-        size = "" if says_nothing(row) else f" ({means})"
-        told = f"No clear winner in {row_name(row)}: {best} {'are' if many else 'is'} ahead of {baseline}{size}, but "
-        return f"{told}{doubt(row, len(comparison.primary))}.{certain}"
+        size = "" if is_uninformative(row) else f" ({means})"
+        wording = (
+            f"No clear winner in {row_name(row)}: {best} {'are' if many else 'is'} ahead of {baseline}{size}, but "
+        )
+        return f"{wording}{caveat(row, len(comparison.primary))}.{certain}"
     verb = ("do" if many else "does") if sure in (Certainty.SHOWN, Certainty.ONE_RUN) else "look" if many else "looks"
-    told = f"{best} {verb} best: {clause(row)} than under {baseline} ({means})"
-    if why := doubt(row, len(comparison.primary)):
-        told += f"; {why}"
-    told += f".{_price(comparison, workload, ahead.best)}{certain}"
+    wording = f"{best} {verb} best: {clause(row)} than under {baseline} ({means})"
+    if why := caveat(row, len(comparison.primary)):
+        wording += f"; {why}"
+    wording += f".{_price(comparison, workload, ahead.best)}{certain}"
     rivals = [f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline]
     if rivals:
-        told += f" Whether {'they are' if many else 'it is'} really ahead of {listed(rivals)} is not sure."
-    return told
+        wording += f" Whether {'they are' if many else 'it is'} really ahead of {listed(rivals)} is not sure."
+    return wording
 
 
 def _better(comparison: Comparison, workload: str, column: Column) -> list[str]:
-    """Policies that are shown to be better than the baseline."""
+    """Name the policies that are significantly better than the baseline."""
     rows = [cell(comparison, policy, workload, column) for policy in comparison.policies[1:]]
     return [str(row["policy"]) for row in rows if row is not None and row["verdict"] == "better"]
 
 
 def _price(comparison: Comparison, workload: str, policy: str) -> str:
-    """What else changes for the worse, among the metrics that were tested."""
+    """Name the other tested metrics that get worse."""
     rows = [cell(comparison, policy, workload, column) for column in headline_columns(comparison)]
     worse = [row for row in rows if row is not None and row["family"] == "primary" and _for_the_worse(row)]
     sure = [clause(row) for row in worse if certainty(row) is Certainty.SHOWN]
@@ -195,19 +197,19 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
     wins = {policy: count for policy, count in wins.items() if policy not in excluded}
     name, most = name_of(column.metric, column.title, column.part), max(wins.values(), default=0)
     if not most and (excluded or not mine["comparable"].all()):
-        told = f"No overall winner in {name}, because the policies did unequal work."
+        wording = f"No overall winner in {name}, because the policies did unequal work."
     elif not most:
-        told = f"On no workload is it sure that a policy does better than {comparison.baseline} in {name}."
+        wording = f"On no workload is it sure that a policy does better than {comparison.baseline} in {name}."
     else:
         best = [policy for policy in wins if wins[policy] == most]
         lost = [int(((mine["policy"] == p) & (mine["verdict"] == "worse")).sum()) for p in best]
         worse = str(lost[0]) if len(set(lost)) == 1 else listed([str(n) for n in lost])
-        told = (
+        wording = (
             f"In {name}, {listed(best)} {'does' if len(best) == 1 else 'each do'} better than {comparison.baseline} on "
             f"{most} of {len(comparison.workloads)} workloads and worse on {worse if any(lost) else 'none'}"
         )
-        told += "; no other policy is better on as many." if len(wins) > len(best) and not excluded else "."
-    return f"{told}{_rank_sentence(comparison, column)}"
+        wording += "; no other policy is better on as many." if len(wins) > len(best) and not excluded else "."
+    return f"{wording}{_rank_sentence(comparison, column)}"
 
 
 def _mostly_did_less(comparison: Comparison, policy: str) -> bool:
@@ -234,7 +236,7 @@ def _rank_sentence(comparison: Comparison, column: Column) -> str:
 
 
 def tested_text(comparison: Comparison) -> str:
-    """Which metrics were tested together, and whether the experiment file or ksched chose them."""
+    """State which metrics were tested together, and whether the experiment file or ksched chose them."""
     names = [name_of(m, comparison.metrics[m].label(p), p) for m, p in comparison.primary]
     if not names:
         return "None of the metrics to be tested has a value here, so every difference may be chance."

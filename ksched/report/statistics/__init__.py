@@ -1,26 +1,21 @@
-"""Statistics of replicates: is the difference between two policies real, how large is it, and what would settle it?
+"""Statistics for comparing policies over replicates.
 
-Two policies that ran on the same workload with the same seed form one pair. What both suffer alike (a bad arrival
-order, say) cancels out in the difference within the pair, so almost everything here works on those differences.
+Two runs with the same workload and seed form a pair. Shared noise, such as a bad arrival order, cancels in their
+difference, so most functions work on paired differences.
 
-=====================  ==============================================================================================
-module                 question it answers
-=====================  ==============================================================================================
-``paired``             what do n pairs say about the difference of two policies? The others put together
-``intervals``          between which bounds does the mean lie?
-``paired_tests``       could the differences be chance?
-``effect_sizes``       how large is the difference, in spreads, in pairs won, in percent?
-``multiple``           how do many tests at once keep their error?
-``power``              how many seeds would show a difference of 1 %? What can these seeds show?
-``stopping``           are there enough seeds by now?
-``resampling``         what if there is one trace and no seed? Blocks of time, or jobs, are drawn again
-``ranks``              which policy ranks best over many workloads, and which ranks are told apart?
-``coverage``           do the intervals hold what they promise? A command that measures it
-=====================  ==============================================================================================
+Modules:
+    paired: The complete comparison of two policies.
+    intervals: Confidence intervals of a mean.
+    paired_tests: Significance tests and Holm's correction.
+    effect_sizes: Standardized, rank-based and relative effects.
+    power: Required seeds and detectable differences.
+    stopping: The sequential stopping rule.
+    resampling: Block and job bootstraps for a single trace.
+    ranks: Rankings over many workloads.
+    coverage: A command that measures the intervals' coverage.
 
-Where chance played no part nothing is inferred: replicates that are all alike are one observation, not many.
-Whatever is drawn at random comes from a counter-based stream named by the caller (``streams``): no global state, and
-the same numbers, independent of earlier calls. scipy is imported where it is used, never on import.
+Identical replicates count as one observation. Random draws come from counter-based streams named by the caller, so
+results are independent of earlier calls. scipy is imported lazily.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Do the intervals hold what they promise? Simulated experiments whose true mean is known answer it.
+"""Measure the coverage of confidence intervals on simulated experiments with a known mean.
 
 ``python -m ksched.report.statistics.coverage`` prints two tables: how often the 95 % intervals of the mean contain the
 truth, and how often the interval at the end of a sequential run does. The same seed prints the same tables.
@@ -22,7 +22,7 @@ from ksched.report.statistics.stopping import enough
 
 @dataclass(frozen=True)
 class Distribution:
-    """Of simulated differences: how to draw an array of a shape, their true mean and standard deviation."""
+    """A distribution of simulated differences: its sampler, true mean and standard deviation."""
 
     name: str
     draw: Callable[[np.random.Generator, tuple[int, int]], Floats]
@@ -55,7 +55,7 @@ CAP = 400
 def interval_coverage(
     distribution: Distribution, n: int, method: Method, *, rounds: int = ROUNDS, seed: int = SEED
 ) -> tuple[float, float]:
-    """(share of 95 % intervals that contain the mean, median width in true standard deviations).
+    """Return (share of 95 % intervals that contain the mean, median width in true standard deviations).
 
     The samples depend on seed, distribution and n alone: all methods see the same ones.
     """
@@ -71,7 +71,7 @@ def interval_coverage(
 def stopping_coverage(
     distribution: Distribution, least: int, *, rounds: int = ROUNDS, seed: int = SEED
 ) -> tuple[float, float]:
-    """(share of intervals at the stop that contain the mean, mean number of values at the stop)."""
+    """Return (share of intervals at the stop that contain the mean, mean number of values at the stop)."""
     width = 2 * 1.96 * distribution.sd / math.sqrt(STOP_AT)
     sequences = distribution.draw(resampling_generator(f"{seed}/{distribution.name}/stop"), (rounds, CAP))
     covered, lengths = 0, 0
@@ -84,7 +84,7 @@ def stopping_coverage(
 
 
 def interval_table(rounds: int = ROUNDS, seed: int = SEED) -> list[str]:
-    """The lines of the first table, as markdown."""
+    """Format the lines of the first table, as markdown."""
     lines = [_row("differences", "n", *(f"{method} (width)" for method in METHODS)), "|---|---:|---:|---:|---:|"]
     for distribution in DISTRIBUTIONS:
         for n in SIZES:
@@ -94,7 +94,7 @@ def interval_table(rounds: int = ROUNDS, seed: int = SEED) -> list[str]:
 
 
 def stopping_table(rounds: int = ROUNDS, seed: int = SEED) -> list[str]:
-    """The lines of the second table, as markdown."""
+    """Format the lines of the second table, as markdown."""
     lines = [_row("differences", "minimum n", "coverage", "mean n at the stop"), "|---|---:|---:|---:|"]
     for distribution in DISTRIBUTIONS:
         for least in LEAST:

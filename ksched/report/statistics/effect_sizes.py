@@ -19,7 +19,7 @@ from ksched.report.statistics.samples import pairs, sample
 
 
 def hedges_g(differences: npt.ArrayLike) -> float:
-    """Cohen's d_z of paired differences (mean over standard deviation), corrected for small samples.
+    """Compute Cohen's d_z of paired differences (mean over standard deviation), corrected for small samples.
 
     The correction is Hedges' exact factor gamma(df/2) / (sqrt(df/2) * gamma((df-1)/2)) with df = n - 1, which makes
     it unbiased for normal differences. NaN below three pairs or without spread.
@@ -36,7 +36,7 @@ def hedges_g(differences: npt.ArrayLike) -> float:
 
 
 def rank_biserial(differences: npt.ArrayLike) -> float:
-    """Matched-pairs rank-biserial correlation in [-1, 1], the effect size that goes with Wilcoxon's test.
+    """Compute the matched-pairs rank-biserial correlation in [-1, 1], the effect size that goes with Wilcoxon's test.
 
     (ranks of the increases - ranks of the decreases) / all ranks, zeros dropped (Kerby 2014): 1 if every pair went
     up, 0 if ups and downs balance or nothing changed.
@@ -52,7 +52,7 @@ def rank_biserial(differences: npt.ArrayLike) -> float:
 
 
 def cliffs_delta(values: npt.ArrayLike, baseline: npt.ArrayLike) -> float:
-    """P(value > baseline) - P(value < baseline) over all couples of the two samples, in [-1, 1].
+    """Compute P(value > baseline) - P(value < baseline) over all couples of the two samples, in [-1, 1].
 
     It does not use the pairing, and the samples may differ in length: for example waiting times of the pods under two
     policies.
@@ -66,7 +66,7 @@ def cliffs_delta(values: npt.ArrayLike, baseline: npt.ArrayLike) -> float:
 def relative_difference(
     values: npt.ArrayLike, baseline: npt.ArrayLike, *, confidence: float = CONFIDENCE
 ) -> tuple[float, float, float]:
-    """(difference of the means in percent of the baseline's mean, low, high), pair by pair.
+    """Compute (difference of the means in percent of the baseline's mean, low, high), pair by pair.
 
     The interval is Fieller's: the baseline's mean is an estimate too, and dividing the interval of the difference by
     it would pretend otherwise. Positive means higher, also where the baseline's mean is negative. Bounds are NaN

@@ -1,6 +1,6 @@
 """Confidence intervals of a mean: Student's t, the studentised bootstrap and the BCa bootstrap.
 
-Which of them holds its promise at which sample size is measured by ``python -m ksched.report.statistics.coverage``.
+Their coverage by sample size is measured by ``python -m ksched.report.statistics.coverage``.
 With few replicates bootstrap intervals of the percentile kind (BCa among them) are too short, so t is the default
 there. The studentised bootstrap is the remedy for few and skewed values; its price are long intervals.
 
@@ -43,7 +43,7 @@ def mean_interval(
     resamples: int = RESAMPLES,
     method: Method = "auto",
 ) -> tuple[float, float, str]:
-    """(low, high, method) of the mean of at least two values that are not all equal.
+    """Return (low, high, method) of the mean of at least two values that are not all equal.
 
     ``auto`` is Student's t below 30 values and BCa from there on. ``key`` names the stream of the resamples.
     """
@@ -60,7 +60,7 @@ def mean_interval(
 
 
 def t_interval(values: npt.ArrayLike, *, confidence: float = CONFIDENCE) -> tuple[float, float]:
-    """Student's interval of the mean. Exact for normal values, good for symmetric ones."""
+    """Compute Student's interval of the mean. Exact for normal values, good for symmetric ones."""
     d = sample(values, least=2)
     half = t_quantile(len(d) - 1, 0.5 + confidence / 2) * standard_error(d)
     mean = float(np.mean(d))
@@ -69,7 +69,7 @@ def t_interval(values: npt.ArrayLike, *, confidence: float = CONFIDENCE) -> tupl
 
 @cache
 def t_quantile(df: int, probability: float) -> float:
-    """Of Student's distribution with ``df`` degrees of freedom."""
+    """Return a quantile of Student's distribution with ``df`` degrees of freedom."""
     from scipy import special
 
     return float(special.stdtrit(df, probability))
@@ -78,7 +78,7 @@ def t_quantile(df: int, probability: float) -> float:
 def studentised_interval(
     values: npt.ArrayLike, *, key: str = "", confidence: float = CONFIDENCE, resamples: int = RESAMPLES
 ) -> tuple[float, float]:
-    """The bootstrap-t interval of the mean (Davison and Hinkley 1997, section 5.2.1).
+    """Compute the bootstrap-t interval of the mean (Davison and Hinkley 1997, section 5.2.1).
 
     Each resample gives one t = (its mean - mean) / its standard error; their quantiles stand in for Student's.
     A resample that drew one value only has no spread and counts as infinitely far out. Where such resamples reach
@@ -96,7 +96,7 @@ def studentised_interval(
 
 
 def _resamples(d: Floats, rng: np.random.Generator, count: int) -> Iterator[Floats]:
-    """``count`` resamples with replacement, some rows at a time."""
+    """Draw ``count`` resamples with replacement, some rows at a time."""
     n = len(d)
     rows = max(1, _BATCH // n)
     for start in range(0, count, rows):
@@ -118,7 +118,7 @@ def _t_statistics(rows: Floats, mean: float) -> Floats:
 def bca_interval(
     values: npt.ArrayLike, *, key: str = "", confidence: float = CONFIDENCE, resamples: int = RESAMPLES
 ) -> tuple[float, float]:
-    """The bias-corrected accelerated bootstrap interval of the mean (Efron 1987), as scipy computes it.
+    """Compute the bias-corrected accelerated bootstrap interval of the mean (Efron 1987), as scipy computes it.
 
     Where nearly all values are equal the acceleration is not defined; plain percentiles take its place.
     """

@@ -27,12 +27,12 @@ Key = TypeVar("Key", bound=Hashable)
 
 @dataclass(frozen=True)
 class PairedDifference:
-    """What n pairs say about ``value - baseline``.
+    """The estimate of ``value - baseline`` from n pairs.
 
     ``value`` and ``baseline`` are means over the same pairs, ``difference`` their difference; ``low`` and ``high``
     bound its confidence interval, found by ``method``. ``effect`` is Hedges' g of the differences, ``rank_biserial``
     its counterpart on ranks; ``p`` is the t test's, the other two check it with less assumed. Fields that cannot be
-    had honestly are NaN, and ``note`` says why.
+    estimated are NaN, and ``note`` says why.
     """
 
     n: int
@@ -51,7 +51,7 @@ class PairedDifference:
 
 
 def matched(values: Mapping[Key, float], baseline: Mapping[Key, float]) -> tuple[Floats, Floats]:
-    """The two samples of a paired design from {pair key: value}, for example {seed: value}.
+    """Build the two samples of a paired design from {pair key: value}, for example {seed: value}.
 
     Keys on one side only are left out; the order is that of ``baseline``.
     """

@@ -1,8 +1,7 @@
-"""Tests of paired differences: could they be chance?
-
-Three tests with less and less assumed. The t test asks about the mean and leans on its near-normality. The permutation
-test asks about the mean too, but only assumes that without an effect each difference could as well have had the other
-sign. Wilcoxon's does the same on ranks, so that one wild pair does not decide.
+"""Three significance tests of paired differences, with progressively weaker assumptions. The t test asks about the mean
+and leans on its near-normality. The permutation test asks about the mean too, but only assumes that without an effect
+each difference could as well have had the other sign. Wilcoxon's does the same on ranks, so that one wild pair does not
+decide.
 
 References: Fisher, "The Design of Experiments" (1935), section 21. Wilcoxon, Biometrics Bulletin 1 (1945). Phipson and
 Smyth, "Permutation p-values should never be zero", Stat. Appl. Genet. Mol. Biol. 9 (2010).
@@ -28,7 +27,7 @@ _BATCH = 500_000
 
 
 def t_test_p(differences: npt.ArrayLike) -> float:
-    """Two-sided p of the paired t test that the mean difference is zero; NaN without spread."""
+    """Compute the two-sided p of the paired t test that the mean difference is zero; NaN without spread."""
     from scipy import stats
 
     d = sample(differences)
@@ -38,7 +37,7 @@ def t_test_p(differences: npt.ArrayLike) -> float:
 
 
 def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = SIGNINGS) -> float:
-    """Two-sided p of the sign-flip test of the mean difference; 1 when every difference is zero.
+    """Compute the two-sided p of the sign-flip test of the mean difference; 1 when every difference is zero.
 
     Exact up to 13 nonzero differences. Beyond that ``signings`` random assignments are drawn from the stream named
     ``key`` and p = (1 + as extreme) / (1 + drawn), which is valid and never zero (Phipson and Smyth 2010).
@@ -63,7 +62,7 @@ def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = 
 
 
 def wilcoxon_p(differences: npt.ArrayLike) -> float:
-    """Two-sided p of Wilcoxon's signed-rank test, zeros dropped; 1 when every difference is zero."""
+    """Compute the two-sided p of Wilcoxon's signed-rank test, zeros dropped; 1 when every difference is zero."""
     from scipy import stats
 
     d = sample(differences, least=0)
@@ -82,13 +81,12 @@ def wilcoxon_p(differences: npt.ArrayLike) -> float:
 
 @cache
 def _all_signs(n: int) -> npt.NDArray[np.int64]:
-    """All 2**n rows of n zeros and ones."""
+    """Enumerate all 2**n rows of n zeros and ones."""
     return (np.arange(2**n)[:, None] >> np.arange(n)) & 1
 
 
-# Many tests at once: Holm's correction (Holm, Scandinavian Journal of Statistics 6, 1979).
 def holm(p_values: npt.ArrayLike) -> Floats:
-    """Holm's adjusted p-values of one family of tests, in the order given; NaN (not tested) stays NaN."""
+    """Adjust one family's p-values (Holm, Scandinavian Journal of Statistics 6, 1979), keeping order and NaNs."""
     p = np.asarray(p_values, dtype=np.float64)
     adjusted = np.full(p.shape, math.nan)
     tested = np.flatnonzero(np.isfinite(p))

@@ -1,4 +1,4 @@
-"""Power of the paired t test: how many seeds does a difference need, and which difference can these seeds show?
+"""Power of the paired t test: required numbers of seeds and detectable differences.
 
 Under normal differences with mean ``difference`` and standard deviation ``sd`` the t statistic of n pairs has a
 noncentral t distribution with n - 1 degrees of freedom and noncentrality sqrt(n) * difference / sd.
@@ -27,7 +27,7 @@ MANY = 100_000
 
 
 def power(difference: float, sd: float, n: int, *, alpha: float = ALPHA) -> float:
-    """Probability that the two-sided paired t test at level ``alpha`` finds ``difference`` with n pairs.
+    """Compute the probability that the two-sided paired t test at level ``alpha`` finds ``difference`` with n pairs.
 
     ``sd`` is the standard deviation of the differences within pairs, in the same unit. ValueError unless it is above
     zero and n at least 2.
@@ -57,7 +57,7 @@ def _normal_cdf(x: float) -> float:
 
 
 def pairs_needed(difference: float, sd: float, *, target: float = POWER, alpha: float = ALPHA) -> int:
-    """Fewest pairs with which ``difference`` is found with probability ``target``.
+    """Find the fewest pairs with which ``difference`` is found with probability ``target``.
 
     From a hundred thousand pairs on it is the figure for a known spread, which is two or so too low. ValueError if the
     difference is zero or there is no spread.
@@ -78,7 +78,7 @@ def pairs_needed(difference: float, sd: float, *, target: float = POWER, alpha: 
 
 
 def detectable_difference(sd: float, n: int, *, target: float = POWER, alpha: float = ALPHA) -> float:
-    """Smallest difference that n pairs show with probability ``target``; same unit as ``sd``."""
+    """Compute the smallest difference that n pairs show with probability ``target``; same unit as ``sd``."""
     from scipy import optimize
 
     high = 1.0
@@ -89,7 +89,7 @@ def detectable_difference(sd: float, n: int, *, target: float = POWER, alpha: fl
 
 @dataclass(frozen=True)
 class PowerNote:
-    """What the observed spread says about the number of seeds.
+    """A power analysis based on the observed spread.
 
     ``needed`` pairs show a difference of ``percent`` % of the baseline's mean, taking the observed ``sd`` for the true
     one; ``needed_cautious`` does so for the upper limit of an 80 % one-sided interval of the sd, because a few pairs
@@ -110,13 +110,13 @@ class PowerNote:
     def __str__(self) -> str:
         if self.note:
             return f"No power statement: {self.note}."
-        chance = f"{100 * self.target:.0f} %"
+        probability = f"{100 * self.target:.0f} %"
         now = f"{self.n} pairs show a difference of {self.detectable:.3g}"
         if self.needed is None:
-            return f"{now} with a chance of {chance}."
+            return f"{now} with a chance of {probability}."
         cautious = "" if self.needed_cautious == self.needed else f" (cautiously {self.needed_cautious:,})"
         return (
-            f"{now} ({self.detectable_percent:.2g} %) with a chance of {chance}; "
+            f"{now} ({self.detectable_percent:.2g} %) with a chance of {probability}; "
             f"a difference of {self.percent:g} % needs {self.needed:,}{cautious}."
         )
 
@@ -129,7 +129,7 @@ def power_note(
     target: float = POWER,
     alpha: float = ALPHA,
 ) -> PowerNote:
-    """The note for two equally long samples, pair by pair; pairs with a NaN on either side are left out.
+    """Analyse the power of two paired samples, dropping pairs with a NaN.
 
     For a family of m tests with Holm's correction pass ``alpha / m``: what the strictest step asks for.
     """
@@ -160,7 +160,7 @@ def power_note(
 
 
 def upper_sd(sd: float, n: int, confidence: float = CAUTION) -> float:
-    """Upper limit of the one-sided interval of a normal standard deviation, from the ``sd`` of n values."""
+    """Compute the upper limit of the one-sided interval of a normal standard deviation, from the ``sd`` of n values."""
     from scipy import stats
 
     return sd * math.sqrt((n - 1) / float(stats.chi2.ppf(1 - confidence, n - 1)))

@@ -30,7 +30,8 @@ class RankComparison:
     ``policies`` and ``ranks`` (average rank over the workloads) go from best to worst. ``chi_square`` and ``p`` are
     Friedman's, ``f`` and ``p_f`` the less conservative F statistic of Iman and Davenport. Two policies differ
     significantly if their ranks are more than ``critical_difference`` apart; ``groups`` are the largest runs of
-    policies that are not told apart, the bars of a critical-difference diagram. NaN where nothing can be tested.
+    policies that do not differ significantly, the bars of a critical-difference diagram. NaN where nothing can be
+    tested.
     """
 
     policies: tuple[str, ...]
@@ -64,7 +65,8 @@ def compare_ranks(
 
 
 def average_ranks(values: npt.ArrayLike, *, better: Better) -> Floats:
-    """Average rank of each column over the rows, shape (policies,); 1 is the best, ties share the mean of ranks."""
+    """Compute the average rank of each column over the rows, shape (policies,); 1 is the best, ties share the mean of
+    ranks."""
     from scipy import stats
 
     table = _table(values)
@@ -75,7 +77,7 @@ def average_ranks(values: npt.ArrayLike, *, better: Better) -> Floats:
 
 
 def friedman(values: npt.ArrayLike) -> tuple[float, float, float, float]:
-    """(chi square, p, F, p of F) of Friedman's test, corrected for ties, and of Iman and Davenport's refinement.
+    """Return (chi square, p, F, p of F) of Friedman's test, corrected for ties, and of Iman and Davenport's refinement.
 
     Rows are workloads, columns policies. All NaN below two workloads or when every row is tied throughout.
     """
@@ -89,14 +91,16 @@ def friedman(values: npt.ArrayLike) -> tuple[float, float, float, float]:
         return math.nan, math.nan, math.nan, math.nan
     between = float(np.sum((ranks.mean(axis=0) - (k + 1) / 2) ** 2))
     chi_square = n * n * (k - 1) * between / spread
-    room = n * (k - 1) - chi_square
-    f = (n - 1) * chi_square / room if room > 1e-9 * n * k else math.inf  # every workload ranks them alike
+    denominator = n * (k - 1) - chi_square
+    f = (
+        (n - 1) * chi_square / denominator if denominator > 1e-9 * n * k else math.inf
+    )  # every workload ranks them alike
     p_f = float(stats.f.sf(f, k - 1, (k - 1) * (n - 1)))
     return chi_square, float(stats.chi2.sf(chi_square, k - 1)), f, p_f
 
 
 def nemenyi_difference(policies: int, workloads: int, *, alpha: float = 0.05) -> float:
-    """How far apart two average ranks must be: q_alpha * sqrt(k (k + 1) / (6 n)) for k policies on n workloads.
+    """Compute the critical difference q_alpha * sqrt(k (k + 1) / (6 n)) for k policies on n workloads.
 
     q_alpha is the studentised range's quantile over sqrt(2), as in table 5 of Demsar (2006). ValueError below two
     policies or one workload.
@@ -119,7 +123,8 @@ def _table(values: npt.ArrayLike) -> Floats:
 
 
 def _runs(ranks: Sequence[float], difference: float) -> list[tuple[int, int]]:
-    """(first, behind last) of the largest runs of sorted ranks, two or more, that span at most ``difference``."""
+    """Return (first, behind last) of the largest runs of sorted ranks, two or more, that span at most
+    ``difference``."""
     runs: list[tuple[int, int]] = []
     for first in range(len(ranks)):
         last = max(i for i in range(first, len(ranks)) if ranks[i] - ranks[first] <= difference)

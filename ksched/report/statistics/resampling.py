@@ -1,4 +1,4 @@
-"""Uncertainty from a single trace: draw its time blocks, or its jobs, again.
+"""Estimate uncertainty from a single trace by resampling its time blocks or jobs.
 
 A recorded trace has no seeds. What can be asked is how much a result hangs on the stretch of time, or on the jobs, that
 happened to be recorded. Neither replays anything: queues and packing stay those of the recorded order, so the answer
@@ -56,7 +56,7 @@ def block_bootstrap(
     confidence: float = CONFIDENCE,
     resamples: int = RESAMPLES,
 ) -> Resampled:
-    """Interval of a statistic of a time series, by drawing blocks of ``length`` successive rows.
+    """Compute the interval of a statistic of a time series, by drawing blocks of ``length`` successive rows.
 
     ``series`` has one row per moment, the moments evenly spaced: shape (n,), or (n, k) for a statistic of k columns
     such as a ratio. Without ``length`` the rule of ``block_length`` picks it (the longest over the columns). The
@@ -83,7 +83,7 @@ def job_bootstrap(
     confidence: float = CONFIDENCE,
     resamples: int = RESAMPLES,
 ) -> Resampled:
-    """Interval of a statistic over pods, by drawing jobs with replacement, each with all its pods.
+    """Compute the interval of a statistic over pods, by drawing jobs with replacement, each with all its pods.
 
     ``values`` has one row per pod, shape (n,) or (n, k); ``jobs`` names the job of each row, None makes every row a
     job of its own. To compare two policies pass the differences per pod, or both as two columns: a pod's values stay
@@ -101,7 +101,7 @@ def job_bootstrap(
 
 
 def block_length(series: npt.ArrayLike) -> int:
-    """The length of circular blocks that suits the correlation of a series: 1 if there is none, at most n / 3.
+    """Choose the length of circular blocks that suits the correlation of a series: 1 if there is none, at most n / 3.
 
     It estimates (2 G**2 / D)**(1/3) * n**(1/3) with G = sum |k| R(k), D = 4/3 (sum R(k))**2, from a flat-top window
     that ends at twice the lag behind which five autocorrelations in a row are insignificant (Politis and White 2004).

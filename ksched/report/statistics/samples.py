@@ -1,4 +1,4 @@
-"""What the functions of this package take: flat samples of finite numbers, and what all of them need of one."""
+"""Validate samples and compute their basic statistics."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ Floats = npt.NDArray[np.float64]
 
 
 def sample(values: npt.ArrayLike, least: int = 1) -> Floats:
-    """``values`` as a flat float array; ValueError if it is not flat, not finite or shorter than ``least``."""
+    """Convert to a float array; raise ValueError if it is not flat, not finite or shorter than ``least``."""
     array = np.asarray(values, dtype=np.float64)
     if array.ndim != 1:
         raise ValueError(f"a sample is a flat list of numbers, not an array of shape {array.shape}")
@@ -23,7 +23,7 @@ def sample(values: npt.ArrayLike, least: int = 1) -> Floats:
 
 
 def pairs(values: npt.ArrayLike, baseline: npt.ArrayLike) -> tuple[Floats, Floats]:
-    """Both samples as float arrays, without the pairs that lack a finite number on either side.
+    """Return both samples as float arrays, without the pairs that lack a finite number on either side.
 
     ValueError unless both are flat and of one length.
     """
@@ -35,7 +35,7 @@ def pairs(values: npt.ArrayLike, baseline: npt.ArrayLike) -> tuple[Floats, Float
 
 
 def differences(x: Floats, y: Floats) -> Floats:
-    """x - y, with differences that are pure rounding error (0.1 + 0.2 - 0.3) taken as equal to their median."""
+    """Compute x - y, with differences that are pure rounding error (0.1 + 0.2 - 0.3) taken as equal to their median."""
     d = x - y
     if len(d) == 0:
         return d
@@ -46,8 +46,8 @@ def differences(x: Floats, y: Floats) -> Floats:
 
 
 def skewness(d: Floats) -> float:
-    """Fisher and Pearson's coefficient, adjusted for the sample's size (Joanes and Gill, The Statistician 47, 1998); 0
-    below three values or without spread."""
+    """Compute Fisher and Pearson's coefficient, adjusted for the sample's size (Joanes and Gill, The Statistician 47,
+    1998); 0 below three values or without spread."""
     n = len(d)
     spread = float(np.std(d)) if n > 2 else 0.0
     if spread == 0.0:
@@ -56,5 +56,5 @@ def skewness(d: Floats) -> float:
 
 
 def standard_error(d: Floats) -> float:
-    """Of the mean; NaN below two values."""
+    """Compute the standard error of the mean; NaN below two values."""
     return float(np.std(d, ddof=1)) / math.sqrt(len(d)) if len(d) > 1 else math.nan

@@ -28,7 +28,7 @@ LEAST = 10
 
 @dataclass(frozen=True)
 class Precision:
-    """Where a sequence of replicates stands. True in an ``if`` when it may stop.
+    """The precision reached by a sequence of replicates. True in an ``if`` when it may stop.
 
     ``n`` counts the replicates with a value, ``width`` is that of the present interval (NaN below two), ``needed``
     estimates from the present spread how many replicates the target takes in all. ``note`` says if more replicates
@@ -49,7 +49,7 @@ class Precision:
 def enough(
     values: npt.ArrayLike, width: float, *, confidence: float = CONFIDENCE, least: int = LEAST, most: int | None = None
 ) -> Precision:
-    """Whether the replicates so far give the mean an interval at most ``width`` wide, upper minus lower bound.
+    """Test whether the replicates so far give the mean an interval at most ``width`` wide, upper minus lower bound.
 
     ``values`` are one metric's replicates in the order of their seeds, or for a comparison the differences within
     pairs; NaN (metric not defined) does not count. ``width`` has their unit: for one percent of a baseline pass
@@ -74,7 +74,7 @@ def enough(
 
 
 def _needed(sd: float, width: float, confidence: float) -> int:
-    """Smallest n at which an interval of values with this ``sd`` is at most ``width`` wide."""
+    """Find the smallest n at which an interval of values with this ``sd`` is at most ``width`` wide."""
     from scipy import special
 
     probability = 0.5 + confidence / 2

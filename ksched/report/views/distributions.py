@@ -1,4 +1,4 @@
-"""Cumulative distributions over pods and jobs: what share of them had waited, or was done, within so many seconds."""
+"""Cumulative distributions of pods' waiting times and jobs' completion times."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ Floats = npt.NDArray[np.float64]
 
 
 def waiting(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Columns policy, seconds, share, lo, hi: percent of all replicas whose total wait was at most so many seconds,
-    mean, lowest and highest over seeds. Pods that were never bound keep a curve below 100 %."""
+    """Compute the CDF of replicas' total wait: columns policy, seconds, share (%, mean over seeds), lo and hi
+    (extremes). Pods that were never bound keep a curve below 100 %."""
     return _distribution(comparison, workload, lambda run: (_floats(pending_seconds(run)), len(run.replicas)))
 
 
@@ -38,7 +38,7 @@ def _floats(seconds: pd.Series[float]) -> Floats:
 def _distribution(
     comparison: Comparison, workload: str, times: Callable[[RunTables], tuple[Floats, int]]
 ) -> pd.DataFrame:
-    """``times`` of a run: its sorted seconds, and how many there would be if all pods (jobs) had one."""
+    """Compute a CDF; ``times`` returns a run's sorted seconds and its total number of pods or jobs."""
     found = {
         policy: [times(RunTables(run)) for run in runs if run.pending_time_meaningful]
         for policy, runs in runs_of(comparison, workload).items()

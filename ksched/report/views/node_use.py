@@ -1,4 +1,4 @@
-"""How full each node is over the run: the numbers behind the heat map, binned so that big clusters stay readable."""
+"""Bin each node's allocation over time for the heat map, so that large clusters stay readable."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class NodeUse:
 
 
 def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | None:
-    """Allocation per group of nodes and time of one seed, the first that all policies share.
+    """Compute the allocation per group of nodes and time of one seed, the first that all policies share.
 
     Nodes of the same kind stand together, and each row is a run of neighbours as long as it must be. None when there
     are more maps than the budget allows, or nothing to show.
@@ -80,7 +80,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
 
 
 def _size(maps: int) -> tuple[int, int] | None:
-    """(rows, bins) each of so many maps may have."""
+    """Return the (rows, bins) that the budget allows per map."""
     allowed = CELL_BUDGET // max(1, maps)
     if allowed < FEWEST_CELLS:
         return None
@@ -89,14 +89,14 @@ def _size(maps: int) -> tuple[int, int] | None:
 
 
 def _one_seed(runs: dict[str, list[Run]]) -> dict[str, Run]:
-    """policy -> its run with the first seed that all policies have; else with its own first."""
+    """Pick each policy's run with the first shared seed, or else its own first."""
     by_seed = {policy: {run.axes.get("seed", ""): run for run in some} for policy, some in runs.items()}
     shared = [s for s in next(iter(by_seed.values()), {}) if all(s in some for some in by_seed.values())]
     return {policy: some[shared[0]] if shared else next(iter(some.values())) for policy, some in by_seed.items()}
 
 
 def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
-    """Columns node, kind, capacity of the nodes that have the resource, the same kinds side by side."""
+    """Return columns node, kind, capacity of the nodes that have the resource, the same kinds side by side."""
     kind = [c for c in ("gpu_model", "gpu_count", "cpu_milli", "memory_b") if c in nodes.columns]
     kept = nodes.loc[node_capacity(nodes, resource) > 0].copy()
     kept["natural"] = [_natural(str(name)) for name in kept["node"]]
@@ -107,7 +107,7 @@ def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
 
 
 def _natural(name: str) -> str:
-    """node-2 before node-10."""
+    """Sort node-2 before node-10."""
     return re.sub(r"\d+", lambda digits: digits[0].zfill(12), name)
 
 
@@ -118,13 +118,14 @@ def _end(tables: RunTables, resource: str, timed: bool) -> float:
 
 
 def _arrived(tables: RunTables, resource: str) -> Floats:
-    """Demand in percent of capacity once each pod has arrived; pods are listed in the order of their creation."""
+    """Compute the demand in percent of capacity once each pod has arrived; pods are listed in the order of their
+    creation."""
     demand = np.cumsum(tables.pods[REQUEST[resource]].to_numpy(dtype=np.float64))
     return np.asarray(100 * demand / float(_nodes(tables.nodes, resource)["capacity"].sum()))
 
 
 def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int], rows: int, edges: Floats) -> Floats:
-    """Mean amount held per group and bin, float64[rows, bins]."""
+    """Compute the mean amount held per group and bin, float64[rows, bins]."""
     pods = tables.pods
     placed = pods["node"].isin(list(group_of)).to_numpy() & tables.held_node
     pods = pods[placed]
@@ -144,7 +145,7 @@ def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int
 
 
 def _labels(nodes: pd.DataFrame, group: npt.NDArray[np.int64], rows: int) -> tuple[str, ...]:
-    """The first node of each row, and how many more there are."""
+    """Label each row with its first node and the number of others."""
     labels = []
     for row in range(rows):
         inside = nodes[group == row]
@@ -154,5 +155,5 @@ def _labels(nodes: pd.DataFrame, group: npt.NDArray[np.int64], rows: int) -> tup
 
 
 def label_expression(labels: tuple[str, ...]) -> str:
-    """A Vega expression that turns a row's number into its label."""
+    """Build a Vega expression that turns a row's number into its label."""
     return f"{json.dumps(list(labels))}[datum.value]"

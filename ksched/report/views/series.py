@@ -1,4 +1,4 @@
-"""The numbers behind the charts: a few hundred points a curve, also for long runs."""
+"""Reduce runs of any length to curves of a few hundred points."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Floats = npt.NDArray[np.float64]
 
 
 def runs_of(comparison: Comparison, workload: str) -> dict[str, list[Run]]:
-    """policy -> its finished runs on a workload, by seed."""
+    """Map each policy to its finished runs on a workload, ordered by seed."""
     rows = comparison.per_run[comparison.per_run["workload"] == workload]
     by_id = {run.run_id: run for run in comparison.results.finished}
     found = {}
@@ -33,14 +33,14 @@ def runs_of(comparison: Comparison, workload: str) -> dict[str, list[Run]]:
 
 
 def points(comparison: Comparison, resources: int) -> int:
-    """Points a curve may have within the budget of the whole report."""
+    """Return the points per curve that the report's budget allows."""
     curves = max(1, len(comparison.policies) * len(comparison.workloads) * resources)
     return int(np.clip(ROW_BUDGET // curves, LEAST_POINTS, MOST_POINTS))
 
 
 def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Columns policy, resource, x, and for each of :data:`MEASURES` its mean, lowest and highest value over seeds
-    (``allocated``, ``allocated_lo``, ``allocated_hi``, ...) in percent.
+    """Return columns policy, resource, x, and for each of :data:`MEASURES` its mean, lowest and highest value over
+    seeds (``allocated``, ``allocated_lo``, ``allocated_hi``, ...) in percent.
 
     ``x`` is seconds, each point the mean over its bin of time; in a replay that gives time no meaning it is the
     arrived demand in percent of capacity. The curve ends where the first seed ends.
@@ -70,7 +70,7 @@ def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 
 def _axis(tables: Sequence[RunTables], resource: str, count: int) -> Floats:
-    """Edges of the time bins in seconds, or the values of arrived demand at which curves are read."""
+    """Return edges of the time bins in seconds, or the values of arrived demand at which curves are read."""
     with_samples = [t for t in tables if len(t.samples)]
     if not with_samples:
         return np.zeros(0)
@@ -89,7 +89,7 @@ def _run_curves(run: Run, axes: Mapping[str, Floats]) -> dict[str, Floats]:
 
 
 def _curves(tables: RunTables, resource: str, axis: Floats) -> Floats:
-    """One row for each measure, read at ``axis``."""
+    """Return one row for each measure, read at ``axis``."""
     curves = []
     for measure in MEASURES:
         samples = state_series(tables, measure)
@@ -104,7 +104,7 @@ def _curves(tables: RunTables, resource: str, axis: Floats) -> Floats:
 
 
 def bin_means(times: Floats, values: Floats, edges: Floats) -> Floats:
-    """Means over bins of a step function that holds each value until the next time."""
+    """Compute means over bins of a step function that holds each value until the next time."""
     end = max(float(edges[-1]), float(times[-1]))
     knots = np.append(times, end)
     integral = np.concatenate([[0.0], np.cumsum(values * np.diff(knots))])
@@ -113,7 +113,7 @@ def bin_means(times: Floats, values: Floats, edges: Floats) -> Floats:
 
 
 def failures(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Columns policy, reason, pods, lo, hi: unscheduled pods by reason, mean, lowest and highest over seeds."""
+    """Return columns policy, reason, pods, lo, hi: unscheduled pods by reason, mean, lowest and highest over seeds."""
     rows = comparison.per_run[comparison.per_run["workload"] == workload]
     reasons = rows[rows["metric"] == "unscheduled_by_reason"]
     runs = rows[["policy", "run_id"]].drop_duplicates()
@@ -128,9 +128,9 @@ def failures(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 
 def gain_by_load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> pd.DataFrame:
-    """Columns policy, resource, x, gain, lo, hi: allocated share minus the baseline's at the same arrived demand, in
-    percentage points, mean, lowest and highest over workloads. ``curves``: workload -> its :func:`progress`; empty
-    unless every workload is replayed without time."""
+    """Return columns policy, resource, x, gain, lo, hi: allocated share minus the baseline's at the same arrived
+    demand, in percentage points, mean, lowest and highest over workloads. ``curves``: workload -> its :func:`progress`;
+    empty unless every workload is replayed without time."""
     columns = ["policy", "resource", "x", "gain", "lo", "hi"]
     timed = any(run.pending_time_meaningful for run in comparison.results.finished)
     found = []
@@ -157,7 +157,7 @@ def _gain(frame: pd.DataFrame, policy: str, baseline: str, grid: Floats) -> Floa
 
 
 def unscheduled_table(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Mean unscheduled pods by reason (rows) and policy (columns), the most frequent reason first."""
+    """Compute the mean unscheduled pods by reason (rows) and policy (columns), the most frequent reason first."""
     rows = comparison.per_run
     mine = rows[(rows["workload"] == workload) & (rows["metric"] == "unscheduled_by_reason")]
     if not len(mine):
@@ -178,9 +178,10 @@ def over_time(
     panels: Sequence[str],
     curves: Callable[[pd.DataFrame, Floats], tuple[Floats, ...]],
 ) -> pd.DataFrame:
-    """Columns policy, panel, x (seconds), value, lo, hi: mean, lowest and highest over seeds; empty without the table.
+    """Return columns policy, panel, x (seconds), value, lo, hi: mean, lowest and highest over seeds; empty without the
+    table.
 
-    ``curves`` makes of a run's table and the edges of bins of time the values of each panel, NaN where there are none.
+    ``curves`` takes a run's table and the bin edges and returns each panel's values, NaN where undefined.
     """
     runs = {
         policy: [run for run in some if run.pending_time_meaningful and run.counts.get(table)]
@@ -201,6 +202,6 @@ def over_time(
 
 
 def ratio(amounts: Floats, counts: Floats) -> Floats:
-    """Amounts over counts; NaN where nothing was counted."""
+    """Divide amounts by counts, with NaN where the count is zero."""
     quotient: Floats = np.divide(amounts, counts, out=np.full(len(counts), np.nan), where=counts > 0)
     return quotient

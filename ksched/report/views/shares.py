@@ -1,4 +1,4 @@
-"""Who had how much of the cluster, and when: shares by user, tenant or queue."""
+"""Compute shares of the cluster over time by user, tenant or queue."""
 
 from __future__ import annotations
 
@@ -16,15 +16,14 @@ if TYPE_CHECKING:
 
 Floats = npt.NDArray[np.float64]
 LARGEST = 8
-"""So many users, tenants or queues are told apart; the others are one."""
+"""Number of users, tenants or queues shown individually; the rest are merged."""
 OTHERS = "all others"
 
 
 def owners(run: RunTables, by: str) -> pd.Series[Any]:
-    """Whose each job is (``by`` user, tenant or queue): one of the :data:`LARGEST` with most jobs, or all others; only
-    jobs whose owner is known. Who is large follows from the trace alone, not from the policy.
+    """Map each job with a known owner (``by`` user, tenant or queue) to one of the :data:`LARGEST` or "all others".
 
-    The owners are the categories of the series, most jobs first, all others last.
+    The categories are ordered by number of jobs, with the others last. They depend on the trace, not the policy.
     """
     submitters = run.optional("submitters")
     if submitters is None:
@@ -38,7 +37,7 @@ def owners(run: RunTables, by: str) -> pd.Series[Any]:
 
 
 def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: float | None = None) -> pd.DataFrame:
-    """Dominant share of the cluster that each owner's pods held, as means over equal spans of the run,
+    """Compute the dominant share of the cluster that each owner's pods held, as means over equal spans of the run,
     or of the time ``until_s``.
 
     The index is the middle of each span in seconds, a column is an owner. The dominant share is that of the resource of
@@ -63,24 +62,24 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
 
 
 def held(run: RunTables) -> tuple[Floats, Floats]:
-    """From when until when each pod had a node, in seconds; NaN where it had none."""
+    """Return when each pod got and released its node, in seconds; NaN if it had none."""
     begins = np.where(run.held_node, seconds(run.pods["t_scheduled_us"]), np.nan)
     return begins, np.where(np.isnan(begins), np.nan, end_seconds(run))
 
 
 def capacity(run: RunTables) -> dict[str, float]:
-    """What the nodes offer on average over the run, by the column of ``pods`` that asks for it; not what none has."""
+    """Return the mean capacity of each available resource, keyed by its request column in ``pods``."""
     return {REQUEST[resource]: amount for resource, amount in mean_capacity(run).items()}
 
 
 def integral(begins: Floats, ends: Floats, amounts: Floats, times: Floats) -> Floats:
-    """At each of ``times``, what has been held until then: the sum over pods of amount times time."""
+    """Integrate the amounts held by all pods up to each of ``times``."""
     known = np.isfinite(begins)
     return _ramps(begins[known], amounts[known], times) - _ramps(ends[known], amounts[known], times)
 
 
 def _ramps(since: Floats, slopes: Floats, times: Floats) -> Floats:
-    """Sum of ramps that begin at ``since`` and rise with ``slopes``."""
+    """Compute the sum of ramps that begin at ``since`` and rise with ``slopes``."""
     order = np.argsort(since, kind="stable")
     since, slopes = since[order], slopes[order]
     rise = np.concatenate([[0.0], np.cumsum(slopes)])

@@ -1,4 +1,4 @@
-"""Metrics against an axis of numbers: what a weight sweep is run for."""
+"""Tabulate metrics against a numeric axis, as in a weight sweep."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "v
 
 
 def swept_axes(comparison: Comparison) -> list[str]:
-    """The axes other than the seed that have several values, all of them numbers."""
+    """Return the axes other than the seed that have several values, all of them numbers."""
     axes = comparison.results.axes
     return [
         name for name, values in axes.items() if name != SEED_AXIS and len(values) > 1 and all(map(_number, values))
@@ -31,9 +31,9 @@ def _number(text: str) -> bool:
 
 
 def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.DataFrame:
-    """One row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the value of
-    ``axis``, ``y`` the baseline's mean plus the mean paired difference, ``lo`` and ``hi`` its interval (equal to ``y``
-    where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
+    """Return one row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the
+    value of ``axis``, ``y`` the baseline's mean plus the mean paired difference, ``lo`` and ``hi`` its interval (equal
+    to ``y`` where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
     ``less_work`` where it did less work than another.
 
     The interval is that of the paired difference, so it is to be read against the baseline it was paired with.
@@ -69,7 +69,7 @@ def _point(comparison: Comparison, policy: str, workload: str, column: Column) -
 
 
 def differing(frame: pd.DataFrame, columns: Sequence[Column]) -> list[Column]:
-    """The columns in which the sweep is not flat."""
+    """Return the columns in which the sweep is not flat."""
     spread: Mapping[tuple[str, str], float] = {
         (str(metric), str(part)): float(group["y"].max() - group["y"].min())
         for (metric, part), group in frame.groupby(["metric", "part"], sort=False)

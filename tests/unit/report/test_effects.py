@@ -57,4 +57,4 @@ def test_the_section_says_it_in_two_sentences(slowed: Comparison) -> None:
 
 def test_other_runs_have_no_such_section(found: Comparison) -> None:
     assert usage.section(found, "demo") is None
-    assert not run_time.section(found, "demo").says_something
+    assert not run_time.section(found, "demo").has_content

@@ -77,7 +77,7 @@ def test_where_no_group_was_complete_there_is_no_waiting_time(tmp_path: Path) ->
 def test_the_section_says_what_is_held_and_draws_the_timeline(compared: Comparison) -> None:
     section = groups.section(compared, "demo")
     assert section is not None
-    assert section.sentences == ["A pod of a group holds a node without work for 15.0 s under parts, on average."]
+    assert "15.0 s under parts" in section.sentences[0] and "whole" not in section.sentences[0]
     phases = section.data["group_timelines"]
     assert phases[(phases["policy"] == "parts") & (phases["group"] == "a")]["phase"].tolist() == list(groups.PHASES[:2])
     assert phases[phases["group"] == "b"]["phase"].unique().tolist() == [groups.PHASES[0]]

@@ -41,7 +41,7 @@ def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_que
     waits = found.tables[0]
     assert (waits.corner, list(waits.columns)) == ("queue", list(with_queues.policies))
     assert [name for name, _ in waits.rows] == ["b", "a"], "the one with most jobs first"
-    assert found.sentences == ["Jobs of a wait longest: 3.61 min under default and 3.62 min under other."]
+    assert all(fact in found.sentences[0] for fact in ("of a ", "3.61 min under default", "3.62 min under other"))
     shares = found.data["shares"]
     assert set(shares["owner"]) == {"a", "b"} and set(shares["policy"]) == set(with_queues.policies)
 

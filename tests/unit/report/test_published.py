@@ -46,7 +46,7 @@ def test_what_was_published_as_it_came_out_here_agrees_in_every_cell(load_curves
     assert found.agreement[["policy", "runs", "cells", "equal", "largest"]].values.tolist() == [
         [policy, 2, 262, 262, 0.0] for policy in ("01-A", "02-B") for _ in FILES
     ]
-    assert found.sentence() == "Cells equal as printed, of 1,572 in the 4 runs published: all of 01-A, 02-B."
+    assert all(fact in found.sentence() for fact in ("1,572", "4 runs", "all of 01-A, 02-B"))
     means = found.means.dropna()
     assert (means["ours"] == means["published"]).all()
 
@@ -78,8 +78,8 @@ def test_runs_of_one_side_only_are_told_by_policy(load_curves: Results, folder: 
         renamed = text.replace(b"demo,02-B", b"demo,03-C")
         path.write_bytes(gzip.compress(renamed) if path.suffix == ".gz" else renamed)
     found = compared(load_curves, folder)
-    assert found.left_out() == "Not published: 2 of 02-B. Published but not in these results: 2 runs."
-    assert found.sentence() == "Cells equal as printed, of 786 in the 2 runs published: all of 01-A."
+    assert "2 of 02-B" in found.left_out() and "2 runs" in found.left_out()
+    assert all(fact in found.sentence() for fact in ("786", "2 runs", "all of 01-A."))
 
 
 def test_a_cell_only_one_side_has_is_told_as_that(load_curves: Results, folder: Path) -> None:

@@ -7,7 +7,7 @@ from ksched.cluster.clock import Clock
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.cluster_autoscaler.scale_down import ScaleDown
-from ksched.features.autoscaling.cluster_autoscaler.scale_up import Estimator, Market, best, without_room
+from ksched.features.autoscaling.cluster_autoscaler.scale_up import Estimator, Market, best, unschedulable_pods
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.sim.kernel import HOUR, SECOND
@@ -15,16 +15,16 @@ from ksched.sim.streams import Streams
 from ksched.tables import PodView
 
 _NEW = 2 * SECOND
-"""Where all pods that wait are younger, there may be more to come."""
+"""Scale-up waits for more pods while all pending pods are younger than this."""
 _NEW_WITH_GPU = 30 * SECOND
 _BACKOFF_RESET = 3 * HOUR
-"""So long after a group's last failure the next one counts as the first."""
+"""Time after a group's last failure at which its backoff is reset."""
 _UNLIMITED = 1000
 """Nodes that one scale-up may add."""
 
 
 class ClusterAutoscaler:
-    """Looks at the cluster every ``scan_interval``: adds nodes for pods that wait, removes unneeded ones."""
+    """The autoscaler, which adds nodes for pending pods and removes unneeded ones every ``scan_interval``."""
 
     def __init__(
         self,
@@ -42,7 +42,7 @@ class ClusterAutoscaler:
         self._cloud = cloud
         self._options = options
         self._backoff: dict[str, tuple[int, int]] = {}
-        """By group: until when it is left alone, and how long that was."""
+        """End and duration of each group's backoff."""
         self._estimator = Estimator(snapshot, cloud)
         self.scale_down = ScaleDown(clock.kernel, client, snapshot, cloud, options)
         self._rounds = Rounds(clock.kernel, options.scan_interval, self._look)
@@ -50,10 +50,7 @@ class ClusterAutoscaler:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether pods may still get a node although none is on its way.
-
-        A group that has failed so often that its back-off is the longest is not hoped for.
-        """
+        """Whether pods may still get a node although none is ordered. Groups at maximum backoff do not count."""
         now, longest = self._kernel.now, self._options.max_node_group_backoff_duration
         comes_back = any(until > now and wait < longest for until, wait in self._backoff.values())
         return self._rounds.is_due or (comes_back and any(self._to_help()))
@@ -64,7 +61,7 @@ class ClusterAutoscaler:
         with self._snapshot.trying():
             for machine in self._cloud.upcoming():
                 self._snapshot.add_node(self._cloud.node(machine.group, machine.name))
-            pods = without_room(self._snapshot, self._to_help())
+            pods = unschedulable_pods(self._snapshot, self._to_help())
             if pods and all(self._is_new(pod) for pod in pods):
                 return now + self._options.scan_interval
             if pods and self._scale_up(pods):
@@ -77,7 +74,7 @@ class ClusterAutoscaler:
         return min([time for time in again if time is not None], default=None)
 
     def _to_help(self) -> list[PodView]:
-        """Pods that wait and deserve a node."""
+        """List the pending pods that may trigger a scale-up."""
         cutoff = self._options.expendable_pods_priority_cutoff
         return [pod for pod in self._snapshot.waiting() if pod.priority >= cutoff]
 
@@ -91,7 +88,7 @@ class ClusterAutoscaler:
         there = self._snapshot.table.n
         most = min(_UNLIMITED, options.max_nodes_total - there) if options.max_nodes_total else _UNLIMITED
         now = self._kernel.now
-        groups = [name for name in cloud.groups if cloud.room(name) and self._backoff.get(name, (0, 0))[0] <= now]
+        groups = [name for name in cloud.groups if cloud.headroom(name) and self._backoff.get(name, (0, 0))[0] <= now]
         found = list(self._estimator.options(groups, pods, most)) if most > 0 else []
         if not found:
             return False
@@ -106,7 +103,7 @@ class ClusterAutoscaler:
         return int(self._streams.generator("cluster-autoscaler/expander").integers(number))
 
     def _give_up_late(self) -> int | None:
-        """Cancel nodes that take too long, and leave their group alone; returns when the next is due."""
+        """Cancel overdue nodes and back off their groups; return the next deadline."""
         now, options = self._kernel.now, self._options
         late = [one for one in self._cloud.upcoming() if one.ordered + options.max_node_provision_time <= now]
         for machine in late:

@@ -81,6 +81,6 @@ class ClusterAutoscalerOptions(Options):
         return value
 
     def check_groups(self, groups: Collection[str]) -> None:
-        """ValueError where these options do not fit the node groups."""
+        """Raise ValueError if these options do not fit the node groups."""
         if "priority" in self.expander and not self.priorities:
             raise ValueError("expander 'priority' needs 'priorities', for example {10: [spot], 1: ['.*']}")

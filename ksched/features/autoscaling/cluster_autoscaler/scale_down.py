@@ -1,4 +1,4 @@
-"""Which nodes are unneeded, since when, and how they are removed (cluster-autoscaler/core/scaledown)."""
+"""Find and remove unneeded nodes (cluster-autoscaler/core/scaledown, simulator/drainability/rules)."""
 
 from __future__ import annotations
 
@@ -20,9 +20,8 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
 
-# Which pods keep the cluster-autoscaler from removing their node (cluster-autoscaler/simulator/drainability/rules).
 SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-"""Annotation of a pod: "true" lets it go whatever it is, "false" keeps it."""
+"""Pod annotation: "true" always allows eviction, "false" forbids it."""
 SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 """Annotation with the names of volumes, by commas, whose content may be lost."""
 _REPLICATED = ("ReplicationController", "Job", "ReplicaSet", "StatefulSet")
@@ -30,7 +29,7 @@ _SYSTEM = "kube-system"
 
 
 class Verdict(Enum):
-    """What the removal of its node means for a pod."""
+    """The drainability of a pod."""
 
     STAYS = "goes with the node, nobody has to find a place for it"
     MOVES = "is evicted and needs another place"
@@ -38,7 +37,7 @@ class Verdict(Enum):
 
 
 def verdict(pod: Pod, objects: Listers, options: ClusterAutoscalerOptions) -> Verdict:
-    """The first rule that says anything decides, in upstream's order."""
+    """Apply the drainability rules in upstream's order; the first match decides."""
     if is_mirror(pod) or is_daemon(pod) or pod.metadata.deletion_timestamp is not None:
         return Verdict.STAYS
     safe = pod.metadata.annotations.get(SAFE_TO_EVICT)
@@ -64,11 +63,11 @@ def verdict(pod: Pod, objects: Listers, options: ClusterAutoscalerOptions) -> Ve
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
 """Key of the taint on a node that is being removed."""
 DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
-"""Annotation of a node that stays."""
+"""Node annotation that disables scale-down."""
 
 
 class Unneeded(NamedTuple):
-    """A node that could go: since when, and the pods that have to move."""
+    """A removable node, the time since it became so, and the pods that must move."""
 
     since: int
     pods: tuple[PodView, ...]
@@ -96,7 +95,7 @@ class ScaleDown:
         self._cloud = cloud
         self._options = options
         self._recheck: dict[str, int] = {}
-        """When nodes are looked at again whose pods had nowhere to go."""
+        """Time of the next check for each node whose pods could not be moved."""
 
     def look(self) -> int | None:
         """Find unneeded nodes and begin to remove what is due; returns when there may be more to do.
@@ -119,18 +118,18 @@ class ScaleDown:
         return min([time for time in (*due, *self._recheck.values()) if time > now], default=None)
 
     def _patience(self, name: str) -> int:
-        """How long a node has to be unneeded."""
+        """Return how long a node has to be unneeded."""
         ready = condition_of(self._snapshot.table.nodes[self._snapshot.table.index[name]].status.conditions, "Ready")
         is_ready = ready is None or ready.status == "True"
         return self._options.scale_down_unneeded_time if is_ready else self._options.scale_down_unready_time
 
     def _is_here(self, name: str) -> bool:
-        """Whether a node of the snapshot is there, and not only tried or on its way."""
+        """Test whether a node really exists, as opposed to being simulated or upcoming."""
         node = self._snapshot.table.nodes[self._snapshot.table.index[name]]
         return node.metadata.uid is not None
 
     def _candidates(self, before: dict[str, Unneeded]) -> list[str]:
-        """Nodes of groups that are hardly used: empty ones first, then those that were unneeded before."""
+        """List underutilized group nodes: empty ones first, then those already unneeded."""
         found = [
             name
             for name in self._snapshot.table.index
@@ -150,7 +149,8 @@ class ScaleDown:
         return self.utilization(name) <= self._options.scale_down_utilization_threshold
 
     def utilization(self, name: str) -> float:
-        """The share of a node that is requested: of its GPUs if it has any, else the larger of cpu and memory."""
+        """Return the share of a node that is requested: of its GPUs if it has any, else the larger of cpu and
+        memory."""
         table = self._snapshot.table
         row = table.index[name]
 
@@ -163,7 +163,7 @@ class ScaleDown:
         return max(share(CPU) or 0.0, share(MEMORY) or 0.0) if of_gpus is None else of_gpus
 
     def _movable(self, name: str) -> Iterator[PodView]:
-        """Pods that would have to move, or keep the node."""
+        """List the pods that would have to move or that block the node's removal."""
         cutoff = self._options.expendable_pods_priority_cutoff
         for pod in self._snapshot.pods_on(name):
             if pod.priority >= cutoff and self._verdict(pod) is not Verdict.STAYS:
@@ -173,7 +173,7 @@ class ScaleDown:
         return verdict(pod.pod, self._snapshot.objects, self._options)
 
     def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
-        """Put the node's pods on others; None, and nothing happens, if one cannot go or has nowhere to go."""
+        """Move the node's pods to other nodes; if one cannot move, change nothing and return None."""
         pods = tuple(self._movable(name))
         if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods):
             self._recheck[name] = self._kernel.now + self._options.unremovable_node_recheck_timeout
@@ -211,7 +211,7 @@ class ScaleDown:
             self._kernel.call_later(options.node_delete_delay_after_taint, self._empty, name)
 
     def _empty(self, name: str) -> None:
-        """The taint is known by now: see what runs there, and evict it."""
+        """Evict the node's pods once its taint has propagated."""
         pods = list(self._movable(name))
         if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods) or (pods and not self.going[name]):
             self._emptied(name, False)  # a pod came in the meantime

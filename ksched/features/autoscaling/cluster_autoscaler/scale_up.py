@@ -1,4 +1,4 @@
-"""How many nodes of which group would make room for the pods that wait (cluster-autoscaler/estimator)."""
+"""Estimate the nodes that pending pods need and choose a group (cluster-autoscaler/estimator and expander)."""
 
 from __future__ import annotations
 
@@ -15,18 +15,17 @@ from ksched.objects import CPU, MEMORY, allocatable_amounts
 from ksched.objects.core.node import Node
 from ksched.tables import PodView
 
-# Which node group grows, where several would help (cluster-autoscaler/expander).
 _GIB = 1 << 30
 _CPU_PRICE, _GIB_PRICE = 0.033174, 0.004446
-"""What an hour of a core and of a GiB is worth; the price of an option is held against that of its pods."""
+"""Hourly prices of a core and a GiB, used to compare an option's price with that of its pods."""
 _STABILIZING = (500, 500 * (1 << 20))
-"""Millicores and bytes of a pod that is added on both sides, so that options for tiny pods can be told apart."""
+"""Millicores and bytes of a pod that is added on both sides, so that options for tiny pods stay comparable."""
 _PREFERRED = ((2, 1000), (6, 2000), (20, 4000), (60, 8000), (200, 16000))
-"""Millicores of the node that suits a cluster of up to so many nodes; more than the last want 32 cores."""
+"""Preferred node size in millicores by maximum cluster size; larger clusters prefer 32 cores."""
 
 
 class Option(NamedTuple):
-    """``nodes`` more nodes of ``group`` make room for ``pods``."""
+    """A scale-up of ``group`` by ``nodes`` nodes, which accommodates ``pods``."""
 
     group: str
     nodes: int
@@ -34,7 +33,7 @@ class Option(NamedTuple):
 
 
 class Market(NamedTuple):
-    """What expanders know beside the options: a node of each group, its price, priorities, the size of the cluster."""
+    """Inputs of the expanders: each group's template node, price and priority, and the cluster size."""
 
     shapes: Mapping[str, Node]
     prices: Mapping[str, float]
@@ -43,7 +42,7 @@ class Market(NamedTuple):
 
 
 def best(names: Sequence[str], options: Sequence[Option], market: Market, draw: Callable[[int], int]) -> Option:
-    """The choice of several expanders, each among those that the one before left; what is left then is drawn."""
+    """Apply the expanders in turn and break remaining ties at random."""
     for name in names:
         if name in _EXPANDERS and len(options) > 1:
             options = _EXPANDERS[name](options, market)
@@ -64,7 +63,7 @@ def _least_nodes(options: Sequence[Option], market: Market) -> list[Option]:
 
 
 def _least_waste(options: Sequence[Option], market: Market) -> list[Option]:
-    """Least idle cpu and memory, as shares of what is added."""
+    """Prefer the least idle CPU and memory, as shares of the added capacity."""
 
     def waste(option: Option) -> float:
         offered = allocatable_amounts(market.shapes[option.group].status)
@@ -79,7 +78,7 @@ def _least_waste(options: Sequence[Option], market: Market) -> list[Option]:
 
 
 def _price(options: Sequence[Option], market: Market) -> list[Option]:
-    """Well spent money, on nodes of a size that suits the cluster (cluster-autoscaler/proposals/pricing.md)."""
+    """Prefer cost-effective nodes of a size that suits the cluster (cluster-autoscaler/proposals/pricing.md)."""
     preferred = next((cpu for nodes, cpu in _PREFERRED if market.nodes <= nodes), 32000)
     stabilizing = _worth(*_STABILIZING)
 
@@ -102,7 +101,7 @@ def _worth(cpu_milli: int, memory_b: int) -> float:
 
 
 def _priority(options: Sequence[Option], market: Market) -> Sequence[Option]:
-    """Groups whose name matches a pattern of the highest priority; all where no name matches any."""
+    """Select the groups that match the highest-priority pattern, or all if none matches."""
     for _, patterns in sorted(market.priorities.items(), reverse=True):
         found = [option for option in options if any(re.search(pattern, option.group) for pattern in patterns)]
         if found:
@@ -117,23 +116,23 @@ _EXPANDERS: dict[str, Callable[[Sequence[Option], Market], Sequence[Option]]] = 
     "price": _price,
     "priority": _priority,
 }
-"""``random`` is what happens to those that are left."""
+"""``random`` is the final tie-break."""
 
 
 Alike = Sequence[PodView]
-"""Pods that no filter can tell apart: if one fits nowhere, none does."""
+"""Pods that are equivalent to all filters: if one fits nowhere, none does."""
 
 
 def alike(pods: Iterable[PodView]) -> list[Alike]:
-    """Pods by what filters see of them, each kind in the place of its first pod."""
+    """Group pods that are equivalent to the filters, in order of first appearance."""
     kinds: dict[Hashable, list[PodView]] = {}
     for pod in pods:
         kinds.setdefault(kind_of(pod), []).append(pod)
     return list(kinds.values())
 
 
-def without_room(snapshot: ClusterSnapshot, pods: Sequence[PodView]) -> list[PodView]:
-    """Those that fit on no node there is; the others are placed in the snapshot, pods of high priority first."""
+def unschedulable_pods(snapshot: ClusterSnapshot, pods: Sequence[PodView]) -> list[PodView]:
+    """Place pods in the snapshot by descending priority and return those that fit on no existing node."""
     left: list[PodView] = []
     for kind in alike(sorted(pods, key=lambda pod: -pod.priority)):
         placed = 0
@@ -144,7 +143,7 @@ def without_room(snapshot: ClusterSnapshot, pods: Sequence[PodView]) -> list[Pod
 
 
 class Estimator:
-    """What each group could do for pods that wait."""
+    """An estimator of each group's scale-up for the pending pods."""
 
     def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
         self._snapshot = snapshot
@@ -153,13 +152,13 @@ class Estimator:
         self._samples = Samples(snapshot, cloud)
 
     def options(self, groups: Iterable[str], pods: Sequence[PodView], most: int) -> Iterator[Option]:
-        """The options that ``groups`` are, with at most ``most`` new nodes."""
+        """Compute the scale-up options of ``groups``, with at most ``most`` new nodes."""
         kinds = [(kind, self._samples.groups_for(kind[0])) for kind in alike(pods)]
         for group in groups:
             fitting = [(kind, helped_by) for kind, helped_by in kinds if helped_by is None or group in helped_by]
             # Where no pod minds what runs elsewhere, a table without the rest of the cluster is enough.
             trials = self._snapshot if any(helped_by is None for _, helped_by in fitting) else self._apart
-            estimate = _Estimate(self._snapshot, trials, self._cloud, group, min(self._cloud.room(group), most))
+            estimate = _Estimate(self._snapshot, trials, self._cloud, group, min(self._cloud.headroom(group), most))
             option = estimate.of([kind for kind, _ in fitting])
             if option.nodes:
                 yield option
@@ -181,7 +180,7 @@ class _Estimate:
         self._pods: list[PodView] = []
 
     def of(self, kinds: Iterable[Alike]) -> Option:
-        """The nodes it takes for pods of these kinds, and which of them get a place."""
+        """Estimate the nodes needed for these kinds of pods, and which pods fit."""
         node = self._cloud.node(self._group, self._group)
         with self._trials.trying():
             for pods in sorted(kinds, key=lambda pods: -_share(pods[0], node)):
@@ -189,7 +188,7 @@ class _Estimate:
         return Option(self._group, len(self._used), self._pods)
 
     def _pack(self, pods: Alike) -> None:
-        """Fill the nodes there are, then more, until a pod does not fit on an empty one."""
+        """Fill the nodes added so far, then new ones, until a pod does not fit on an empty node."""
         number = 0
         while number < len(pods):
             if self._new and self._place(pods[number]):
@@ -211,6 +210,6 @@ class _Estimate:
 
 
 def _share(pod: PodView, node: Node) -> float:
-    """What the pod takes of a node, cpu and memory added up."""
+    """Sum the pod's shares of a node's CPU and memory."""
     offered = allocatable_amounts(node.status)
     return sum(pod.requests.get(name, 0) / offered[name] for name in (CPU, MEMORY) if offered.get(name))

@@ -1,4 +1,4 @@
-"""Runs the strategies every few minutes, and evicts what they name through the api-server."""
+"""Run the strategies periodically and evict the pods that the evictor allows (pkg/framework/plugins/defaultevictor)."""
 
 from __future__ import annotations
 
@@ -25,9 +25,8 @@ from ksched.sim.kernel import SECOND
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
 
-# Which pods the descheduler spares, whatever a strategy says (pkg/framework/plugins/defaultevictor).
 EVICT = "descheduler.alpha.kubernetes.io/evict"
-"""Annotation of pods that may go whatever else they are."""
+"""Pod annotation that overrides the evictor's rules."""
 _CRITICAL = min(SYSTEM_CLASSES.values())
 
 
@@ -44,7 +43,7 @@ class Evictor:
         self._taken: set[str] = set()
 
     def allows(self, pod: PodView, age: int) -> bool:
-        """Whether a pod of this age (ns) may be evicted."""
+        """Test whether a pod of this age (ns) may be evicted."""
         if EVICT in pod.annotations:
             return True
         rules = self._rules
@@ -151,7 +150,6 @@ class Round:
         self._evictor = Evictor(options, snapshot.objects, owned)
 
     def age_s(self, pod: PodView) -> float:
-        """See the protocol, as for the others."""
         return self._age(pod) / SECOND
 
     def _age(self, pod: PodView) -> int:
@@ -176,5 +174,5 @@ class Round:
         return [PodView(pod) for pod in self._snapshot.failed.values()]
 
     def take(self, pod: PodView) -> bool:
-        """Whether the pod is to be evicted now; then it counts for the limits."""
+        """Test whether the pod may be evicted now and, if so, count it against the limits."""
         return self.may_evict(pod) and self._evictor.take(pod)

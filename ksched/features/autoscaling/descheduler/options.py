@@ -22,7 +22,7 @@ DEFAULT_PROTECTIONS: tuple[Protection, ...] = (
 
 
 class EvictorOptions(Options):
-    """Which pods may be evicted at all: upstream's DefaultEvictor."""
+    """The rules for evictable pods: upstream's DefaultEvictor."""
 
     protect: tuple[Protection, ...] = Field(
         DEFAULT_PROTECTIONS, description="kinds of pods that are never evicted; pods without an owner only once failed"

@@ -1,4 +1,4 @@
-"""Which nodes Karpenter would do without, or replace by a cheaper one (pkg/controllers/disruption)."""
+"""Find nodes that Karpenter can delete or replace with a cheaper one (pkg/controllers/disruption)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ksched.tables import PodView
 DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
 """Annotation of pods and nodes: "true" keeps the node."""
 _MOST_AT_ONCE = 100
-"""Nodes that are looked at together."""
+"""Maximum number of nodes consolidated together."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,17 +31,17 @@ class Candidate:
     price: float
     pods: tuple[PodView, ...]
     cost: float
-    """Of the disruption: 1, and what the eviction of each pod costs."""
+    """Disruption cost: 1 plus the eviction cost of each pod."""
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing is lost with the node but the node."""
+        """Whether the node counts as empty."""
         return self.cost <= 1
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """Do without ``nodes``, once a machine of ``replacement`` is there if one is named."""
+    """The removal of ``nodes``, after a machine of ``replacement`` (if any) has joined."""
 
     nodes: tuple[str, ...]
     replacement: str | None = None
@@ -57,7 +57,7 @@ class Consolidation:
         self._samples = samples
 
     def candidate(self, name: str) -> Candidate | None:
-        """The node as a candidate, None if it, or one of its pods, must not be disrupted."""
+        """Build a candidate, or return None if the node or one of its pods must not be disrupted."""
         group = self._cloud.group_of(name)
         pool = None if group is None else self._options.pool_of(group)
         if group is None or pool is None or self._cloud.spare(group) <= 0:
@@ -80,7 +80,7 @@ class Consolidation:
     def find(
         self, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
     ) -> Command | None:
-        """The best command, if there is any.
+        """Find the best command, if any.
 
         ``allowed``: how many nodes each pool can lose now; ``places``: nodes that pods may move to.
         """
@@ -97,7 +97,7 @@ class Consolidation:
     def still_holds(
         self, command: Command, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
     ) -> Command | None:
-        """What is left of a command some time later: those of its nodes that are still empty, all, or nothing."""
+        """Revalidate a command; keep all of it, only its still empty nodes, or nothing."""
         there = _within([one for one in candidates if one.name in command.nodes], allowed)
         if command.replacement is None and there and all(one.is_empty for one in there):
             return Command(tuple(one.name for one in there))
@@ -110,7 +110,7 @@ class Consolidation:
         return self._options.node_pools[one.pool].consolidation_policy != "WhenEmpty"
 
     def _several(self, candidates: Sequence[Candidate], places: Collection[str]) -> Command | None:
-        """The largest number of the first candidates that can go together, by bisection."""
+        """Find by bisection the longest prefix of candidates that can be removed together."""
         low, high, found = 2, len(candidates), None
         while low <= high:
             middle = (low + high) // 2
@@ -122,7 +122,7 @@ class Consolidation:
         return found
 
     def _without(self, candidates: Sequence[Candidate], places: Collection[str]) -> Command | None:
-        """What it takes to do without these nodes; None if their pods need more than one machine that costs less."""
+        """Plan the removal of these nodes; return None if one cheaper machine cannot replace them."""
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
         with self._snapshot.trying():
@@ -138,7 +138,7 @@ class Consolidation:
             return Command(names, claim.groups[0]) if self._is_cheaper(claim, candidates) else None
 
     def _is_cheaper(self, claim: Claim, candidates: Sequence[Candidate]) -> bool:
-        """Whether a new machine saves money, and is not of a kind of which one could just stay."""
+        """Test whether a replacement saves money and is not of a type that could simply be kept."""
         most = sum(one.price for one in candidates)
         if len(candidates) > 1:
             alike = [one.price for one in candidates if one.group in claim.groups and self._could_be(claim, one.group)]
@@ -146,7 +146,7 @@ class Consolidation:
         return self._cloud.price(claim.groups[0]) < most
 
     def _could_be(self, claim: Claim, group: str) -> bool:
-        """Whether all pods of the claim fit on a machine of this group, too."""
+        """Test whether all pods of the claim fit on a machine of this group, too."""
         with self._snapshot.trying():
             for pod in claim.pods:
                 self._snapshot.take_off(pod)
@@ -155,7 +155,7 @@ class Consolidation:
 
 
 def eviction_cost(pod: PodView) -> float:
-    """What it costs to evict a pod: 1, more or less by its deletion cost and its priority."""
+    """Compute a pod's eviction cost: 1, adjusted by its deletion cost and priority."""
     cost = 1.0 + pod.priority / 2**25
     with suppress(ValueError):  # an annotation that is no number says nothing
         cost += float(pod.annotations.get(DELETION_COST, "0")) / 2**27
@@ -163,7 +163,7 @@ def eviction_cost(pod: PodView) -> float:
 
 
 def _within(candidates: Sequence[Candidate], allowed: Mapping[str, int]) -> list[Candidate]:
-    """The candidates, in order, as long as their pools can lose one more."""
+    """Select candidates in order, within their pools' disruption budgets."""
     left, chosen = dict(allowed), []
     for one in candidates:
         if left[one.pool] > 0:

@@ -1,4 +1,4 @@
-"""Karpenter: buys machines for pods that wait, in batches, and looks every ten seconds which it can do without."""
+"""Karpenter's loop: provision machines for batches of pending pods, and consolidate every ten seconds."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_of_node
 from ksched.sim.kernel import SECOND, Timer
 
 DISRUPTED = "karpenter.sh/disrupted"
-"""Key of the taint on a node that is going."""
+"""Key of the taint on a node that is being disrupted."""
 POLLING = 10 * SECOND
 VALIDATION = 15 * SECOND
-"""What was found has to hold so long before anything is done."""
+"""Time for which a command must stay valid before it is executed."""
 
 
 class Karpenter:
@@ -39,16 +39,16 @@ class Karpenter:
         self._samples = Samples(snapshot, cloud)
         self._consolidation = Consolidation(snapshot, cloud, options, self._samples)
         self._batch: tuple[Timer, int] | None = None
-        """When the batch of pods is looked at, and when at the latest."""
+        """The batch's idle deadline and maximum deadline."""
         self._going: set[str] = set()
         self._replacing: list[tuple[str, Command]] = []
-        """Machines that are awaited, and what is done once they are there."""
+        """Awaited replacement machines, with the action to take when they join."""
         self._proposed: Command | None = None
         self._rounds = Rounds(clock.kernel, POLLING, self._look)
         snapshot.on_waiting = self._pod_waits
 
     def changed(self) -> None:
-        """Something in the cluster is not as it was."""
+        """Handle a change in the cluster."""
         self._rounds.changed()
         if not self._replacing:
             return
@@ -66,7 +66,7 @@ class Karpenter:
     # -- provisioning -----------------------------------------------------------------------------------------
 
     def _pod_waits(self) -> None:
-        """Wait for more pods, but not too long."""
+        """Extend the batching window, up to its maximum."""
         now = self._kernel.now
         latest = now + self._options.batch_max_duration
         if self._batch is not None:
@@ -76,7 +76,7 @@ class Karpenter:
         self._batch = (self._kernel.call_at(due, self._provision, priority=PERIODIC), latest)
 
     def _provision(self) -> None:
-        """Buy what the pods need that wait, and those that will, because their node is going."""
+        """Provision machines for pending pods and those on terminating nodes."""
         if self._batch is not None:
             self._batch[0].cancel()
             self._batch = None
@@ -109,7 +109,7 @@ class Karpenter:
         return min([time for time in (again, *quiet) if time is not None and time > self._kernel.now], default=None)
 
     def _nodes(self) -> list[str]:
-        """Nodes of pools that are there and not going."""
+        """List the pools' nodes that have joined and are not terminating."""
         table = self._snapshot.table
         return [name for name in table.index if self._cloud.group_of(name) is not None and name not in self._going]
 
@@ -117,13 +117,13 @@ class Karpenter:
         return self._options.pool_of(self._cloud.group_of(name) or "")
 
     def _quiet_until(self, name: str) -> int | None:
-        """When a node may be consolidated; None: never."""
+        """Return when a node may be consolidated, or None for never."""
         pool = self._pool(name)
         after = None if pool is None else self._options.node_pools[pool].consolidate_after
         return None if after is None else self._snapshot.last_pod_event[name] + after
 
     def _state(self, among: Sequence[str] | None = None) -> tuple[list[Candidate], dict[str, int], list[str]]:
-        """Nodes (``among`` these) that may be disrupted, how many the budgets let go by pool, where pods may move."""
+        """Return the disruptable nodes (``among`` these), each pool's budget, and the destinations for pods."""
         nodes, now = self._nodes(), self._kernel.now
         allowed = {}
         for name, pool in self._options.node_pools.items():
@@ -135,7 +135,7 @@ class Karpenter:
         return candidates, allowed, [name for name in self._snapshot.table.index if name not in self._going]
 
     def _validate(self) -> None:
-        """Do what is left of the proposal."""
+        """Execute the part of the proposal that is still valid."""
         command, self._proposed = self._proposed, None
         assert command is not None
         command = self._consolidation.still_holds(command, *self._state(command.nodes))

@@ -61,7 +61,7 @@ class NodePool(Options):
         return value
 
     def may_go(self, nodes: int) -> int:
-        """How many of ``nodes`` the budgets let go at once; a share is rounded up."""
+        """Return how many of ``nodes`` may be disrupted at once; percentages round up."""
         shares = [-(-int(one[:-1]) * nodes // 100) if one.endswith("%") else int(one) for one in self.budgets]
         return min([nodes, *shares])
 
@@ -80,11 +80,11 @@ class KarpenterOptions(Options):
 
     @property
     def node_pools(self) -> dict[str, NodePool]:
-        """The NodePools there are."""
+        """The effective NodePools."""
         return self.pools or {"default": NodePool()}
 
     def check_groups(self, groups: Collection[str]) -> None:
-        """ValueError where a pool names a group that is not there, or two pools have the same."""
+        """Raise ValueError if a pool names a group that is not there, or two pools have the same."""
         named = [group for pool in self.pools.values() for group in pool.groups]
         for group in named:
             if group not in groups:
@@ -95,6 +95,6 @@ class KarpenterOptions(Options):
             raise ValueError("only one pool can have all the groups that no other names: give the others 'groups'")
 
     def pool_of(self, group: str) -> str | None:
-        """The pool a node group is in."""
+        """Return the pool a node group is in."""
         named = (name for name, pool in self.node_pools.items() if group in pool.groups)
         return next(named, next((name for name, pool in self.node_pools.items() if not pool.groups), None))

@@ -1,4 +1,4 @@
-"""Which machines Karpenter buys for pods that have no node (pkg/controllers/provisioning/scheduling)."""
+"""Choose the machines that Karpenter provisions for pending pods (pkg/controllers/provisioning/scheduling)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ NODES = "nodes"
 
 @dataclass(slots=True)
 class Claim:
-    """A machine to be bought: of the cheapest of its pool's ``groups`` that has room for all its pods."""
+    """A machine to be bought: of the cheapest of its pool's ``groups`` that fits all its pods."""
 
     name: str
     pool: str
@@ -30,7 +30,7 @@ class Claim:
 
 
 class Packing:
-    """Places pods in the snapshot: on nodes there are, on machines to be bought, and on more of those.
+    """A placement of pods in the snapshot: on existing nodes, on claimed machines, then on new claims.
 
     To be used inside ``snapshot.trying()``. ``claims`` are the machines to be bought, no more than ``most``; ``left``
     are the pods without a place.
@@ -50,8 +50,8 @@ class Packing:
         self._cloud = cloud
         self._samples = samples
         self._most = most
-        self._room = {name: _room(cloud, options, name) for name in options.node_pools}
-        """What the limits of each pool leave."""
+        self._remaining_limits = {name: _remaining_limits(cloud, options, name) for name in options.node_pools}
+        """Resources remaining under each pool's limits."""
         pools = sorted(options.node_pools.items(), key=lambda pool: -pool[1].weight)
         self._pools = {
             name: sorted((group for group in cloud.groups if options.pool_of(group) == name), key=cloud.price)
@@ -114,18 +114,18 @@ class Packing:
         return False
 
     def _can_be_had(self, group: str) -> bool:
-        return self._cloud.room(group) > sum(claim.groups[0] == group for claim in self.claims)
+        return self._cloud.headroom(group) > sum(claim.groups[0] == group for claim in self.claims)
 
     def _buy(self, pool: str, pod: PodView, suitable: Collection[str] | None) -> bool:
-        """One more machine of a pool, if its limits allow one that the pod fits on."""
-        room = self._room[pool]
+        """Claim another machine that fits the pod, if the pool's limits allow it."""
+        headroom = self._remaining_limits[pool]
         offers = {group: _offer(self._cloud, group) for group in self._pools[pool]}
         groups = [
             group
             for group, offer in offers.items()
             if (suitable is None or group in suitable)
             and self._can_be_had(group)
-            and all(offer.get(name, 0) <= left for name, left in room.items())
+            and all(offer.get(name, 0) <= left for name, left in headroom.items())
         ]
         if not groups:
             return False
@@ -137,9 +137,9 @@ class Packing:
                 return False
             keep()
         self.claims.append(claim)
-        for name in room:
+        for name in headroom:
             # Which of the groups it will be is open until all pods are placed: the largest counts.
-            room[name] -= max(offers[group].get(name, 0) for group in claim.groups)
+            headroom[name] -= max(offers[group].get(name, 0) for group in claim.groups)
         return True
 
 
@@ -152,12 +152,12 @@ def _offer(cloud: Cloud, group: str) -> Mapping[str, int]:
     return {**allocatable_amounts(cloud.node(group, group).status), NODES: 1}
 
 
-def _room(cloud: Cloud, options: KarpenterOptions, pool: str) -> dict[str, int]:
-    """What a pool's limits leave, with what is there taken off."""
-    room = {name: amount(name, Quantity.parse(limit)) for name, limit in options.node_pools[pool].limits.items()}
-    for group in cloud.groups if room else ():
+def _remaining_limits(cloud: Cloud, options: KarpenterOptions, pool: str) -> dict[str, int]:
+    """Subtract a pool's existing machines from its limits."""
+    headroom = {name: amount(name, Quantity.parse(limit)) for name, limit in options.node_pools[pool].limits.items()}
+    for group in cloud.groups if headroom else ():
         if options.pool_of(group) == pool:
             offer = _offer(cloud, group)
-            for name in room:
-                room[name] -= offer.get(name, 0) * cloud.size(group)
-    return room
+            for name in headroom:
+                headroom[name] -= offer.get(name, 0) * cloud.size(group)
+    return headroom

@@ -29,7 +29,7 @@ policies' means and their differences to the baseline, and is empty where no run
 in it vanishes. ``runs_of(comparison, workload)`` gives policy -> its runs, ``RunTables(run).optional("groups")`` one of
 their tables, or None. The name of a figure is unique in the page and names its files.
 
-Sections are behind a click. The whole page has room for 1,500 words: say the result in a sentence or two, and leave
+Sections start collapsed. The whole page is limited to 1,500 words: state the result in a sentence or two, and leave
 definitions to the metrics' docstrings, which the page shows when a reader points at a name.
 """
 
@@ -42,17 +42,17 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.section import Section
 
 SECTIONS = ("classes", "times", "owners", "interruptions", "energy")
-"""Modules of this package, in the order of the page."""
+"""Modules of this package, in page order. The features' sections follow them."""
 
 
 def all_sections(comparison: Comparison) -> dict[str, list[Section]]:
-    """Workload -> its sections, without those that have nothing to say."""
+    """Build each workload's non-empty sections: the core's, then the features'."""
     modules = [import_module(f"{__name__}.{name}") for name in SECTIONS] + features.modules("report")
     return {
         workload: [
-            made
+            section
             for module in modules
-            if (made := module.section(comparison, workload)) is not None and made.says_something
+            if (section := module.section(comparison, workload)) is not None and section.has_content
         ]
         for workload in comparison.workloads
     }

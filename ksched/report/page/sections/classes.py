@@ -13,7 +13,7 @@ WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
 
 
 def section(comparison: Comparison, workload: str) -> Section:
-    """Who waits how long under which policy, and who pays for what others win."""
+    """Compare waiting times by job class."""
     heads = {name: f"{name} jobs" for name in CLASSES}
     limits = f"Small: {CLASSES['small'].removesuffix(', over all pods of the job')}. Short: {CLASSES['short']}."
     return Section(
@@ -34,8 +34,8 @@ def section(comparison: Comparison, workload: str) -> Section:
 
 
 def losers(comparison: Comparison, workload: str) -> list[str]:
-    """Classes that wait longer under a policy under which others wait less, a sentence a policy."""
-    told = []
+    """Describe, per policy, the classes that wait longer while others wait less."""
+    texts = []
     for policy in comparison.policies[1:]:
         rows = {name: comparison.row(policy, workload, WAITING, name) for name in CLASSES}
         seen = {
@@ -43,5 +43,5 @@ def losers(comparison: Comparison, workload: str) -> list[str]:
         }
         longer, shorter = [n for n, diff in seen.items() if diff > 0], [n for n, diff in seen.items() if diff < 0]
         if longer and shorter:
-            told.append(f"Under {policy} {listed(shorter)} jobs wait less, {listed(longer)} jobs longer.")
-    return told
+            texts.append(f"Under {policy} {listed(shorter)} jobs wait less, {listed(longer)} jobs longer.")
+    return texts

@@ -21,7 +21,7 @@ METRICS = ("energy", "energy_price", "carbon", "power_final")
 
 
 def section(comparison: Comparison, workload: str) -> Section | None:
-    """What the nodes drew, and which figures had to be assumed."""
+    """Compare energy use and list the assumptions."""
     runs = [RunTables(of_policy[0]) for of_policy in runs_of(comparison, workload).values() if of_policy]
     options = energy_options(runs[0]) if runs else None
     if options is None:
@@ -35,15 +35,15 @@ def section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def assumed(options: EnergyOptions, nodes: Iterable[str], gpu_models: Iterable[str]) -> list[str]:
-    """What had to be assumed about machines and GPUs, a sentence each."""
-    power, names, told = NodePower(options), list(nodes), []
+    """Describe the assumptions about machines and GPUs, one sentence each."""
+    power, names, texts = NodePower(options), list(nodes), []
     unused = [repr(pattern) for pattern in options.machines if not any(fnmatchcase(name, pattern) for name in names)]
     if unused:
-        told.append(
+        texts.append(
             f"No node is named like {listed(unused)}; nodes that no pattern fits count as {DEFAULT_ARCHITECTURE}."
         )
     models = sorted({str(model) for model in gpu_models if model and not power.knows_gpu(model)})
     if models:
         idle, *_, busy = power.gpu("").curve
-        told.append(f"No power figure is known for GPU model {listed(models)}: {idle:g} W idle, {busy:g} W busy.")
-    return told
+        texts.append(f"No power figure is known for GPU model {listed(models)}: {idle:g} W idle, {busy:g} W busy.")
+    return texts

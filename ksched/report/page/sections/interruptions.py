@@ -16,12 +16,12 @@ def section(comparison: Comparison, workload: str) -> Section:
 
 
 def _sentences(comparison: Comparison, workload: str) -> list[str]:
-    told = []
+    texts = []
     for policy in comparison.policies:
         pods = comparison.mean(policy, workload, "lost_pods")
         hours = {part: comparison.mean(policy, workload, "wasted_work", part) for part in ("cpu", "gpu")}
         if pods > 0:
             work = [f"{value:,.1f} {RESOURCE_NAMES[part]}-hours" for part, value in hours.items() if value > 0]
             wasted = f" ({listed(work)} wasted)" if work else ""
-            told.append(f"{scale('pods', pods).plain(pods)} under {policy}{wasted}")
-    return [f"Interrupted pods per run: {listed(told)}."] if told else []
+            texts.append(f"{scale('pods', pods).plain(pods)} under {policy}{wasted}")
+    return [f"Interrupted pods per run: {listed(texts)}."] if texts else []

@@ -1,4 +1,4 @@
-"""Who waits, and who has the cluster: by tenant, queue or user, where the trace names them."""
+"""The section on waiting times and cluster shares by tenant, queue or user."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ _FAIRNESS = ("jain_index", "finish_time_fairness_unfair", "deadline_misses")
 
 
 def section(comparison: Comparison, workload: str) -> Section | None:
-    """Waiting time by owner under each policy, how even it is, and shares of the cluster over time."""
-    by = _owners_told_apart(comparison, workload)
+    """Compare waiting time by owner, its fairness, and cluster shares over time."""
+    by = _owner_kind(comparison, workload)
     if by is None:
         return None
     shares = _shares(comparison, workload, by)
@@ -33,15 +33,15 @@ def section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def _names(comparison: Comparison, workload: str, by: str) -> list[str]:
-    """The owners, most jobs first, all others last."""
+    """List the owners, most jobs first, all others last."""
     rows = comparison.per_run
     of_metric = (rows["metric"] == f"waiting_by_{by}_mean") & (rows["workload"] == workload)
     names = rows.loc[of_metric & rows["value"].notna(), "part"].drop_duplicates()
     return sorted(map(str, names), key=lambda name: name == OTHERS)
 
 
-def _owners_told_apart(comparison: Comparison, workload: str) -> str | None:
-    """Tenants, queues or users: the first of which there are several."""
+def _owner_kind(comparison: Comparison, workload: str) -> str | None:
+    """Choose the first of tenant, queue and user that has several values."""
     for by in ("tenant", "queue", "user"):
         if len(_names(comparison, workload, by)) > 1:
             return by
@@ -64,7 +64,7 @@ def _waits(comparison: Comparison, workload: str, by: str) -> Matrix:
 
 
 def _longest(comparison: Comparison, workload: str, by: str) -> list[str]:
-    """Whose jobs wait longest under each policy, and how long."""
+    """State whose jobs wait longest under each policy, and how long."""
     longest: dict[str, tuple[str, str]] = {}
     for policy in comparison.policies:
         waits = {
@@ -81,12 +81,12 @@ def _longest(comparison: Comparison, workload: str, by: str) -> list[str]:
     if len({most for most, _ in longest.values()}) == 1:
         most = next(iter(longest.values()))[0]
         return [f"Jobs of {most} wait longest: {listed([f'{wait} under {p}' for p, (_, wait) in longest.items()])}."]
-    told = [f"those of {most} under {policy} ({wait})" for policy, (most, wait) in longest.items()]
-    return [f"Of the largest {by}s the jobs that wait longest are {listed(told)}."]
+    texts = [f"those of {most} under {policy} ({wait})" for policy, (most, wait) in longest.items()]
+    return [f"Of the largest {by}s the jobs that wait longest are {listed(texts)}."]
 
 
 def _shares(comparison: Comparison, workload: str, by: str) -> pd.DataFrame:
-    """Columns policy, seed, time_s, owner and share (%) of the first run of each policy."""
+    """Return columns policy, seed, time_s, owner and share (%) of the first run of each policy."""
     frames = []
     first = {policy: runs[0] for policy, runs in runs_of(comparison, workload).items()}
     last = max((run.t_end_us for run in first.values()), default=0) / 1e6

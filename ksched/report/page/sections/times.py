@@ -1,4 +1,4 @@
-"""How long pods wait and jobs take: the whole distributions, not only their means."""
+"""The section on the distributions of waiting and completion times."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from ksched.report.views import distributions
 
 
 def section(comparison: Comparison, workload: str) -> Section:
-    """A curve a policy for waiting and for completion; nothing where the replay gives time no meaning."""
+    """Compare the distributions of waiting and completion times in timed replays."""
     return Section("How long pods wait and jobs take", figures=figures(comparison, workload))
 
 
 def figures(comparison: Comparison, workload: str) -> list[Figure]:
-    """The cumulative curves that have data."""
+    """Draw the cumulative curves that have data."""
     drawn = []
     done, waits = distributions.completion(comparison, workload), distributions.waiting(comparison, workload)
     if len(waits):
