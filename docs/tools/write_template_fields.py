@@ -1,4 +1,4 @@
-"""Writes ksched/cluster/controllers/apps/template_fields.json: the fields of Go's PodTemplateSpec, which its hash goes over.
+"""Write template_fields.json: the fields of Go's PodTemplateSpec, from which its hash is computed.
 
     python docs/tools/write_template_fields.py
 

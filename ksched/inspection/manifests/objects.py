@@ -15,6 +15,7 @@ from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import Features, known_versions
 from ksched.framework.listers import Listers
 from ksched.objects import KubeObject, Namespace, Node, Pod, PriorityClass, default, validate
+from ksched.objects import unsimulated as unsimulated  # declares the kinds that admission reads
 from ksched.objects.apis.scheduling import priority_class
 from ksched.objects.core.label_keys import merge_label_keys
 from ksched.objects.core.limits import OF_ADMISSION
