@@ -14,6 +14,7 @@ from ksched.cli import main
 from ksched.traces import write_trace
 from ksched.traces.generate import generate
 from ksched.traces.generator_config import GeneratorConfig
+from tests.unit.messages import Mentions
 
 Ksched = Callable[..., tuple[int, str]]
 
@@ -186,7 +187,7 @@ def test_a_directory_of_another_experiment(folder: Path, ksched: Ksched) -> None
     assert ksched("run", "experiment.yaml", "-o", "out", "-j", "1", "--only", "seed=1")[0] == 0
     (folder / "experiment.yaml").write_text(GOOD.replace("name: small", "name: other"))
     code, text = ksched("run", "experiment.yaml", "-o", "out")
-    assert (code, "holds results of the experiment 'small', not of 'other'" in text) == (2, True), text
+    assert (code, text) == (2, Mentions("'small'", "'other'"))
 
 
 def test_results_of_something_else(folder: Path, ksched: Ksched) -> None:

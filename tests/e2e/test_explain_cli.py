@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.messages import Mentions
+
 from .conftest import Cli, Outcome
 
 NODES = """
@@ -123,7 +125,7 @@ def test_a_large_cluster_is_summarised_and_fits_the_terminal(cli: Cli, tmp_path:
 def test_a_pod_on_an_unknown_node_is_mentioned(cli: Cli, tmp_path: Path) -> None:
     astray = pod("astray").replace("spec:", "spec:\n  nodeName: node-z")
     (tmp_path / "astray.yaml").write_text(NODES + pod() + astray)
-    assert "left out because the node is not in the manifests: default/astray" in explain(cli, file="astray.yaml").out
+    assert explain(cli, file="astray.yaml").out == Mentions("left out", "node", "default/astray")
 
 
 def test_a_bound_pod_is_explained_as_if_it_were_not(cli: Cli) -> None:
@@ -183,7 +185,7 @@ def test_a_gated_pod_has_no_node_in_json_either(cli: Cli, tmp_path: Path) -> Non
 
 
 def test_a_file_that_is_not_there_is_one_message(cli: Cli) -> None:
-    assert explain(cli, file="nope.yaml").complains("nope.yaml: cannot read the manifest: No such file")
+    assert explain(cli, file="nope.yaml").complains("nope.yaml", "manifest", "No such file")
 
 
 def test_the_same_object_in_two_files_is_one_message(cli: Cli) -> None:

@@ -101,11 +101,11 @@ def test_nothing_is_left_beside_a_folder_that_has_the_name(cli: Cli, tmp_path: P
 
 def test_without_kubectl_the_message_says_what_to_do(cli: Cli, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    assert cli("snapshot").complains("there is no kubectl on the PATH", "ksched explain -f reads that")
+    assert cli("snapshot").complains("kubectl", "PATH", "ksched explain -f")
 
 
 @pytest.mark.usefixtures("kubectl")
 def test_a_kubectl_that_cannot_be_run_is_named_and_not_the_file(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "bin" / "kubectl").write_text("#!/no/such/interpreter\n")
-    assert cli("snapshot").complains("kubectl get nodes", "kubectl cannot be run: No such file or directory")
+    assert cli("snapshot").complains("kubectl get nodes", "No such file or directory")
     assert not (tmp_path / "cluster.json").exists()

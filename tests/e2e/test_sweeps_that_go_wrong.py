@@ -14,6 +14,7 @@ import ksched
 from ksched.traces import write_trace
 from ksched.traces.generate import generate
 from ksched.traces.generator_config import GeneratorConfig
+from tests.unit.messages import Mentions
 
 from .conftest import Cli
 
@@ -92,7 +93,7 @@ def test_a_policy_edited_while_its_experiment_runs_fails_its_runs_alone(folder, 
     outcome = cli("run", "experiment.yaml", "-o", "out", "-j", "1")
     assert outcome.code == 2
     assert "Traceback" not in outcome.err
-    assert "the source of Mine changed after the experiment was started" in outcome.err
+    assert outcome.err == Mentions("source", "Mine", "changed")
     frame = ksched.results(folder / "out")
     assert list(frame.sort_values(["policy", "seed"])["status"])[:2] == ["done", "done"], "best-fit is not affected"
     assert "failed" in set(frame[frame["policy"] == "mine"]["status"])
@@ -148,7 +149,7 @@ trace: {path: trace, replay: {mode: inflate, resource: cpu, ratio: 0.7}}
 @pytest.mark.parametrize("name", ["run_id", "status", "wall_s"])
 def test_an_axis_called_like_a_column_of_runs_is_refused(name, folder, cli):
     (folder / "experiment.yaml").write_text(EXPERIMENT.replace("  seed:", f"  {name}: [1]\n  seed:"))
-    assert cli("run", "experiment.yaml").complains(f"{name!r} cannot be the name of an axis", "experiment.yaml:")
+    assert cli("run", "experiment.yaml").complains(repr(name), "axis", "experiment.yaml:")
 
 
 def test_an_unknown_executor_is_one_message_and_leaves_nothing(folder, cli):

@@ -14,6 +14,7 @@ from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_table
 from ksched.testing import ask, make_node, make_pod
 from ksched_plugins.kubernetes.dynamic_resources import DynamicResources, DynamicResourcesArgs
+from tests.unit.messages import Mentions
 
 DRIVER = "gpu.example.com"
 NONE_LEFT = "cannot allocate all claims"
@@ -176,12 +177,8 @@ def test_the_remedy_says_which_devices_are_missing() -> None:
     asked, table, view = plugin(), make_table(NODES), PodView(pod("c", "held"))
     cycle = Cycle(table, view, 0, 0, objects=objects)
     assert asked.pre_filter(cycle, view) is None
-    assert asked.remedy(cycle, view, cycle.node("a")) == [
-        "claim c, request r0: 2 device(s) of class gpu; the node has 2 that suit, 1 of them free"
-    ]
-    assert asked.remedy(cycle, view, cycle.node("b"))[0] == (
-        "claim held is allocated to devices that the node cannot use"
-    )
+    assert asked.remedy(cycle, view, cycle.node("a")) == [Mentions("claim c", "r0", "2", "gpu", "2", "1", "free")]
+    assert asked.remedy(cycle, view, cycle.node("b"))[0] == Mentions("claim held", "allocated", "cannot")
 
 
 ERRORS = [

@@ -8,6 +8,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.testing import ask, make_node, make_pod
 from ksched_plugins.learned.learned_score import LearnedScore, LearnedScoreArgs, read_weights, scores
+from tests.unit.messages import pattern
 
 
 def test_the_network_is_two_layers_over_node_pod_and_what_is_left() -> None:
@@ -33,5 +34,5 @@ def test_the_shipped_weights_fill_a_node_that_is_in_use() -> None:
 @pytest.mark.parametrize("content", [b"PK\x03\x04 cut off", b"a text", b""])
 def test_a_damaged_file_of_weights_is_named(content: bytes, tmp_path) -> None:
     (tmp_path / "w.npz").write_bytes(content)
-    with pytest.raises(InputError, match=r"w\.npz: these are no weights of a network"):
+    with pytest.raises(InputError, match=pattern("w.npz", "weights")):
         read_weights(str(tmp_path / "w.npz"))

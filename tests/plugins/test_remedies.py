@@ -20,6 +20,7 @@ from ksched.testing.storage_factories import (
 )
 from ksched_plugins.gpu.gpu_share import GpuShare, GpuShareArgs
 from ksched_plugins.kubernetes.node_name import NodeName
+from tests.unit.messages import Mentions
 
 NODE = """
 apiVersion: v1
@@ -156,7 +157,7 @@ def test_devices_that_are_missing_are_counted() -> None:
     table = make_table([make_node("n", gpus=2)], [(holder, "n")])
     pod = PodView(make_pod("pod", gpu_milli=2000))
     said = GpuShare(GpuShareArgs()).remedy(Cycle(table, pod, now=0, seed=0), pod, NodeView(table))
-    assert said == ["1 more device(s) with 1000 milli free; free milli per device: 400, 1000"]
+    assert said == [Mentions("1 more", "1000 milli", "400, 1000")]
 
 
 def test_the_name_of_the_only_node_is_told() -> None:

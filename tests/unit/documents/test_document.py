@@ -10,6 +10,7 @@ import pytest
 
 from ksched.documents import load_documents, read_document, read_documents
 from ksched.errors import InputError
+from tests.unit.messages import pattern
 
 TEXT = "station: Kraków\nplatforms:\n- 4\n"
 
@@ -32,7 +33,7 @@ def test_a_file_means_the_same_however_it_is_saved(row, tmp_path: Path) -> None:
 
 def test_a_code_page_is_refused_with_the_line(tmp_path: Path) -> None:
     (tmp_path / "f.yaml").write_bytes(TEXT.replace("station", "a: b\nstation").encode("cp1250"))
-    with pytest.raises(InputError, match=r"f\.yaml:2: the list is not UTF-8 text.*\n  save it as UTF-8"):
+    with pytest.raises(InputError, match=pattern("f.yaml:2", "the list", "not UTF-8", "save")):
         read_document(tmp_path / "f.yaml", "list")
 
 

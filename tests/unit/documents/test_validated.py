@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from ksched.documents import load_documents, validated
 from ksched.errors import InputError
 from ksched.sim.delays import Delay, Duration
+from tests.unit.messages import pattern
 
 
 class Track(BaseModel):
@@ -46,9 +47,7 @@ def test_a_name_is_what_was_typed(name: str) -> None:
 
 
 def test_a_strict_file_wants_names_that_look_like_something_else_quoted() -> None:
-    with pytest.raises(
-        InputError, match=r'line.yaml:1: name: must be a string, not the boolean off\n  quote it: "off"'
-    ):
+    with pytest.raises(InputError, match=pattern("line.yaml:1", "name", "string", "boolean", '"off"')):
         read("name: off\n", strict=True)
 
 

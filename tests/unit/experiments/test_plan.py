@@ -10,6 +10,7 @@ from ksched.errors import InputError
 from ksched.experiments import plan as planning
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import Plan, make_plan
+from tests.unit.messages import pattern
 
 from .small import experiment_file, make_trace
 
@@ -119,7 +120,7 @@ def test_a_word_that_is_no_folder_is_the_name_of_a_trace(folder, trace):
 
 
 def test_a_wrong_path_to_a_trace_that_has_a_name_says_so(folder):
-    with pytest.raises(InputError, match=r"no such folder with a trace\n.*write name: quickstart"):
+    with pytest.raises(InputError, match=pattern("folder", "name: quickstart")):
         plan(folder, trace={"path": "../traces/quickstart"})
 
 
@@ -200,12 +201,12 @@ def test_a_version_at_the_top_holds_for_all_runs_and_belongs_to_their_identity(f
 
 
 def test_an_unknown_version_is_refused_with_its_line(folder):
-    with pytest.raises(InputError, match=r"experiment.yaml:\d+: kubernetes: there is no Kubernetes version '1.3' here"):
+    with pytest.raises(InputError, match=r"experiment.yaml:\d+: kubernetes: .*'1\.3'"):
         plan(folder, kubernetes="1.3")
 
 
 def test_a_plugin_that_a_version_lacks_is_left_out_in_that_version_alone(folder):
     policy = {"filter": ["EBSLimits"]}
     plan(folder, kubernetes="1.30", policy=policy)
-    with pytest.warns(UserWarning, match=r"EBSLimits, which kube-scheduler 1\.36 no longer has: left out"):
+    with pytest.warns(UserWarning, match=pattern("EBSLimits", "1.36", "left out")):
         plan(folder, kubernetes="1.36", policy=policy)

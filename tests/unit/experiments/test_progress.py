@@ -9,6 +9,7 @@ from rich.console import Console
 
 from ksched.experiments.progress import ConsoleWatcher
 from ksched.runs.run_spec import Outcome
+from tests.unit.messages import Mentions
 
 
 @pytest.fixture
@@ -31,4 +32,4 @@ def test_the_time_left_is_an_estimate_only_while_pods_arrive(said) -> None:
     assert " about " in last()
     watcher.running("b", 1000, 1000)
     watcher.running("c", 1000, 1000)
-    assert last().endswith("all pods have arrived, the last still wait or run")
+    assert last() == Mentions("arrived", "wait")

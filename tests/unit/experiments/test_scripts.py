@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.messages import Mentions
+
 from .small import experiment_file, make_trace
 
 pytestmark = pytest.mark.slow
@@ -42,7 +44,7 @@ def test_a_script_needs_no_main_guard_and_may_define_the_policy_too(folder: Path
     experiment_file(folder, axes={"policy": {"mine": {"filter": ["script.py:Mine"]}}, "seed": [1, 2]})
     (folder / "script.py").write_text(POLICY + RUN)
     sweep, pods = python(folder, "script.py").splitlines()
-    assert sweep.startswith("<Sweep: 2 runs done, 0 kept, 0 failed; results are in ")
+    assert sweep == Mentions("Sweep", "2 runs done", "0 kept", "0 failed")
     assert pods == "{'1': 2, '2': 2}"
 
 

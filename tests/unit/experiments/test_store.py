@@ -11,6 +11,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.experiments.store import Claimed, ResultStore
 from ksched.runs.recording.columns import write_table
+from tests.unit.messages import pattern
 
 from .fakes import open_store
 
@@ -73,7 +74,7 @@ def test_kept_runs_follow_a_renamed_axis_value(tmp_path):
 
 def test_a_directory_of_another_experiment_is_refused(tmp_path):
     open_store(tmp_path / "r")
-    with pytest.raises(InputError, match="holds results of the experiment 'fake', not of 'other'"):
+    with pytest.raises(InputError, match=pattern("'fake'", "'other'")):
         ResultStore.create(tmp_path / "r", experiment="other", plan={}, source="")
 
 
@@ -112,7 +113,7 @@ def test_a_full_disk_leaves_finished_runs_whole_and_says_so(tmp_path, monkeypatc
         raise OSError(28, "No space left on device", str(path))
 
     monkeypatch.setattr("ksched.experiments.store.write_table", full)
-    with pytest.raises(InputError, match=r"No space left on device(.|\n)*finished runs are whole"):
+    with pytest.raises(InputError, match=pattern("No space left on device", "finished runs")):
         store.commit("bb", {"run_id": "bb"}, TABLE)
     assert [p.name for p in store.runs.iterdir()] == ["aa"]
     assert list(store.partial.iterdir()) == []

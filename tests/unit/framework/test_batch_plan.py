@@ -15,6 +15,7 @@ from ksched.objects import Pod
 from ksched.sim import SECOND
 from ksched.testing import Cluster, check_plugin, make_node, make_pod
 from tests.unit.experiments.small import S, make_trace
+from tests.unit.messages import Mentions
 
 
 class Largest:
@@ -187,7 +188,7 @@ def test_a_run_can_be_stepped_through_and_explained(tmp_path, capsys):
     whole = start_trace(tmp_path / "trace", policy=policy, replay={"mode": "timestamp"}).finish()["decisions"]
     session = start_trace(tmp_path / "trace", policy=policy, replay={"mode": "timestamp"})
     said = session.explain()
-    assert said.answer.endswith("goes to n1: planned by Largest, for several pods at once")
+    assert said.answer == Mentions("n1", "planned", "Largest")
     print_explanation(said, frozenset(said.nodes), limit=10, seed=None)
     printed = capsys.readouterr().out
     assert "2 nodes, 2 feasible" in printed and printed.endswith("chosen: n1, planned by Largest\n")

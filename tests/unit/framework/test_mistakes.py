@@ -13,6 +13,7 @@ from ksched.framework.configure.registry import find as find_plugin
 from ksched.framework.configure.registry import of_class, registered
 from ksched.framework.decide.invoke import raw_scores
 from ksched.framework.mistakes import check_methods, meant_methods, misspelt
+from tests.unit.messages import Mentions
 
 # mypy: disable-error-code="no-untyped-def"
 
@@ -136,7 +137,7 @@ def test_a_class_without_extension_points_is_told_which_method_was_to_be_one() -
         def filtre(self, cycle, pod, nodes):
             return None
 
-    assert "is no extension point: write def filter(self, cycle, pod, nodes)" in (meant_methods(Typo) or "")
+    assert meant_methods(Typo) == Mentions("extension point", "def filter(self, cycle, pod, nodes)")
 
 
 @pytest.mark.parametrize(

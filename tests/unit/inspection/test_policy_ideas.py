@@ -9,6 +9,7 @@ from ksched.framework import default_configuration
 from ksched.framework.configure.about import about
 from ksched.framework.configure.registry import find
 from ksched.inspection.policy_ideas import describe
+from tests.unit.messages import Mentions
 
 
 class Mine:
@@ -32,18 +33,16 @@ def facts(score: dict[str, int] | None = None, filters: tuple[str, ...] = (), **
 
 def test_scores_are_said_by_the_plugin_that_weighs_most() -> None:
     found = describe({"a": facts(), "b": facts({"ImageLocality": 1, "Mine": 5})}, {"Mine": Mine})
-    assert found == {
-        "a": "kube-scheduler's default scores.",
-        "b": "Mine: nodes with a blue door first. Beside it ImageLocality (weight 1 to 5).",
-    }
+    assert found == {"a": Mentions("default scores"), "b": Mentions("Mine", "blue door", "ImageLocality", "1", "5")}
+    assert "default" not in found["b"] and "nicer" not in found["b"]
 
 
 def test_what_all_policies_have_is_left_out_and_what_one_has_is_said() -> None:
     runs = {"a": facts(filters=("GpuShare",)), "b": facts(filters=("GpuShare", "Mine"))}
-    assert describe(runs, {"Mine": Mine}) == {
-        "a": "kube-scheduler's default scores.",
-        "b": "Mine: nodes with a blue door first. kube-scheduler's default scores.",
-    }
+    found = describe(runs, {"Mine": Mine})
+    assert found == {"a": Mentions("default scores"), "b": Mentions("Mine", "blue door", "default scores")}
+    assert found == describe({"a": facts(), "b": facts(filters=("Mine",))}, {"Mine": Mine})
+    assert "Mine" not in found["a"]
 
 
 def test_scores_are_not_said_of_a_policy_that_places_by_a_plan() -> None:

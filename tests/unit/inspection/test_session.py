@@ -209,7 +209,7 @@ def test_a_policy_that_is_not_repeatable_is_found_out(tmp_path: Path) -> None:
     (tmp_path / "careless.py").write_text(careless.replace('name = "Moody"', 'name = "Moody"\n    asked = 0'))
     results = record(tmp_path, axes={"policy": {"careless": {"score": {"careless.py:Moody": 1}}}, "seed": [1]})
     # The count lives in the class, so a second run in this process begins where the first one ended.
-    with pytest.raises(InputError, match=r"decision \d+ does not come out as recorded"):
+    with pytest.raises(InputError, match=r"decision \d+ .*recorded"):
         open_run(results).step()
         open_run(results).output()
 

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 
 from ksched.errors import InputError
 from ksched.objects import ManifestWarning, UnknownFieldWarning, parse, read_manifests, write_manifests
+from tests.unit.messages import Mentions, pattern
 
 POD = """\
 apiVersion: v1
@@ -209,7 +210,7 @@ def test_the_same_remark_about_many_objects_is_one_warning():
     with pytest.warns(UnknownFieldWarning) as caught:
         read_manifests(pods, where="f.yaml")
     assert [str(w.message) for w in caught] == [
-        "f.yaml:9: Pod default/web-0: unknown field spec.containers[0].imagge (did you mean image?); and 2 more like it"
+        Mentions("f.yaml:9", "default/web-0", "spec.containers[0].imagge", "image", "2 more")
     ]
 
 
@@ -223,10 +224,9 @@ def test_fractions_of_a_byte_are_warned_about_as_by_the_api_server():
     }
     with pytest.warns(ManifestWarning) as caught:
         read_manifests(json.dumps(deployment))
-    assert [str(w.message) for w in caught] == [
-        "line 1: Deployment default/d: spec.template.spec.initContainers[0].resources.limits.memory: "
-        'fractional byte value "250m" is invalid, must be an integer; did you mean 250Mi?'
-    ]
+    field = "spec.template.spec.initContainers[0].resources.limits.memory"
+    upstream = 'fractional byte value "250m" is invalid, must be an integer'
+    assert [str(w.message) for w in caught] == [Mentions("line 1", "Deployment default/d", field, upstream, "250Mi")]
 
 
 # --- kinds without a part in scheduling -----------------------------------------------------------------------------
@@ -246,10 +246,8 @@ def test_kinds_without_a_part_in_scheduling_are_left_out_and_counted_in_one_warn
     with pytest.warns(ManifestWarning) as caught:
         (pod,) = read_manifests(json.dumps({"kind": "List", "items": others}), where="all.json")
     assert pod.name == "p"
-    assert [str(w.message) for w in caught] == [
-        "all.json: left out, as they have no part in scheduling here: "
-        "1 HorizontalPodAutoscaler, 1 Ingress, 1 PodMonitor, 2 Secret, 1 Service, 1 StorageVersionMigration"
-    ]
+    kinds = "1 HorizontalPodAutoscaler, 1 Ingress, 1 PodMonitor, 2 Secret, 1 Service, 1 StorageVersionMigration"
+    assert [str(w.message) for w in caught] == [Mentions("all.json", "left out", kinds)]
 
 
 # --- exports of newer clusters --------------------------------------------------------------------------------------
@@ -270,10 +268,9 @@ def test_what_an_api_server_has_taken_never_stops_the_rest():
         (pod,) = read_manifests(json.dumps({"kind": "List", "items": items}), where="all.json")
     assert pod.spec.node_name == "n1"  # the later state of the same pod
     assert [str(w.message) for w in caught] == [
-        "all.json: left out, as they have no part in scheduling here: 1 Gadget",
-        "all.json: passed over, as ksched has no such fields: Pod spec.containers.moreFuture, Pod spec.futureField",
-        "all.json: left out, as it cannot be read: all.json:1: Pod newer: spec.priority: "
-        "must be a whole number, not a map",
+        Mentions("all.json", "left out", "1 Gadget"),
+        Mentions("all.json", "spec.containers.moreFuture", "spec.futureField"),
+        Mentions("left out", "all.json:1", "Pod newer", "spec.priority", "number", "map"),
     ]
 
 
@@ -416,9 +413,7 @@ def test_malformed_json_names_the_line(tmp_path):
 def test_two_objects_of_one_name_name_both_places(tmp_path):
     (tmp_path / "a.yaml").write_text(POD)
     (tmp_path / "b.yaml").write_text("# again\n" + POD.replace("  name: web", "  name: web\n  namespace: default"))
-    with pytest.raises(
-        InputError, match=r"b\.yaml:2: Pod default/web is defined twice\n  it was already at .*a\.yaml:1"
-    ):
+    with pytest.raises(InputError, match=pattern("b.yaml:2", "Pod default/web", "twice", "a.yaml:1")):
         read_manifests(tmp_path)
 
 

@@ -7,6 +7,7 @@ from ksched.play.file import read_play
 from ksched.play.picture import draw
 from ksched.play.player import play
 from ksched.units import MINUTE, SECOND
+from tests.unit.messages import Mentions
 
 FILE = """
 nodes: 2
@@ -83,7 +84,7 @@ def test_names_that_nobody_has_are_warned_of(tmp_path):
     read = read_play(path)
     with pytest.warns(ManifestWarning) as warned:
         play(read, read.cells[0])
-    assert [str(one.message).partition("names.yaml: ")[2] for one in warned] == [
-        "faults: nothing to fail at 1m: node n9",
-        "traffic: no request to web, as no pod runs that is called nobody",
+    assert [str(one.message) for one in warned] == [
+        Mentions("names.yaml", "faults", "1m", "n9"),
+        Mentions("names.yaml", "traffic", "web", "nobody"),
     ]

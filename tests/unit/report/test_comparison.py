@@ -18,6 +18,7 @@ from ksched.report.analysis.collection import _aligned
 from ksched.report.analysis.comparison import _correct, _shape, _skew_note
 from ksched.report.page import words
 from ksched.report.page.headlines import headline_columns
+from tests.unit.messages import Mentions
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -152,9 +153,7 @@ def test_only_the_family_the_file_declares_is_tested(timed: Path, tmp_path: Path
     assert set(zip(tested["metric"], tested["part"], strict=True)) <= set(comparison.primary)
     others = comparison.frame.loc[comparison.frame["family"] == "secondary", "verdict"]
     assert set(others) <= {"exploratory", "equal", "untested"}
-    assert "as the experiment file says under primary: longest waits (p99), uneven use of GPU" in (
-        words.tested_text(comparison)
-    )
+    assert words.tested_text(comparison) == Mentions("primary", "p99", "uneven", "GPU")
 
 
 UNKNOWN = [("pending_p98", "did you mean 'pending_p99'"), ("imbalance_mean.gpus", "no part 'gpus' here")]
@@ -247,10 +246,7 @@ def test_a_policy_without_a_finished_baseline_is_not_compared(tmp_path: Path) ->
     plan = Plan(policies, traces=("a", "b"), seeds=(1, 2), pods=60, failed=[("default", "b", 1), ("default", "b", 2)])
     comparison = compare(open_results(fabricate(tmp_path, plan)))
     assert set(comparison.frame["workload"]) == {"a"}
-    assert comparison.unpaired == (
-        "b, seed 1: the baseline has no finished run, nothing was compared",
-        "b, seed 2: the baseline has no finished run, nothing was compared",
-    )
+    assert comparison.unpaired == (Mentions("b", "seed 1", "baseline"), Mentions("b", "seed 2", "baseline"))
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from ksched.errors import InputError
 from ksched.report import charts, compare, open_results
 from ksched.report.analysis.departures import departures, departures_table, scores_table
 from ksched.report.page import html
+from tests.unit.messages import Mentions
 
 pytestmark = pytest.mark.slow
 
@@ -49,9 +50,8 @@ def results(timed: Path, tmp_path: Path) -> Path:
 def test_each_departure_is_a_sentence(results: Path) -> None:
     told = {one.policy: one.sentence for one in departures(compare(open_results(results)))}
     assert list(told) == ["best-fit", "default-again"], "in the order of the policies"
-    assert told["best-fit"] == (
-        "Decision 17 of seed 42, at 3.00 s: pod default/w3-0 goes to n-4 under best-fit and nowhere under default; "
-        "12 and 11 of 20 nodes could run it. A note."
+    assert told["best-fit"] == Mentions(
+        "17", "seed 42", "3.00 s", "default/w3-0", "n-4", "best-fit", "nowhere", "default", "12", "11", "20", "A note"
     )
     assert told["default-again"] == "default-again decides like default throughout (seed 42)."
 

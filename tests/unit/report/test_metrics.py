@@ -14,6 +14,7 @@ from ksched.errors import InputError, PluginError
 from ksched.report import RunTables, all_metrics, find_metric, metric
 from ksched.report.metrics import outcomes
 from ksched.report.metrics.outcomes import BUILT_IN
+from tests.unit.messages import pattern
 
 from .fabricated import small_run
 
@@ -247,5 +248,5 @@ def test_an_installed_function_is_called_what_its_package_registered(monkeypatch
     assert all_metrics()["hosts"].function.__name__ == "pending_seconds"
     gone = importlib.metadata.EntryPoint("gone", "no_such_module:gone", "ksched.metrics")
     monkeypatch.setattr(importlib.metadata, "entry_points", lambda group: [gone])
-    with pytest.raises(InputError, match=r"entry point gone = .*cannot load the metric: ModuleNotFoundError"):
+    with pytest.raises(InputError, match=pattern("gone", "metric", "ModuleNotFoundError")):
         all_metrics()

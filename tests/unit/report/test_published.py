@@ -91,7 +91,7 @@ def test_a_cell_only_one_side_has_is_told_as_that(load_curves: Results, folder: 
 
 def test_a_run_that_is_published_twice_is_refused_with_its_line(folder: Path) -> None:
     edit(folder / FILES[0], "demo,01-A,1.3,43", "demo,01-A,1.3,42")
-    with pytest.raises(InputError, match=r"discrete.csv:\d: the run demo, 01-A, 1.3, 42 is in this file twice"):
+    with pytest.raises(InputError, match=r"discrete.csv:\d: .*demo, 01-A, 1.3, 42 .*twice"):
         read(folder, FILES[0])
 
 

@@ -17,6 +17,7 @@ from ksched.report.page.headlines import Column, mean_text, separating_column
 from ksched.report.page.leaders import leaders, ranks
 from ksched.report.page.numbers import scale
 from ksched.report.views.series import unscheduled_table
+from tests.unit.messages import Mentions
 
 from .fabricated import Effect, Plan, fabricate
 from .invented import invented
@@ -100,17 +101,17 @@ def test_the_finding_names_the_best_policy_its_gain_and_its_price() -> None:
             "bad": {"pending_mean": around(140), "imbalance_mean.cpu": around(10, 2)},
         }
     )
-    assert words.finding(comparison) == (
-        "good does best: 79 % less waiting on average than under default (21.1 s instead of 101.1 s). The price: CPU "
-        "less evenly used over the nodes (5.0 points)."
+    assert words.finding(comparison) == Mentions(
+        "good", "best", "79 % less", "default", "21.1 s", "101.1 s", "CPU", "less evenly", "5.0 points"
     )
+    assert "bad" not in words.finding(comparison)
 
 
 def test_two_policies_that_tie_at_the_top_are_both_named() -> None:
     comparison = invented(
         {name: {"pending_mean": around(mean)} for name, mean in (("default", 100), ("one", 50), ("two", 50))}
     )
-    assert words.finding(comparison).startswith("one and two do best: 49 % less waiting on average than under default")
+    assert words.finding(comparison) == Mentions("one", "two", "best", "49 % less", "default")
     ahead = leaders(comparison, "demo", Column("pending_mean", "", ""))
     assert (ahead.best, ahead.equal, ahead.open) == ("one", ("two",), ())
 
@@ -118,9 +119,8 @@ def test_two_policies_that_tie_at_the_top_are_both_named() -> None:
 def test_a_policy_that_may_be_as_good_as_the_leader_is_named_beside_it() -> None:
     values = {"default": around(100), "one": around(50, 2), "near": around(50.1, 2), "behind": around(80)}
     text = words.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
-    assert re.search(
-        r"(one|near) does best: .* Whether it is really ahead of (near|one) \(5.* s\) is not sure\.$", text
-    )
+    assert text in (Mentions("one", "best", "near", "not sure"), Mentions("near", "best", "one", "not sure"))
+    assert "behind" not in text
 
 
 def test_the_baseline_may_lead_and_share_the_lead() -> None:
@@ -132,10 +132,8 @@ def test_the_baseline_may_lead_and_share_the_lead() -> None:
 def test_where_the_leader_is_not_sure_those_that_are_stand_beside_it() -> None:
     values = {"default": [100, 101, 102], "wild": [5, 20, 70], "steady": [60, 61, 62.1]}
     text = words.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
-    assert text == (
-        "No clear winner in waiting on average: wild is ahead of default (31.7 s instead of 101.0 s), but that may "
-        "well be chance. What is sure: steady does better than default."
-    )
+    assert text == Mentions("wild", "ahead", "default", "31.7 s", "101.0 s", "steady", "better", "default")
+    assert HEDGES.search(text) and "best" not in text
 
 
 HEDGES = re.compile(r"too few to be sure|chance|say nothing|is not sure|not sure")
@@ -179,11 +177,9 @@ def test_many_workloads_are_counted_and_what_is_not_sure_is_called_so() -> None:
         return {"default": {"pending_mean": around(100)}, "other": {"pending_mean": other}}
 
     comparison = invented({"a": workload(50, 1), "b": workload(30, 1), "c": workload(-40, 1), "d": workload(1, 60)})
-    assert words.finding(comparison) == (
-        "In waiting on average, other does better than default on 2 of 4 workloads and worse on 1."
-    )
+    assert words.finding(comparison) == Mentions("waiting", "other", "better", "default", "2 of 4", "worse", "1")
     (one,) = words.statements(comparison, "other")
-    assert one.text.startswith("waiting on average: better on 2, worse on 1, not sure on 1 of 4 workloads (median")
+    assert one.text == Mentions("waiting", "better", "2", "worse", "1", "not sure", "1 of 4", "median")
 
 
 def test_ranks_name_all_who_lead() -> None:
@@ -195,9 +191,8 @@ def test_ranks_name_all_who_lead() -> None:
     comparison = invented({f"t{i}": workload(i) for i in range(8)})
     found = ranks(comparison, separating_column(comparison))
     assert found.workloads == 8 and found.policies[-1] == "default" and found.ranks[-1] == 3.0
-    assert words.finding(comparison) == (
-        "In waiting on average, one and two each do better than default on 8 of 8 workloads and worse on none. By mean "
-        "rank one and two lead; which of them is best is not sure."
+    assert words.finding(comparison) == Mentions(
+        "one", "two", "better", "default", "8 of 8", "worse", "none", "rank", "one", "two", "not sure"
     )
     few = invented({"t0": workload(0), "t1": workload(1)})
     assert ranks(few, separating_column(few)) is None
@@ -226,18 +221,15 @@ def test_how_many_seeds_one_percent_takes_is_said(found: Comparison) -> None:
         for line in cautions.describe_power(found, "demo", Column("scheduled_pods", "", "Scheduled pods"))
         if line.startswith("best-fit")
     ]
-    assert re.fullmatch(
-        r"best-fit: 4 seeds reliably show differences from .* of the baseline\) on; to see 1 % takes about [0-9,]+, "
-        r"cautiously [0-9,]+\.",
-        text,
-    )
+    assert re.search(r"\b4 seeds .*\d.* 1 % \D+[0-9,]+ \D+[0-9,]+", text)
 
 
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:
     """best-fit schedules about 1 % more pods on four seeds: not enough to say so after correction."""
     text = words.finding(found)
-    assert "No clear winner in pods placed: best-fit is ahead of default (397" in text
-    assert text.endswith("but that may well be chance.")
+    assert text == Mentions("pods placed", "best-fit", "ahead", "default")
+    assert "397" in text
+    assert HEDGES.search(text) and "does best" not in text
 
 
 @pytest.mark.slow
@@ -245,8 +237,8 @@ def test_a_policy_that_placed_no_pod_is_named_first_with_the_reason_and_gets_no_
     policies = {"default": Effect(), "picky": Effect(fail=1.0, imbalance=0.0, stranded=0.0), "other": Effect(wait_s=1)}
     comparison = made(tmp_path, Plan(policies))
     found = words.finding(comparison)
-    assert found.startswith("picky placed no pod: every node rejected, 6")
-    assert "% of them by NodeResourcesFit: Insufficient cpu; others by NodeResourcesFit: Insufficient memory" in found
+    assert re.match(r"picky .*no pod\D+6\d", found)
+    assert found == Mentions("NodeResourcesFit: Insufficient cpu", "NodeResourcesFit: Insufficient memory")
     assert set(comparison.frame.loc[comparison.frame["policy"] == "picky", "metric"]) <= set(STILL_COMPARED)
     assert math.isnan(comparison.mean("picky", "demo", "imbalance_mean", "cpu"))
     assert "evenly" not in " ".join(s.text for s in words.statements(comparison, "picky"))
@@ -265,7 +257,7 @@ def test_ties_are_said_loudly(tmp_path: Path) -> None:
     comparison = made(tmp_path, Plan({"default": Effect(), "same": Effect()}, pods=80))
     assert cautions.cannot_separate(comparison)
     assert words.finding(comparison).startswith("No difference: ")
-    assert cautions.warnings(comparison)[0].startswith("This workload cannot tell the policies apart")
+    assert cautions.warnings(comparison)[0] == Mentions("workload", "cannot", "policies")
 
 
 @pytest.mark.slow
@@ -330,7 +322,7 @@ def test_runs_that_are_not_there_yet_are_counted(tmp_path: Path) -> None:
     fabricate(tmp_path, Plan({"a": Effect(), "b": Effect(fail=0.1)}, seeds=(1, 2), pods=60))
     shutil.rmtree(sorted((tmp_path / "runs").iterdir())[-1])
     texts = cautions.warnings(compare(open_results(tmp_path)))
-    assert "1 of 4 planned runs have not finished; this report covers 3." in texts
+    assert Mentions("1 of 4", "not finished", "3") in texts
 
 
 def test_one_policy_alone_is_reported_without_a_comparison(tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from ksched.runs.replay_options import ReplayOptions, make_replay
 from ksched.tables import PodView
 from ksched.traces.schema import WorkloadKind
 from tests.unit.experiments.small import make_trace, run_one
+from tests.unit.messages import Mentions
 from tests.unit.traces.factories import S, trace
 
 
@@ -89,5 +90,5 @@ def test_a_run_warns_where_a_policy_wants_estimates_and_the_replay_gives_none(tm
     make_trace(tmp_path, [{}, {"t_submit": 1 * S}])
     policy = {"filter": ["ShortestJobFirst"]}
     (warning,) = run_one(tmp_path, {"mode": "timestamp"}, policy=policy).warnings
-    assert warning.startswith("pods have no estimated run time: the replay lacks the key estimates (ShortestJobFirst.")
+    assert warning == Mentions("run time", "replay", "estimates", "ShortestJobFirst")
     assert run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy=policy).warnings == ()

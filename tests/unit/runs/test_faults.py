@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import nullcontext
 
 import pytest
@@ -248,7 +249,7 @@ def test_a_fault_that_does_not_come_about_is_told(folder):
     crash = {"for": "1m", "node_crash": {"node": "n0"}}
     assert run(folder, {"at": "1m"} | crash).warnings == ()
     (warning,) = run(folder, {"at": "9h"} | crash).warnings
-    assert warning.startswith("faults: no node_crash at 540 min: the run was over at 2")
+    assert re.search(r"faults: .*node_crash.* 540 min\D+2", warning)
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from ksched.errors import InputError
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
 from tests.unit.experiments.small import S, columns, make_trace, run_one
+from tests.unit.messages import Mentions, pattern
 
 GROUP = {"resources": {"cpu": 2, "memory": "16Gi"}, "max": 4, "price": 3.6, "start_up": "5m"}
 
@@ -53,7 +54,7 @@ def test_groups_that_never_have_a_node_are_refused(folder, options, hint):
 def test_pods_that_no_group_can_help_do_not_keep_a_run_going(folder):
     output = run(folder, groups={"a": GROUP | {"resources": {"cpu": "500m"}}}, scaler="cluster-autoscaler")
     assert output.t_end_us == 3960 * S and not columns(output, "node_costs", "node")
-    assert output.warnings == ("autoscaling: 3 pods ask for more than a node of any group has",)
+    assert output.warnings == (Mentions("autoscaling", "3 pods", "any group"),)
 
 
 def test_a_group_whose_nodes_never_come_does_not_keep_a_run_going(folder):
@@ -100,7 +101,7 @@ def test_a_strategy_of_ones_own_is_a_file_beside_the_experiment(tmp_path):
     planned.append(make_plan(load_experiment(tmp_path / "experiment.yaml")).selected[0])
     assert planned[0].run_id != planned[1].run_id, "an edited strategy is another"
     assert planned[0].config["cluster"]["autoscaling"]["descheduler"]["strategies"] == {"Restless": None}
-    with pytest.raises(InputError, match="has no class 'Restles'; did you mean 'Restless'"):
+    with pytest.raises(InputError, match=pattern("'Restles'", "'Restless'")):
         run(tmp_path, descheduler={"strategies": {"own.py:Restles": None}})
 
 

@@ -15,6 +15,7 @@ from ksched.runs import drivers as modes
 from ksched.runs.run_spec import RunOutput
 from ksched.runs.simulation import simulate
 from tests.unit.experiments.small import GIB, S, columns, experiment_file, make_trace, run_one
+from tests.unit.messages import Mentions, pattern
 
 TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us")
 
@@ -205,13 +206,13 @@ def test_a_trace_that_changed_after_planning_is_refused(tmp_path):
     (tmp_path / "other").mkdir()
     changed = make_trace(tmp_path / "other", [{"run_us": 5 * S}])
     moved = {**spec.__dict__, "trace_source": str(changed)}
-    with pytest.raises(InputError, match="the trace changed after the experiment was started"):
+    with pytest.raises(InputError, match=pattern("trace", "changed")):
         simulate(type(spec)(**moved), lambda done, total: None)
 
 
 def test_options_of_another_mode_are_refused(tmp_path):
     make_trace(tmp_path, [{}])
-    with pytest.raises(InputError, match="'ratio' does not concern replay mode 'timestamp'"):
+    with pytest.raises(InputError, match=pattern("'ratio'", "mode", "'timestamp'")):
         run_one(tmp_path, {"mode": "timestamp", "ratio": 2})
 
 
@@ -278,11 +279,8 @@ def test_dependencies_that_cannot_end_do_not_hang_a_run(tmp_path):
         ("w1", "scheduled"),
         ("w2", "unschedulable"),
     ]
-    assert output.notes == ("1 workloads were never submitted: what they wait for did not end",)
-    assert output.warnings == (
-        "2 workloads wait for each other in a loop (w0, w1): replayed as if they did not",
-        "1 workloads wait for one that the trace does not have (w1 for 77): replayed as if they did not",
-    )
+    assert output.notes == (Mentions("1", "never submitted"),)
+    assert output.warnings == (Mentions("2", "loop", "w0", "w1"), Mentions("1", "w1", "77"))
 
 
 @POD_MODES

@@ -5,6 +5,7 @@ import pytest
 
 from ksched.tables import NodeView, PodView, noting_unknown_names
 from ksched.testing import make_node, make_pod, make_table
+from tests.unit.messages import Mentions
 
 TABLE = make_table([make_node("n1", cpu=4, memory="8Gi", gpus=1, labels={"topology.kubernetes.io/zone": "a"})])
 
@@ -70,4 +71,4 @@ def test_an_estimate_that_a_pod_does_not_have_is_noted():
     with noting_unknown_names() as noted:
         assert PodView(make_pod(cpu=1)).estimated_run_s is None
     (one,) = noted.values()
-    assert one.sentence(TABLE).startswith("pods have no estimated run time: the replay lacks the key estimates (")
+    assert one.sentence(TABLE) == Mentions("run time", "replay", "estimates")

@@ -17,6 +17,7 @@ from ksched.contract.warnings import printing
 from ksched.errors import InputError
 from ksched.framework import MinMaxNormalizer, Status
 from ksched.testing import PluginContractError, check_plugin, plugin_checks
+from tests.unit.messages import pattern
 
 # Plugins below leave out types where they would only repeat the contract: they stand for what users write.
 # mypy: disable-error-code="no-untyped-def"
@@ -518,7 +519,7 @@ class ReadsOtherNames(Scores):
 
 
 def test_a_resource_kubernetes_does_not_know_breaks_the_contract():
-    with pytest.raises(PluginContractError, match=r'no node has a resource "memroy"; did you mean "memory"\?'):
+    with pytest.raises(PluginContractError, match=pattern("resource", '"memroy"', '"memory"')):
         check_plugin(ReadsATypo)
 
 

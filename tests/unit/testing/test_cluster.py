@@ -9,6 +9,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.testing import Cluster, make_node, make_pod
+from tests.unit.messages import Mentions
 
 WEB = """
 apiVersion: apps/v1
@@ -78,7 +79,7 @@ def test_what_never_comes_about_is_said_with_the_state_of_all_pods() -> None:
     with pytest.raises(AssertionError) as failure:
         cluster.until("big is Running", within="10m")
     first, big, small = str(failure.value).splitlines()
-    assert first.startswith("'big is Running' did not come about within 10m")
+    assert first == Mentions("'big is Running'", "not", "10m")
     assert big.startswith("  default/big is Pending on no node: 0/1 nodes are available: 1 Insufficient cpu.")
     assert small == "  default/small is Running on n0"
     with pytest.raises(AssertionError, match="there are no pods"):

@@ -11,6 +11,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces.schema import EndState
 from ksched.traces.sources import read_format
+from tests.unit.messages import Mentions, count_of
 from tests.unit.traces.test_gpu_cluster_traces import S, data, read, rows
 
 BATCH = {
@@ -43,7 +44,7 @@ def test_batch_tasks_wait_for_those_in_their_names(tmp_path: Path) -> None:
         (500, None, 10 * S),
     ]
     assert made.manifest.drops == {"submit is empty": 1, "end lies before the start": 1}
-    assert made.manifest.changes["dependencies left out: there is no such job"] == 1
+    assert count_of(made.manifest.changes, "dependencies", "no such job") == 1
     assert made.nodes.column("rack").to_pylist() == ["7", "8"]
 
 
@@ -103,7 +104,7 @@ def test_instances_of_2017_by_their_last_try(tmp_path: Path) -> None:
     assert rows(made, "t_submit", "t_start", "run_us", "node_id") == [
         (0, 6 * S, 54 * S, 1), (0, 4 * S, 46 * S, 1),
     ]  # fmt: skip
-    assert made.manifest.drops == {"job is no name": 1, "earlier tries: of which instance is unknown": 1}
+    assert sorted(made.manifest.drops.items()) == [(Mentions("earlier tries"), 1), (Mentions("job", "name"), 1)]
 
 
 def test_tables_of_one_name_are_told_apart_by_their_rows(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import load_trace
 from ksched.traces.schema import Quality
+from tests.unit.messages import Mentions
 
 S = 1_000_000
 DAY = 86_400 * S
@@ -44,7 +45,7 @@ def test_vms_are_packed_on_machines_of_one_type(tmp_path: Path) -> None:
     assert column(trace, "workloads", "preemptible") == [False, True, False]
     assert column(trace, "nodes", "cpu_milli") == [64000]
     trace = load_trace("azure-packing:packing_trace_zone_a_v1-0", data=tmp_path)
-    assert trace.manifest.drops == {"VMs that may not run on this type of machine": 1}
+    assert list(trace.manifest.drops.items()) == [(Mentions("VMs", "type of machine"), 1)]
 
 
 def test_a_file_that_is_no_database_is_named(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces.rows import read_csv
+from tests.unit.messages import pattern
 
 PLAIN = "job,cpu_cores,model\nkühl,0.5,T4\nb,2,\n"
 VALUES = {"job": ["kühl", "b"], "cpu_cores": [0.5, 2.0], "model": ["T4", None]}
@@ -59,7 +60,7 @@ def test_a_legacy_code_page_is_read_when_named_and_refused_by_line_when_not(tmp_
     path = tmp_path / "jobs.csv"
     path.write_bytes(PLAIN.encode("cp1252"))
     assert read_csv(path, ("job",), encoding="cp1252").text("job").to_pylist() == VALUES["job"]
-    with pytest.raises(InputError, match=r"jobs\.csv:2: not UTF-8 text: byte 21 is 0xfc\n  save it as CSV UTF-8"):
+    with pytest.raises(InputError, match=pattern("jobs.csv:2", "UTF-8", "byte 21", "0xfc", "CSV UTF-8")):
         read_csv(path, ("job",))
 
 

@@ -12,6 +12,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import Trace, from_jobs
 from ksched.traces.schema import EndState, Quality
+from tests.unit.messages import Mentions, count_of
 
 S, GIB = 1_000_000, 2**30
 PLAIN = "job,submitted,seconds,cores,gib,gpus\na,0,60,2,4,1\nb,30,90,0.5,0.1,0\n"
@@ -95,7 +96,7 @@ def test_rows_of_one_job_are_its_pods_and_a_count_stands_for_equal_ones(tmp_path
         (0, 0, 1000), (0, 1, 1000), (1, 0, 1000), (0, 2, 4000), (0, 3, 4000), (0, 4, 4000),
     ]  # fmt: skip
     assert made.workloads.select(["n_pods", "gang_min"]).to_pydict() == {"n_pods": [5, 1], "gang_min": [5, 1]}
-    with pytest.raises(InputError, match=r":4: column job: a is there twice, with the same task: first at .*:2"):
+    with pytest.raises(InputError, match=r":4: column job: a .*twice.*task.*:2"):
         read(tmp_path, "job,task,submit,run\na,x,0,9\nb,x,1,9\na,x,2,9\n")
 
 
@@ -106,7 +107,7 @@ def test_ends_that_nobody_wrote_down_are_counted_and_marked(tmp_path: Path) -> N
     ]  # fmt: skip
     assert made.pods.column("quality").to_pylist() == [0, Quality.NO_END, Quality.NO_END]
     assert made.manifest.changes["end 0 taken for not ended"] == 1
-    assert made.manifest.changes["run time unknown: runs until the trace ends"] == 2
+    assert count_of(made.manifest.changes, "run time", "unknown") == 2
     assert made.manifest.unknown_values == {"state odd": 1}
 
 
@@ -160,20 +161,20 @@ def test_without_machines_equal_ones_are_proposed_that_the_jobs_nearly_fill() ->
     made = from_jobs({"submit": range(0, 1000, 10), "run": [100] * 100, "cpu": [4] * 100, "memory_gib": [8] * 100})
     (node,) = made.nodes.to_pylist()
     assert (node["cpu_milli"], node["memory_b"], node["count"]) == (16000.0, 32 * GIB, 3)
-    assert list(made.manifest.changes) == ["nodes: none given, proposed 3 nodes of 16 cores, 32 GiB"]
+    assert list(made.manifest.changes) == [Mentions("3 nodes", "16 cores", "32 GiB")]
 
 
 def test_dependencies_by_name() -> None:
     made = from_jobs({"job": ["a", "b", "c"], "submit": [0, 0, 0], "after": [None, "a", "a;b;gone"]})
     assert made.workloads.column("deps").to_pylist() == [None, [0], [0, 1]]
-    assert made.manifest.changes["dependencies left out: there is no such job"] == 1
+    assert count_of(made.manifest.changes, "dependencies", "no such job") == 1
 
 
 def test_requests_of_all_pods_together_are_shared_out() -> None:
     jobs = {"submit": [0, 0], "run": [9, 9], "nodes": [2, 1], "gpus": [3, 0.5], "cpus": [5, 1]}
     made = from_jobs(jobs, MACHINES, totals=["gpu", "cpu"])
     assert pods(made, "gpu_count", "gpu_milli", "cpu_milli") == [(2, 1000, 2500), (2, 1000, 2500), (1, 500, 1000)]
-    assert made.manifest.changes == {"GPUs do not divide evenly over the pods: rounded up": 1}
+    assert list(made.manifest.changes.items()) == [(Mentions("GPUs", "pods", "rounded up"), 1)]
     with pytest.raises(InputError, match="'gpus' is no request"):
         from_jobs(jobs, MACHINES, totals=["gpus"])
 

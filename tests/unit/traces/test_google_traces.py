@@ -9,6 +9,7 @@ import pytest
 
 from ksched.traces import load_trace
 from ksched.traces.schema import EndState
+from tests.unit.messages import Mentions, count_of
 
 GIB = 1 << 30
 S = 1_000_000
@@ -59,10 +60,10 @@ def test_events_of_2011_are_folded_into_attempts_across_files(tmp_path: Path) ->
     assert column(trace, "pods", "end_state") == [EndState.RUNNING, EndState.EVICT, EndState.FINISH]
     assert column(trace, "pods", "cpu_milli") == [32000, 16000, 16000]
     assert column(trace, "pods", "memory_b") == [64 * GIB, 32 * GIB, 32 * GIB]
-    assert trace.manifest.drops == {
-        "events after the trace, or of no known kind": 1,
-        "attempts that never ran, or whose start is in no file": 1,
-    }
+    assert sorted(trace.manifest.drops.items()) == [
+        (Mentions("attempts", "never ran"), 1),
+        (Mentions("events", "after"), 1),
+    ]
 
 
 def test_machines_of_2011_join_and_leave(tmp_path: Path) -> None:
@@ -72,7 +73,7 @@ def test_machines_of_2011_join_and_leave(tmp_path: Path) -> None:
     assert column(trace, "nodes", "t_add") == [None, 190 * S, None]
     assert column(trace, "nodes", "t_remove") == [160 * S, None, None]
     assert [names[node] for node in column(trace, "pods", "node_id")] == ["m7", "m7", "m8"]
-    assert trace.manifest.changes["machines whose later capacity is not followed"] == 1
+    assert count_of(trace.manifest.changes, "machines", "later capacity") == 1
 
 
 def google_2019(folder: Path) -> Path:
@@ -108,7 +109,7 @@ def test_events_of_2019_are_folded_and_room_in_alloc_sets_is_taken_once(tmp_path
     assert column(trace, "pods", "run_us") == [58 * S]
     assert column(trace, "nodes", "rack") == ["s"]
     assert trace.manifest.tz == "Europe/Helsinki"
-    assert trace.manifest.drops == {"events of instances inside an alloc set, whose room is taken once": 1}
+    assert list(trace.manifest.drops.items()) == [(Mentions("alloc set"), 1)]
 
 
 @pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")

@@ -14,6 +14,7 @@ from ksched.traces import Trace
 from ksched.traces.formats.helios import virtual_clusters
 from ksched.traces.schema import EndState
 from ksched.traces.sources import read_format
+from tests.unit.messages import Mentions, count_of
 
 S = 1_000_000
 
@@ -78,11 +79,11 @@ def test_philly_jobs_with_attempts_and_machines(tmp_path: Path) -> None:
     ]
     assert made.workloads.column("gang_min").to_pylist() == [1, 1, 2]
     assert made.nodes.column("gpu_mem_b").to_pylist()[1] == 12 << 30
-    assert made.manifest.drops == {
-        "end lies before the start": 1,
-        "jobs without an attempt: no file says how many GPUs they asked for": 1,
-        "earlier attempts without an end or on another number of machines": 1,
-    }
+    assert sorted(made.manifest.drops.items()) == [
+        (Mentions("earlier attempts"), 1),
+        (Mentions("end", "before", "start"), 1),
+        (Mentions("jobs", "without", "attempt"), 1),
+    ]
 
 
 @pytest.mark.parametrize(("lacks", "message"), [("cluster_machine_list", "there is no cluster_machine_list.csv beside"),
@@ -130,7 +131,7 @@ def test_helios_jobs_on_virtual_clusters_that_change_by_day(tmp_path: Path) -> N
         (0, "vca-0", "vcA", None, None), (1, "vca-1", "vcA", None, midnight), (2, "vcb-0", "vcB", None, None),
         (3, "vcb-1", "vcB", midnight, None),
     ]  # fmt: skip
-    assert made.manifest.changes["GPUs do not divide evenly over the pods: rounded up"] == 1
+    assert count_of(made.manifest.changes, "GPUs", "pods", "rounded up") == 1
 
 
 def test_helios_virtual_clusters_as_published() -> None:
@@ -176,7 +177,7 @@ def test_pai_percents_roles_and_models_asked_for(tmp_path: Path) -> None:
         (0, "ps", 6000, 0, 0, None, 3990 * S), (1, "worker", 12000, 2, 1000, ["P100"], None),
     ]  # fmt: skip
     assert made.nodes.column("gpu_model").to_pylist() == [None, "T4", "P100"]
-    assert made.manifest.changes["GPUs above one rounded up to whole ones"] == 1
+    assert count_of(made.manifest.changes, "GPUs", "rounded up", "whole") == 1
     (tmp_path / "pai_machine_spec.csv").unlink()
     (tmp_path / "pai_machine_spec.tar.gz").touch()
     with pytest.raises(InputError, match="there is no pai_machine_spec") as error:

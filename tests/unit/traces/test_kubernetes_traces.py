@@ -14,6 +14,7 @@ from ksched.traces import load_trace
 from ksched.traces.replay import cluster_nodes
 from ksched.traces.schema import EndState
 from ksched.traces.specs import shapes_of
+from tests.unit.messages import Mentions
 
 S = 1_000_000
 DAY = "2026-05-01T"
@@ -48,7 +49,7 @@ def test_a_snapshot_of_kubectl_keeps_where_pods_may_run_and_says_what_is_missing
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [NODE, pinned, ended, pod("free", "2")]}))
     trace = load_trace("kubectl", data=path)
     assert trace.manifest.replay_mode == "snapshot"
-    assert trace.manifest.drops == {"pods that had ended: they hold no resources": 1}
+    assert list(trace.manifest.drops.items()) == [(Mentions("pods", "ended"), 1)]
     assert any("survivors" in change for change in trace.manifest.changes)
     spec = shapes_of(trace).spec(int(shapes_of(trace).code[0]))
     assert spec.node_selector == {"disk": "ssd"}

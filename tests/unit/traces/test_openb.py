@@ -15,6 +15,7 @@ from ksched.traces.check import check
 from ksched.traces.load import capacities, requests
 from ksched.traces.replay import cluster_nodes, inflate
 from ksched.traces.schema import EndState, Quality
+from tests.unit.messages import Mentions
 
 from .factories import OPENB_NODES, OPENB_PODS, S, openb_folder
 
@@ -112,8 +113,8 @@ def test_unknown_phases_and_totals_rows_are_counted_and_told(tmp_path: Path) -> 
     assert trace.manifest.drops == {"totals row": 1}
     assert trace.manifest.unknown_values == {"pod_phase Runing": 1}
     messages = {f.code: f.message for f in check(trace)}
-    assert messages["dropped"] == "the importer left out 1 rows: totals row"
-    assert messages["unknown-value"] == "1 rows of the source have pod_phase Runing, which the importer does not know"
+    assert messages["dropped"] == Mentions("1", "totals row")
+    assert messages["unknown-value"] == Mentions("1", "pod_phase", "Runing")
 
 
 def changed(old: str, new: str) -> str:

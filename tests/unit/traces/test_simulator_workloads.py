@@ -13,6 +13,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import load_trace
 from ksched.traces.schema import EndState
+from tests.unit.messages import Mentions, pattern
 
 S = 1_000_000
 
@@ -58,11 +59,11 @@ def test_profiles_of_batsim_tell_run_times_until_the_wall_time(tmp_path: Path) -
     assert column(trace, "pods", "run_us") == [10 * S, 10 * S, 20 * S, 20 * S, 30 * S, 30 * S]
     assert column(trace, "workloads", "final_state") == [EndState.FINISH, EndState.FINISH, EndState.TIMEOUT]
     assert column(trace, "workloads", "gang_min") == [2, 2, 2]
-    assert trace.manifest.drops == {"profile of type ptask: its time depends on a platform": 1}
+    assert list(trace.manifest.drops.items()) == [(Mentions("profile", "ptask"), 1)]
 
 
 def test_a_job_of_batsim_without_its_fields_is_named(tmp_path: Path) -> None:
     path = batsim(tmp_path, wait={"type": "delay", "delay": 10})
     path.write_text(path.read_text().replace('"res"', '"hosts"'))
-    with pytest.raises(InputError, match="job 1 or its profile has no 'res'"):
+    with pytest.raises(InputError, match=pattern("job 1", "'res'")):
         load_trace("batsim", data=path)

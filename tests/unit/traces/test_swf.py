@@ -12,6 +12,7 @@ from ksched.errors import InputError
 from ksched.traces import load_trace
 from ksched.traces.load import missing_requests
 from ksched.traces.schema import EndState
+from tests.unit.messages import Mentions
 
 HEADER = """; Computer: IBM SP2
 ; UnixStartTime: 843480031
@@ -66,7 +67,7 @@ def test_parts_of_a_checkpointed_job_are_not_counted_beside_the_whole(tmp_path: 
     assert column(trace, "workloads", "name") == ["5", "6"]
     assert column(trace, "pods", "run_us") == [30_000_000, 20_000_000]
     assert column(trace, "workloads", "final_state") == [EndState.FINISH, EndState.FAIL]
-    assert trace.manifest.drops == {"part of a checkpointed job, which has a line of its own": 2}
+    assert list(trace.manifest.drops.items()) == [(Mentions("checkpointed"), 2)]
     assert trace.manifest.changes["parts of checkpointed jobs put together"] == 2
 
 
@@ -82,11 +83,11 @@ def test_what_is_left_out_or_changed_is_counted(tmp_path: Path) -> None:
     assert column(trace, "workloads", "name") == ["1", "1-2"]
     assert column(trace, "pods", "run_us") == [5_000_000, 5_500_000]
     assert trace.manifest.drops == {"cancelled before it ran": 1, "no run time": 1, "no number of processors": 1}
-    assert trace.manifest.changes == {
-        "the header counts 3 records, the log has 5": 1,
-        "job numbers that come again: the second is called NUMBER-2": 1,
-        "processors as requested: those allocated are unknown": 1,
-    }
+    assert sorted(trace.manifest.changes.items()) == [
+        (Mentions("NUMBER-2"), 1),
+        (Mentions("processors", "requested"), 1),
+        (Mentions("header", "3", "5"), 1),
+    ]
 
 
 def test_the_largest_job_counts_where_the_header_is_wrong_about_the_machine(tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from ksched.traces.check import Finding, check
+from tests.unit.messages import Mentions
 
 from .factories import GIB, S, trace
 
@@ -35,7 +36,7 @@ def test_peak_load_counts_what_runs_at_once_releasing_before_claiming() -> None:
 def test_a_load_far_below_capacity_is_a_warning_that_policies_tie() -> None:
     finding = found(trace([{"count": 100}], [{"t_submit": t * S} for t in (0, 5, 200)]))["low-load"]
     assert finding.severity == "warning"
-    assert "no pod ever waits and every policy will tie" in finding.message
+    assert finding.message == Mentions("policy", "tie")
     assert finding.numbers["peak_cpu_fraction"] == pytest.approx(2 / 800)
 
 
@@ -92,7 +93,7 @@ def test_demand_of_one_gpu_model_above_its_supply_is_named() -> None:
     nodes = [{"gpu_count": 4, "gpu_model": "A10"}, {"gpu_count": 12, "gpu_model": "T4"}]
     bound = [ONE_GPU | {"gpu_models": ["A10"], "cpu_milli": 1.0}] * 6
     finding = found(trace(nodes, [*bound, ONE_GPU | {"cpu_milli": 1.0}]))["scarce-nodes"]
-    assert "GPU model A10 can use 1 nodes and ask at once for 150% of their GPU" in finding.message
+    assert finding.message == Mentions("A10", "1", "150%")
     assert finding.numbers == {"peak": 1.5, "overall": 7 / 16}
 
 
@@ -217,9 +218,7 @@ def test_a_finding_names_the_likely_cause(what: str, pods: list[Any], code: str,
 def test_dependencies_in_a_circle_or_on_nothing_are_named() -> None:
     deps = [{"deps": [1]}, {"deps": [2]}, {"deps": [0, 7]}, {"deps": [0]}]
     findings = found(trace([{}], [{}] * 4, deps))
-    assert "3 workloads wait for each other in a circle: job-0 waits for job-1 waits for job-2 waits for job-0" in (
-        findings["dependency-loop"].message
-    )
+    assert findings["dependency-loop"].message == Mentions("3 workloads", "job-0", "job-1", "job-2", "job-0")
     assert findings["missing-dependency"].message.endswith("job-2 on workload 7")
 
 

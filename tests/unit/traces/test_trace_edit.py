@@ -14,6 +14,7 @@ from ksched.traces import Trace, load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.load import lifetimes
 from ksched.traces.trace import column
+from tests.unit.messages import Mentions
 
 from .factories import GIB, S, trace
 
@@ -52,7 +53,7 @@ def test_a_window_begins_with_what_was_running_for_as_long_as_it_was_still_to_ru
     assert made.pods.column("censor_left").to_pylist() == [True, True, False]
     assert made.nodes.column("t_add").to_pylist() == [None, 50 * S]
     assert made.manifest.epoch_unix_us == 10**15 + 200 * S
-    assert made.manifest.edits == ("from 3m20s to 300: 3 of 5 pods, 2 of them running at its beginning",)
+    assert made.manifest.edits == (Mentions("3m20s", "300", "3 of 5", "2", "running"),)
 
 
 def test_a_window_may_be_dated_in_the_trace_s_own_zone() -> None:

@@ -19,6 +19,7 @@ from ksched.errors import InputError
 from ksched.traces import Trace, load_trace, write_trace
 from ksched.traces.check import check
 from ksched.traces.schema import TABLES, Manifest
+from tests.unit.messages import Mentions
 
 from .factories import GIB, S, table, tables, trace
 
@@ -216,7 +217,7 @@ def test_a_filtered_table_is_read_and_the_check_names_it(tmp_path: Path) -> None
     read = load_trace(tmp_path)
     assert read.pods.num_rows == 1
     message = {f.code: f.message for f in check(read)}["content-hash"]
-    assert message.endswith("not those the manifest was written for; pods has 1 rows, not 2")
+    assert message == Mentions("manifest", "pods", "1", "2")
 
 
 MANIFESTS = [

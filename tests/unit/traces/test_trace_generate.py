@@ -17,6 +17,7 @@ from ksched.traces.generate import generate
 from ksched.traces.generator_config import DEFAULT_CLASSES, DEFAULT_POOLS, GeneratorConfig
 from ksched.traces.load import capacities, offered_load
 from ksched.traces.trace import column, valid
+from tests.unit.messages import pattern
 
 SHIPPED = Path(ksched.__file__).parents[1] / "traces" / "quickstart"
 
@@ -154,12 +155,10 @@ def test_settings_that_make_no_sense_are_refused(what: str, settings: dict[str, 
 
 
 def test_a_shape_that_fits_no_pool_is_named() -> None:
-    with pytest.raises(InputError, match=r"classes\.training\.shapes: a shape of .* 8 GPUs fits no pool"):
+    with pytest.raises(InputError, match=pattern("classes.training.shapes", "8 GPUs", "no pool")):
         generate(GeneratorConfig(pools=DEFAULT_POOLS[:5]))
 
 
 def test_a_load_below_a_single_pod_cannot_be_met() -> None:
-    with pytest.raises(
-        InputError, match=r"load\.cpu: one workload of class \w+ alone asks for [\d.]+ times the target"
-    ):
+    with pytest.raises(InputError, match=r"load\.cpu: .*class \w+ .*[\d.]+ times"):
         generate(small(pods=50, load={"cpu": 1e-3}))

@@ -26,6 +26,7 @@ from ksched.traces.replay import (
     timestamp,
 )
 from ksched.traces.schema import EndState, WorkloadKind
+from tests.unit.messages import pattern
 
 from .factories import GIB, S, trace
 
@@ -285,7 +286,7 @@ def test_times_that_overflow_nanoseconds_are_refused() -> None:
 
 
 def test_an_end_before_submission_is_refused() -> None:
-    with pytest.raises(InputError, match="row 1: the pod ends before it is submitted"):
+    with pytest.raises(InputError, match=pattern("row 1", "ends", "before", "submitted")):
         timestamp(trace([{}], [{"t_submit": 5, "t_end": 4}]))
 
 

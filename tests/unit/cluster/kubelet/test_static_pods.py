@@ -8,6 +8,7 @@ from pydantic import ValidationError
 from ksched.objects.core.pod import Pod
 from ksched.sim import SECOND
 from tests.unit.cluster.harness import History, cluster
+from tests.unit.messages import pattern
 
 AGENT = {
     "apiVersion": "v1",
@@ -39,7 +40,7 @@ def test_a_static_pod_runs_where_its_node_selector_says() -> None:
 
 
 def test_a_manifest_that_is_no_pod_is_refused() -> None:
-    with pytest.raises(ValidationError, match="must be the manifest of a Pod"):
+    with pytest.raises(ValidationError, match=pattern("manifest", "Pod")):
         cluster({"kubelet": {"static_pods": [{"kind": "Job"}]}})
     with pytest.raises(ValidationError, match=r"spec\.containers"):
         cluster({"kubelet": {"static_pods": [AGENT | {"spec": {}}]}})

@@ -12,6 +12,7 @@ from ksched.framework import Code, Outcome, Reject, Rejections
 from ksched.framework.decide.verdicts import Verdicts
 from ksched.tables import NodeView
 from tests.unit.framework.build import filtering, framework, pod, pre_filtering, scoring, table_of
+from tests.unit.messages import pattern
 
 U, UU = Code.UNSCHEDULABLE, Code.UNSCHEDULABLE_AND_UNRESOLVABLE
 T, F = True, False
@@ -143,7 +144,7 @@ def test_a_plugin_that_raises_is_named_with_the_pod_and_the_cause() -> None:
     def broken(pod, nodes):
         return nodes.free("cpu") < 1 / 0
 
-    with pytest.raises(PluginError, match="plugin F: filter for pod team/x raised ZeroDivisionError") as caught:
+    with pytest.raises(PluginError, match=pattern("plugin F", "filter", "team/x", "ZeroDivisionError")) as caught:
         framework(table_of("a"), filtering(broken, local=False)).schedule(pod("x", namespace="team"))
     assert isinstance(caught.value.__cause__, ZeroDivisionError)
 

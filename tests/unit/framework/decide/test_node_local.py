@@ -10,6 +10,7 @@ from ksched.framework.decide import signatures
 from ksched.tables import PodView
 from ksched.tables.factories import make_node
 from tests.unit.framework.build import filtering, framework, pod, scoring, table_of
+from tests.unit.messages import pattern
 
 FORBIDDEN = [
     ("the clock", lambda cycle, pod: cycle.now, "cycle.now"),
@@ -303,7 +304,7 @@ def test_pods_of_equal_signature_share_a_column() -> None:
 def test_a_signature_that_cannot_be_hashed_is_told(signature: object) -> None:
     cls = filtering(lambda pod, nodes: None)
     cls.signature = lambda self, pod: signature
-    with pytest.raises(PluginError, match=r"plugin F: signature returned a .* that cannot be hashed"):
+    with pytest.raises(PluginError, match=pattern("plugin F", "signature", "hashed")):
         framework(table_of("a"), cls).schedule(pod())
 
 

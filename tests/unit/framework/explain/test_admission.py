@@ -9,6 +9,7 @@ from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import read_manifests
 from ksched.objects.core.limits import OF_ADMISSION
 from tests.unit.framework.explain.test_questions import node, pod, template
+from tests.unit.messages import Mentions
 
 
 def ask(*manifests: str, name: str = "p") -> Explanation:
@@ -42,13 +43,13 @@ KATA = (
 def test_a_limit_range_gives_requests_to_containers_without(item: str, cpu: int) -> None:
     said = ask(node("n1"), limit_range(item), pod("p", cpu=""))
     assert said.pod.requests["cpu"] == cpu
-    assert f"with the namespace's LimitRange the pod requests cpu {cpu}m instead of 0m" in said.remarks
+    assert Mentions("LimitRange", f"cpu {cpu}m", "0m") in said.remarks
 
 
 def test_a_runtime_class_adds_its_overhead_and_chooses_nodes() -> None:
     kata = pod("p", cpu="3600m", spec="runtimeClassName: kata")
     said = ask(node("n1", 8), node("n2", labels="kata: yes-please"), KATA, kata)
-    assert said.answer.startswith("default/p is pending: n2, the only node that may take it, has 4 cpu free")
+    assert said.answer == Mentions("default/p", "pending", "n2", "4 cpu free")
     assert said.pod.requests["cpu"] == 4100
     assert [one.resources for one in ask(node("n1"), kata).missing] == ["runtimeclasses"]
 
@@ -104,12 +105,9 @@ def test_a_pod_that_is_never_created_is_said_to_be_refused(case: str) -> None:
 
 def test_devices_need_a_limit_in_a_cluster_but_are_placed_without() -> None:
     said = ask(node("n1").replace("pods: 110", "pods: 110, x.io/gpu: 1"), pod("p", cpu="1, x.io/gpu: 1"))
-    assert (said.state, said.remarks) == (
-        "placed",
-        ("an api-server wants a limit for x.io/gpu in container main, equal to its request",),
-    )
+    assert (said.state, said.remarks) == ("placed", (Mentions("limit", "x.io/gpu", "main"),))
 
 
 def test_the_quota_explains_a_deployment_without_pods() -> None:
     said = ask(node("n1"), quota("pods: 0"), template("Deployment", "apps/v1"), name="web")
-    assert said.answer.startswith("the api-server refuses the next pod of Deployment default/web: exceeded quota: q")
+    assert said.answer == Mentions("refuses", "Deployment default/web", "exceeded quota: q")

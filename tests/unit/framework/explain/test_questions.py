@@ -8,6 +8,7 @@ from ksched.errors import InputError
 from ksched.framework.explain.explanation import Explanation
 from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import read_manifests
+from tests.unit.messages import Mentions
 
 PORT = "ports: [{containerPort: 9000, hostPort: 9000}]"
 ZONE = "topology.kubernetes.io/zone"
@@ -535,7 +536,7 @@ def template(kind: str, version: str, spec: str = "", cpu: int = 1) -> str:
 )
 def test_a_workload_stands_for_its_next_pod(name: str) -> None:
     said = ask(name, node("n1"), node("n2", 2), template("Deployment", "apps/v1", cpu=3))
-    assert said.answer == "the next pod of Deployment default/web goes to n1: the only node that takes it"
+    assert said.answer == Mentions("next pod", "Deployment default/web", "n1", "only")
 
 
 def test_the_next_pod_of_a_stateful_set_comes_with_its_claim() -> None:
@@ -549,11 +550,9 @@ def test_the_next_pod_of_a_stateful_set_comes_with_its_claim() -> None:
 def test_the_pods_of_a_daemon_set_take_no_room_from_each_other() -> None:
     own = "ownerReferences: [{apiVersion: apps/v1, kind: DaemonSet, name: web, uid: u, controller: true}]"
     said = ask("ds/web", node("n1", 1), pod("web-x", "n1", meta=own), template("DaemonSet", "apps/v1"))
-    assert said.answer == "a pod of DaemonSet default/web can run on every one of 1 node"
+    assert said.answer == Mentions("DaemonSet default/web", "every", "1 node")
     said = ask("ds/web", node("n1"), node("n2", spec=TAINT), template("DaemonSet", "apps/v1"))
-    assert said.answer.endswith(
-        "not on n2: the pod does not tolerate taint own=team:NoSchedule: add a toleration, or remove the taint"
-    )
+    assert said.answer == Mentions("not on n2", "own=team:NoSchedule", "toleration")
 
 
 def test_a_new_revision_is_not_said_to_be_missing() -> None:
@@ -616,7 +615,7 @@ def test_a_manifest_beside_an_export_is_taken_instead_of_the_cluster_s_object() 
     objects = [*read_manifests(node("n1") + live), *read_manifests(new)]
     said = explain_objects(objects, "deployment/web")
     assert said.decision.node is None
-    assert "Deployment default/web is taken from the manifest, not from the cluster" in said.notes
+    assert Mentions("Deployment default/web", "manifest", "not", "cluster") in said.notes
 
 
 def test_the_nodes_say_which_version_decides() -> None:

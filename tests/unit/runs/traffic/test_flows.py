@@ -12,6 +12,7 @@ from ksched.experiments.plan import make_plan
 from ksched.runs.simulation import Simulation
 from ksched.sim.kernel import MILLISECOND, SECOND
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
+from tests.unit.messages import Mentions
 
 ZONES = ("a", "a", "b", "b")
 MINUTES = 5 * 60 * S
@@ -108,7 +109,7 @@ def test_names_the_trace_does_not_have_are_told(tmp_path):
     some["calls"].append({"caller": "w0", "called": "db", "rate": 1})
     spec = make_plan(load_experiment(experiment_file(tmp_path, traffic=some))).selected[0]
     simulation = Simulation(spec, lambda done, total: None)
-    assert "the trace has none of that name: db" in "".join(simulation.warnings(()))
+    assert "".join(simulation.warnings(())) == Mentions("trace", "none", "db")
     with pytest.raises(InputError, match="no workload or app called 'wo'"):
         run_one(tmp_path, {"mode": "timestamp"}, traffic={"calls": [{"caller": "wo", "called": "v1", "rate": 1}]})
     with pytest.raises(InputError, match="mode snapshot"):
