@@ -91,7 +91,7 @@ def _name(plugin: type) -> str:
 def check_plugin(plugin: type | str, args: Mapping[str, Any] | None = None) -> None:
     """Check ``plugin`` against the contract; raise PluginContractError listing every violated clause.
 
-    Takes a second or two. What no test can see stays the author's promise, e.g. reading the date once a day.
+    Takes a second or two. Untestable behaviour is the author's responsibility, e.g. reading the date once a day.
     """
     raise_violations(plugin_checks(plugin, args))
 

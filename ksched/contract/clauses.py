@@ -67,8 +67,8 @@ class Subject:
         except KschedError:
             raise
         except Exception as error:
-            where = f"plugin {self.found.name}"
-            raise InputError(f"its constructor raised {type(error).__name__}: {error}", where=where) from error
+            location = f"plugin {self.found.name}"
+            raise InputError(f"its constructor raised {type(error).__name__}: {error}", where=location) from error
 
     @property
     def untouched(self) -> dict[str, Any]:
@@ -179,13 +179,13 @@ def zero_nodes(subject: Subject) -> Iterator[str]:
     """No nodes are a legal input: empty arrays, no error."""
     none = np.array([], dtype=np.intp)
     for _, table, pod in subject.questions():
-        for place, rows, what in ((NodeTable(), None, "an empty cluster"), (table, none, "no rows of a cluster")):
+        for place, rows, label in ((NodeTable(), None, "an empty cluster"), (table, none, "no rows of a cluster")):
             if subject.answer(subject.probe(), table, pod) is None:
                 continue
             try:
                 subject.probe().answer(place, pod, rows)
             except KschedError as error:
-                yield f"with {what}: {_without_hint(error)}"
+                yield f"with {label}: {_without_hint(error)}"
 
 
 def same_twice(subject: Subject) -> Iterator[str]:
@@ -196,11 +196,11 @@ def same_twice(subject: Subject) -> Iterator[str]:
         if first[number] != subject.answer(probe, table, pod):
             yield f"asked about {_pod(pod)} twice in a row it answers differently: state, clock or chance outside cycle"
     with _shifted_clocks():
-        for which, other in (("later, after other pods,", probe), ("a fresh instance", subject.probe())):
+        for label, other in (("later, after other pods,", probe), ("a fresh instance", subject.probe())):
             questions = list(enumerate(subject.questions()))
             for number, (_, table, pod) in reversed(questions):
                 if subject.answer(other, table, pod) != first[number]:
-                    yield f"{which} it answers differently about {_pod(pod)}: state, clock or chance outside cycle"
+                    yield f"{label} it answers differently about {_pod(pod)}: state, clock or chance outside cycle"
 
 
 def permutation(subject: Subject) -> Iterator[str]:
@@ -221,10 +221,10 @@ def subset(subject: Subject) -> Iterator[str]:
     for _, table, pod in subject.questions():
         whole = subject.answer(subject.probe(), table, pod)
         for rows in (np.arange(0, table.n, 2), np.arange(table.n - 1, table.n), np.arange(table.n)[::-1]):
-            some = subject.answer(subject.probe(), table, pod, rows)
+            part = subject.answer(subject.probe(), table, pod, rows)
             names = table.names()[rows].tolist()
-            if whole is not None and some is not None and some != whole.only(names):
-                yield f"{_difference(whole.only(names), some)} when only some of the nodes are shown"
+            if whole is not None and part is not None and part != whole.only(names):
+                yield f"{_difference(whole.only(names), part)} when only some of the nodes are shown"
 
 
 def cached(subject: Subject) -> Iterator[str]:
@@ -271,17 +271,17 @@ def signature(subject: Subject) -> Iterator[str]:
             except (KschedError, TypeError) as error:
                 yield f"signature() fails or is not hashable: {error}"
                 continue
-            mine, theirs = subject.answer(probe, table, pod), subject.answer(probe, table, other)
-            if mine is not None and theirs is not None and mine != theirs:
+            own, second = subject.answer(probe, table, pod), subject.answer(probe, table, other)
+            if own is not None and second is not None and own != second:
                 yield (
-                    f"signature() is equal for {_pod(pod)} and {_pod(other)}, but {_difference(mine, theirs)}; "
+                    f"signature() is equal for {_pod(pod)} and {_pod(other)}, but {_difference(own, second)}; "
                     "let it return all that decides"
                 )
 
 
 def no_mutation(subject: Subject) -> Iterator[str]:
     """Neither the pod nor the nodes are changed."""
-    # Objects of their own: a change made while another clause was tested would already be there.
+    # Use fresh objects: a change made while another clause was tested would already be there.
     for scenario in subject.new_scenarios():
         table = scenario.world.table()
         nodes = table_state(table)
@@ -298,7 +298,7 @@ def no_mutation(subject: Subject) -> Iterator[str]:
 def no_memory(subject: Subject) -> Iterator[str]:
     """Node-local plugins remember nothing; no plugin leaves anything outside its instance, where runs would meet."""
     probe = subject.probe()
-    # What is outside the instance may have been changed while another clause was tested.
+    # State outside the instance may have been changed while another clause was tested.
     outside = {key: value for key, value in subject.untouched.items() if not key.startswith("self.")}
     before = kept_state(probe.plugin) | outside
     for _, table, pod in subject.questions():
@@ -363,8 +363,8 @@ def reserve_returns(subject: Subject) -> Iterator[str]:
                 continue
             if got is not None and (method == "unreserve" or not isinstance(got, Status)):
                 expected = "None" if method == "unreserve" else "None or a Status"
-                what = "None goes on; Status.unschedulable('why') refuses the pod"
-                yield _without_hint(wrong_answer(probe.plugin, method, got, expected, what))
+                hint = "None goes on; Status.unschedulable('why') refuses the pod"
+                yield _without_hint(wrong_answer(probe.plugin, method, got, expected, hint))
         for method, arguments in (("pod_gone", (pod, NOW)), ("pod_ended", (pod, name, "Failed"))):
             if not probe.has(method):
                 continue
@@ -383,8 +383,8 @@ def queueing(subject: Subject) -> Iterator[str]:
             if probe.has("pre_enqueue"):
                 got = call_plugin(probe.plugin, "pre_enqueue", pod)
                 if got is not None and not isinstance(got, Status):
-                    what = "None lets the pod into the queue; Status.unschedulable('why') keeps it out"
-                    yield _without_hint(wrong_answer(probe.plugin, "pre_enqueue", got, "None or a Status", what))
+                    hint = "None lets the pod into the queue; Status.unschedulable('why') keeps it out"
+                    yield _without_hint(wrong_answer(probe.plugin, "pre_enqueue", got, "None or a Status", hint))
             if probe.has("queue_sort_key"):
                 keys.append(call_plugin(probe.plugin, "queue_sort_key", pod, number))
                 if call_plugin(probe.plugin, "queue_sort_key", pod, number) != keys[-1]:
@@ -481,14 +481,14 @@ def _moves(scenario: Scenario) -> Iterator[tuple[PodView, str]]:
 def _difference(expected: Answer, got: Answer) -> str:
     if expected.pre_filter != got.pre_filter:
         return "PreFilter answers differently"
-    for what, left, right in (("filter", expected.filter, got.filter), ("score", expected.raw, got.raw)):
+    for label, left, right in (("filter", expected.filter, got.filter), ("score", expected.raw, got.raw)):
         if left is None or right is None:
             if left is not right:
-                return f"{what} is skipped in one case only"
+                return f"{label} is skipped in one case only"
             continue
         for name in left:
             if name not in right or left[name] != right[name]:
-                return f"{what} of node {name} is {left[name]!r} or {right.get(name)!r}"
+                return f"{label} of node {name} is {left[name]!r} or {right.get(name)!r}"
     return "the answers differ"
 
 

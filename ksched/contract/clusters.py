@@ -3,8 +3,8 @@
 Every generator draws from a :class:`Chooser`, so the same code serves :func:`ksched.testing.check_plugin` (seeded, no
 further dependency) and hypothesis (:mod:`ksched.testing.strategies`), which can then shrink what it found.
 
-The clusters hold what policies forget: nodes without a label or without memory, cordoned and overcommitted ones, two
-pods of one name in different namespaces, devices that are half taken, pods without any request.
+The clusters cover edge cases: nodes without a label or without memory, cordoned and overcommitted ones, two pods of one
+name in different namespaces, devices that are half taken, pods without any request.
 """
 
 from __future__ import annotations
@@ -135,7 +135,7 @@ def complete_node() -> Node:
 
 
 def pod(choose: Chooser, name: str) -> Pod:
-    """Draw a pod that may ask for anything the shipped plugins look at."""
+    """Draw a pod that may use any field the shipped plugins read."""
     gpu = choose.pick((None, None, 200, 500, 1000, 2000))
     requests: dict[str, str | int | float] = {}
     if choose.integer(0, 4) == 0:
@@ -169,7 +169,7 @@ def pod(choose: Chooser, name: str) -> Pod:
 
 @dataclass
 class World:
-    """The state a table is built from: nodes and the pods on them, in the order they came."""
+    """The state a table is built from: nodes and the pods on them, in insertion order."""
 
     nodes: dict[str, Node] = field(default_factory=dict)
     pods: dict[str, tuple[Pod, str]] = field(default_factory=dict)

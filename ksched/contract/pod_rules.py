@@ -33,7 +33,7 @@ class Chooser(Protocol):
 
 
 def pod_affinity(choose: Chooser, *, rare: bool = True) -> dict[str, Any]:
-    """Draw ``podAffinity`` and ``podAntiAffinity`` of an affinity; where ``rare``, most often neither."""
+    """Draw ``podAffinity`` and ``podAntiAffinity`` of an affinity; if ``rare``, usually neither."""
     rules: dict[str, Any] = {}
     for side in ("podAffinity", "podAntiAffinity"):
         if choose.integer(0, 4 if rare else 1) > 0:

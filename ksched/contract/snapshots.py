@@ -126,5 +126,5 @@ def frozen(value: Any, depth: int = 0) -> Any:
     try:
         return ("object", pickle.dumps(value))
     except Exception:
-        # Not picklable (a compiled function, a lock): look at its attributes if it has any.
+        # Not picklable (a compiled function, a lock): use its attributes if it has any.
         return ("object", type(value).__name__, frozen(getattr(value, "__dict__", None), depth + 1))

@@ -24,7 +24,7 @@ def admits(table: NodeTable, row: int, pod: PodView) -> bool:
     required = rules.required_during_scheduling_ignored_during_execution if rules else None
     if required is not None and not node_selector_matches(required, labels, name):
         return False
-    # Upstream looks at NoSchedule alone here, unlike the TaintToleration plugin.
+    # Upstream checks only NoSchedule here, unlike the TaintToleration plugin.
     if find_untolerated(node.spec.taints, pod.tolerations, ("NoSchedule",)) is not None:
         return False
     view = NodeView(table, np.array([row], dtype=np.intp))

@@ -1,8 +1,7 @@
 """Batch placement: plans that a profile's Place plugin makes for several pending pods.
 
-A plan replaces the search for a node and nothing else. Each pod has its own scheduling cycle when its turn comes, with
-every filter, reservation and permit; the filters are asked about the planned node alone. If they reject it, a new
-plan is made.
+A plan replaces only the node search. Each pod has its own scheduling cycle, with every filter, reservation and permit;
+the filters run only on the planned node. If they reject it, a new plan is made.
 """
 
 from __future__ import annotations
@@ -61,7 +60,7 @@ class Batch(QueuedPods):
         return found
 
     def fitting_other(self, pod: PodView) -> BoolArray:
-        """Return :meth:`fitting` for a pod of ``cycle.queue`` that is not in the batch; asks the filters each time."""
+        """Return :meth:`fitting` for a pod of ``cycle.queue`` that is not in the batch; runs the filters each time."""
         return self._fitting(pod)
 
     @property
@@ -87,7 +86,7 @@ class BatchPlan:
         self.plugin = plugin
         """The Place plugin."""
         self._nodes: dict[str, str] = {}
-        """By uid, for pods whose turn is still to come: the name of a node, "" for none yet."""
+        """Planned node name by uid for pods not yet attempted; "" for none yet."""
         self._left_out: set[str] = set()
         """Pods that wait for no other reason than that a plan left them out: they are in every later one."""
         self._version: _StateVersion | None = None
@@ -132,7 +131,7 @@ class BatchPlan:
     def _without_node(self, evaluation: Evaluation, misfit: bool) -> Filtered:
         """Determine why the pod gets no node: the filters reject all, or else the plan leaves it out.
 
-        ``misfit``: the filters rejected what was planned. Such a pod waits for an event like any other; in a later plan
+        ``misfit``: the filters rejected the planned node. Such a pod waits for an event like any other; in a later plan
         it would only be planned and rejected again.
         """
         framework = self._framework
@@ -147,7 +146,7 @@ class BatchPlan:
             Verdict(self.plugin.name, Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (reason,), order)
         )
         numbers = {left_out if verdict == PASSES else verdict: n for verdict, n in found.nodes_by_verdict.items() if n}
-        # To PostFilter every node is left out: nothing is evicted for a pod that could run and is to wait.
+        # Exclude all nodes from PostFilter: a feasible pod that must wait triggers no preemption.
         n = framework.table.n
         nowhere = np.full(n, left_out, dtype=np.int32)
         return Filtered(np.arange(n), nowhere, np.zeros(n, dtype=np.bool_), 0, numbers)
@@ -234,9 +233,9 @@ def checked_rows(plugin: Any, answer: Any, pods: int, nodes: int) -> list[int]:
             hint="return a row of nodes for each pod, -1 for none yet: np.full(len(pods), -1) to begin with",
         )
     if pods and (rows.min() < -1 or rows.max() >= nodes):
-        wrong = int(rows[(rows < -1) | (rows >= nodes)][0])
+        invalid = int(rows[(rows < -1) | (rows >= nodes)][0])
         raise PluginError(
-            f"plugin {plugin.name}: place returned the row {wrong}, and there are {nodes} nodes",
+            f"plugin {plugin.name}: place returned the row {invalid}, and there are {nodes} nodes",
             hint=f"rows are 0 to {nodes - 1}, and -1 is for a pod that gets no node yet",
         )
     return [int(row) for row in rows]

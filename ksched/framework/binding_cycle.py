@@ -62,7 +62,7 @@ class BindingCycle:
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Undo Reserve in reverse order; a plugin may be asked to undo what it never did."""
+        """Undo Reserve in reverse order; plugins may be called without a prior Reserve."""
         for plugin in reversed(self._at["reserve"]):
             if hasattr(plugin, "unreserve"):
                 cycle.plugin = plugin.name
@@ -90,7 +90,7 @@ class BindingCycle:
     def pre_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Run PreBind; the first failure ends it.
 
-        WAIT: a plugin is not done; call this again in ``timeout_s`` seconds, and it goes on with that plugin.
+        WAIT: a plugin is not done; call this again in ``timeout_s`` seconds, and it resumes at that plugin.
         """
         plugins = self._pre_binding.get(pod.info)
         if plugins is None:

@@ -71,8 +71,8 @@ class OtherPods(Protocol):
 class Cycle:
     """One scheduling cycle of one pod.
 
-    ``state`` is the cycle state: plugins keep there what PreFilter and PreScore computed (use the plugin's name in the
-    key). ``now`` is simulated time in ns. ``devices`` is set by Reserve to the GPU devices taken on the chosen node,
+    ``state`` is the cycle state: plugins store PreFilter and PreScore results there (use the plugin's name in the key).
+    ``now`` is simulated time in ns. ``devices`` is set by Reserve to the GPU devices taken on the chosen node,
     ``claimed_devices`` to those that a claim allocated, which are taken in addition.
     """
 
@@ -125,7 +125,7 @@ class Cycle:
         self.objects = objects if objects is not None else Listers()
         """Services, claims and all other objects beside nodes and pods."""
         self.api: Api | None = None
-        """Writes to the api-server, where there is one: for PreBind."""
+        """The api-server writer for PreBind, if available."""
         self.others: OtherPods | None = None
         """The scheduler's other pods; None in a dry run."""
         self.awaits_admission = False
@@ -244,8 +244,8 @@ class NodeLocalCycle(Cycle):
 class LabelsRead:
     """The pod label keys that node-local plugins have read: those, and no others, belong to a signature.
 
-    ``keys`` is sorted; ``everything`` once a plugin went through all labels. ``version`` counts additions: what was
-    cached before one may be shared by pods that now have different signatures.
+    ``keys`` is sorted; ``everything`` is set once a plugin iterates over all labels. ``version`` counts additions:
+    results cached earlier may be shared by pods that now have different signatures.
     """
 
     __slots__ = ("everything", "keys", "version")
@@ -291,7 +291,7 @@ class NotedLabels(Mapping[str, str]):
 
 
 class NodeLocalPod(PodView):
-    """A pod without what distinguishes it from others of its signature.
+    """A pod restricted to the fields covered by its signature.
 
     In a :class:`~ksched.framework.Framework` the ``labels`` note which keys are read, which makes them part of it.
     """

@@ -44,7 +44,7 @@ class Candidate:
 class Decision:
     """The scheduling decision for a pod, with its reasons.
 
-    ``nodes`` is the number of nodes in the cluster, ``evaluated`` how many were looked at, ``feasible`` how many could
+    ``nodes`` is the number of nodes in the cluster, ``evaluated`` how many were examined, ``feasible`` how many could
     run the pod, ``tied`` how many shared the best total. ``top`` holds the best candidates, best first.
     """
 
@@ -64,17 +64,17 @@ class Decision:
     nominated_node: str | None = None
     """The node that PostFilter nominated."""
     pre_filter_reasons: tuple[str, ...] = ()
-    """Why PreFilter rejected the pod before any node was looked at, or what went wrong."""
+    """The reasons for a PreFilter rejection, before any node was evaluated, or for an error."""
     victims: tuple[str, ...] = ()
     """Preemption victims ("namespace/name")."""
     post_filter: str = ""
-    """Why PostFilter could not help either."""
+    """The reason PostFilter failed."""
     _rejections: tuple[Rejection, ...] | None = field(default=None, init=False, repr=False)
     _plugins: frozenset[str] | None = field(default=None, init=False, repr=False)
 
     @property
     def rejections(self) -> tuple[Rejection, ...]:
-        """Why nodes were rejected: as set, else from the ``tally``."""
+        """Rejection reasons: as set, otherwise derived from ``tally``."""
         if self._rejections is None:
             self._rejections = self.tally.rejections() if self.tally is not None else ()
         return self._rejections

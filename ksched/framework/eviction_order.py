@@ -14,8 +14,8 @@ from ksched.tables.arrays import AnyArray, BoolArray, Int64Array, IntArray
 
 
 class EvictionOrder:
-    """Per row of ``table``: ``pods``, their number ``count`` int64[n], and whether nothing but resources and devices
-    is at stake (``plain`` bool[n]). What they hold is padded to the longest line, ``width``."""
+    """Per row of ``table``: ``pods``, their number ``count`` int64[n], and whether only resources and devices matter
+    (``plain`` bool[n]). Their requests are padded to the longest row, ``width``."""
 
     def __init__(self, table: NodeTable, n: int) -> None:
         self.pods: list[tuple[PlacedPod, ...]] = [()] * n

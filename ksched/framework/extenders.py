@@ -20,7 +20,7 @@ from ksched.tables import PodView
 from ksched.tables.arrays import Int64Array
 
 EXTENDER = "Extender"
-"""Named as the plugin where an extender rejected nodes: any event makes such a pod worth another try."""
+"""The plugin name recorded for extender rejections: any event requeues such a pod."""
 _MAX_PRIORITY = 10
 _MAX_SCORE = 100
 
@@ -185,7 +185,7 @@ def _lower_keys(response: Any) -> dict[str, Any]:
 
 
 class Extenders:
-    """All extenders of a configuration, asked one after another."""
+    """All extenders of a configuration, called in sequence."""
 
     def __init__(self, specs: Iterable[ExtenderSpec]) -> None:
         self._extenders = [Extender(spec) for spec in specs]

@@ -60,9 +60,8 @@ _MAX_SHARED_CACHES = 8
 class Framework(ReleasedFramework):
     """The plugins of one profile and their caches over one table.
 
-    ``seed`` keys every draw. ``tie_break`` says how one of several best nodes is chosen. ``plugins`` are instances by
-    name; without them new ones are made. ``algorithm`` changes how fast decisions are, not what they are. One framework
-    serves one run.
+    ``seed`` keys every draw. ``tie_break`` selects among equally scored nodes. ``plugins`` are instances by name;
+    without them new ones are created. ``algorithm`` affects speed only, not decisions. One framework serves one run.
     """
 
     def __init__(
@@ -137,7 +136,7 @@ class Framework(ReleasedFramework):
         return Cycle(self.table, pod, now, self.seed, attempt, incarnation, self.objects, self.pods)
 
     def schedule(self, pod: PodView, cycle: Cycle | None = None, *, top: int = 0) -> Decision:
-        """Decide where ``pod`` goes; ``top`` asks for that many best candidates in the record."""
+        """Select a node for ``pod`` and record the ``top`` best candidates."""
         if not ignoring_division_by_zero.entered:
             with ignoring_division_by_zero:
                 return self.schedule(pod, cycle, top=top)
@@ -180,7 +179,7 @@ class Framework(ReleasedFramework):
         return decision
 
     def _without_nodes(self, decision: Decision, cycle: Cycle) -> Decision:
-        """Reject a pod in an empty cluster. One that still lacks quota says so, or autoscalers would add a node."""
+        """Reject a pod in an empty cluster. Report missing quota first, or autoscalers would add a node."""
         scheduled = condition_of(decision.pod.pod.status.conditions, "PodScheduled")
         if scheduled is not None and scheduled.reason == "SchedulingGated":
             status = self.evaluation(decision.pod, cycle).pre_filter().status
@@ -339,8 +338,8 @@ class Framework(ReleasedFramework):
     def post_filter(self, cycle: Cycle, pod: PodView, decision: Decision) -> PostFilterResult:
         """Run PostFilter after ``schedule`` failed in this ``cycle``, and record the result in ``decision``.
 
-        The first plugin that succeeds, or says that nothing can help, ends it; otherwise all are asked (upstream:
-        RunPostFilterPlugins). An ERROR status means that something went wrong.
+        Plugins run until one succeeds or reports the pod as unresolvable (upstream: RunPostFilterPlugins). An ERROR
+        status indicates a failure.
         """
         plugins = self._at["postFilter"]
         nominated: str | None = None
@@ -393,7 +392,7 @@ class Framework(ReleasedFramework):
             kept.findings = memory if what_if.is_local else None
         own = self.table.index.get(self.nominator.node_of(evaluation.pod.uid) or "")
         if own is not None:
-            # A pod does not yield to itself: what others of its signature find on that node does not hold for it.
+            # A pod ignores its own nomination, so its signature's cached result for that node does not apply.
             memory.never(own)
         return memory
 

@@ -31,7 +31,7 @@ class Listers:
         self._changes: dict[_Kind, _Changes] = {}
         self._indexes: dict[_Kind, dict[IndexKey, _Index]] = {}
         self.pod_groups: PodGroups | None = None
-        """Pods by group, where a plugin has asked for them."""
+        """Pods by group, if a plugin requested them."""
         self.gangs = Gangs()
         """The members of each gang that have succeeded or are leaving."""
         for obj in objects:
@@ -52,7 +52,7 @@ class Listers:
         self._changed(cls, key)
 
     def remove(self, obj: KubeObject) -> None:
-        """Forget an object; one that is not there is ignored."""
+        """Remove an object, if present."""
         cls, key = type(obj), key_of(obj)
         gone = self._kinds.get(cls, {}).get(key[0], {}).pop(key[1], None)
         if gone is not None:
@@ -74,8 +74,7 @@ class Listers:
     def having(self, cls: type[K], index: Callable[[K], Hashable], value: Hashable) -> Iterable[K]:
         """Return the objects of a kind for which ``index(obj)`` equals ``value``, in indexing order.
 
-        The index is made on first use and kept current from then on, so ``index`` must be one and the same function
-        each time.
+        The index is built on first use and kept current from then on, so ``index`` must be the same function each time.
         """
         indexes = self._indexes.setdefault(cls, {})
         found = indexes.get(index)

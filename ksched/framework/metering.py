@@ -42,7 +42,7 @@ class Cell:
 
 
 class Meter:
-    """Measures the plugins of one framework, from the moment it is made.
+    """Measures the plugins of one framework, starting at construction.
 
     Time spent in another plugin on the way (preemption trying filters) counts for that one, not twice.
     """
@@ -51,7 +51,7 @@ class Meter:
         self._framework = framework
         self._cells: dict[tuple[str, str], Cell] = {}
         self._inner_ns: list[int] = []
-        """For each call under way, outermost first, the time of the plugin calls inside it."""
+        """For each call in progress, outermost first, the time of the plugin calls inside it."""
         for plugin in framework.plugins.values():
             self._measure(plugin)
 
@@ -84,7 +84,7 @@ class Meter:
                     inner[-1] += elapsed
                 if args and isinstance(args[-1], NodeView):
                     cell.rows += len(args[-1])
-                    # A cached column asks with a node-local cycle; what-ifs do too, from inside another plugin.
+                    # A cached column calls with a node-local cycle; what-ifs do too, from inside another plugin.
                     if args[0].node_local and not inner:
                         cell.computed += len(args[-1])
 

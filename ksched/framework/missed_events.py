@@ -1,4 +1,4 @@
-"""Events that came while pods were being scheduled: they may help a pod whose attempt fails.
+"""Events that arrived while pods were being scheduled: they may help a pod whose attempt fails.
 
 Upstream: inFlightPods and inFlightEvents in pkg/scheduler/backend/queue/active_queue.go.
 """
@@ -22,7 +22,7 @@ class MissedEvents:
     def __init__(self) -> None:
         self._events: deque[Happened] = deque()
         self._forgotten = 0
-        """Events are numbered from the first there ever was; this many are gone."""
+        """The number of discarded events; event numbers are absolute."""
         self._since: OrderedDict[str, int] = OrderedDict()
         """Uid of a pod in flight -> number of the first event that came after it was popped."""
 

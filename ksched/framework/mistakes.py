@@ -61,9 +61,9 @@ def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
                 )
             continue
         found = inspect.getattr_static(cls, method, None)
-        if isinstance(found, FunctionType) and (wrong := _wrong_parameters(found, parameters)):
+        if isinstance(found, FunctionType) and (problem := _wrong_parameters(found, parameters)):
             raise InputError(
-                f"plugin {name}: {method}{line_of(cls, method)} {wrong}",
+                f"plugin {name}: {method}{line_of(cls, method)} {problem}",
                 where=where,
                 hint=f"write {definition(method)}",
             )
@@ -87,8 +87,8 @@ def _is_ignored_hook(cls: type, method: str) -> bool:
 def misspelt(cls: type) -> Iterator[str]:
     """Yield a suggestion for each unused method or attribute whose name looks like a misspelt hook."""
     for written, meant in _misspelt(cls):
-        what = definition(meant) if meant in hooks() else f"{meant} = ..."
-        yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {what}"
+        hint = definition(meant) if meant in hooks() else f"{meant} = ..."
+        yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {hint}"
 
 
 def meant_methods(cls: type) -> str | None:
@@ -175,12 +175,12 @@ def _hint(error: Exception, method: str) -> str | None:
     if isinstance(error, TypeError) and f"{method}() " in text and "positional argument" in text and method in hooks():
         return f"write {definition(method)}"
     if isinstance(error, AttributeError) and isinstance(error.obj, (NodeView, PodView)):
-        what, amount = ("nodes", "free") if isinstance(error.obj, NodeView) else ("pod", "request")
+        subject, amount = ("nodes", "free") if isinstance(error.obj, NodeView) else ("pod", "request")
         public = [name for name in dir(error.obj) if not name.startswith("_")]
-        if str(error.name).endswith("run_s") and what == "pod":
+        if str(error.name).endswith("run_s") and subject == "pod":
             return "no run time is known in advance; where a replay has estimates, they are pod.estimated_run_s"
         close = None if error.name in (CPU, MEMORY, PODS) else nearest(str(error.name), public)
-        return f"did you mean {what}.{close}?" if close else f"resources are read by name: {what}.{amount}('cpu')"
+        return f"did you mean {subject}.{close}?" if close else f"resources are read by name: {subject}.{amount}('cpu')"
     if isinstance(error, AttributeError | TypeError) and "'NoneType'" in text:
         return (
             "what is not known of a pod is None, such as pod.gpu of one without GPUs, pod.deadline_s or "
@@ -204,7 +204,7 @@ def _array_hint(got: Any, expected: str) -> str | None:
         return "a return is missing, or there is a way past it"
     if isinstance(got, GeneratorType):
         return "return one array in place of yielding values one by one"
-    if hasattr(got, "to_numpy"):  # of pandas or polars, which need not be there
+    if hasattr(got, "to_numpy"):  # pandas or polars, which may not be installed
         return "return one column of it, with .to_numpy() behind it" if hasattr(got, "columns") else "add .to_numpy()"
     if isinstance(got, Mapping):
         return "write return np.array([scores[name] for name in nodes.names.tolist()])"

@@ -55,7 +55,7 @@ class MinMaxNormalizer:
 
     def inputs(self, raw: Raw) -> Hashable:
         """Return (min, max) of the feasible nodes."""
-        return raw.item(raw.argmin()), raw.item(raw.argmax())  # NaN is both where there is one
+        return raw.item(raw.argmin()), raw.item(raw.argmax())  # any NaN is both minimum and maximum
 
     def apply(self, raw: Raw, inputs: Any) -> Raw:
         """Return ``100 * (raw - min) / (max - min)``, integer division for integers."""

@@ -1,4 +1,4 @@
-"""The state of the cluster as arrays of numbers between 0 and 1: what :mod:`ksched.gym` shows an agent.
+"""Observations for :mod:`ksched.gym` agents: the cluster state as arrays of numbers between 0 and 1.
 
 A trained policy is a plugin that calls :func:`observe` in its ``score`` and so sees what the agent saw. Amounts are
 shares of the largest node's, so that ``nodes[:, :3] - pod[:3]`` is what would be left once the pod is placed, and a

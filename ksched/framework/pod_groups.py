@@ -47,7 +47,7 @@ class GroupPods:
         self.pods: dict[str, PodView] = {}
         """All of them by uid."""
         self.nodes: dict[str, str] = {}
-        """The nodes of those that have one or for which one is reserved, by uid."""
+        """The bound or reserved node of each pod, by uid."""
 
     def without_node(self) -> list[str]:
         """Return the uids of pods without a node."""

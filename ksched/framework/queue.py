@@ -1,8 +1,8 @@
-"""The scheduling queue: which pod is next, which wait and until when (upstream: pkg/scheduler/backend/queue).
+"""The scheduling queue: pod ordering, back-off and requeueing (upstream: pkg/scheduler/backend/queue).
 
-Three places: the active queue (ordered by the QueueSort plugin), the back-off queue (pods that failed and whose
-back-off has not run out) and the unschedulable pool (pods that wait for an event that may help them). Time is an
-argument, in ns; :meth:`next_wakeup` says when the next pod moves by time alone, so that no polling is needed.
+Three sub-queues: the active queue (ordered by the QueueSort plugin), the back-off queue (pods that failed and whose
+back-off has not expired) and the unschedulable pool (pods that wait for an event that may help them). Time is an
+argument, in ns; :meth:`next_wakeup` returns when the next pod moves by time alone, so that no polling is needed.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Place(Enum):
     UNSCHEDULABLE = "unschedulable"
     GATED = "gated"
     IN_FLIGHT = "in flight"
-    """Popped: an attempt to place it is under way."""
+    """Popped: a scheduling attempt is in progress."""
 
 
 _Entry = tuple[Any, int, "QueuedPod"]
@@ -82,7 +82,7 @@ class QueuedPod:
         self.errors = 0
         """Attempts since then that ended in an error."""
         self.retry_at: int | None = None
-        """When a plugin asked to have it tried again after its last attempt (ns)."""
+        """The retry time requested by a plugin in the last attempt (ns)."""
         self.place: Place | None = None
         self.entry: _Entry | None = None
         """Its current heap entry."""
@@ -95,7 +95,7 @@ class QueuedPod:
 
     @property
     def waits(self) -> bool:
-        """Whether it is in the queue: not popped, and not gone."""
+        """Whether it is in the queue: neither popped nor deleted."""
         return self.place is not None and self.place is not Place.IN_FLIGHT
 
 
@@ -119,9 +119,9 @@ class QueueOptions:
 
 
 class _Heap:
-    """The pods of one place by key; equal keys leave in the order they came.
+    """A sub-queue ordered by key, FIFO among equal keys.
 
-    A pod that is removed leaves its entry behind, which is dropped when it comes to the top or most are stale.
+    Removal is lazy: a stale entry is dropped when it reaches the top or most entries are stale.
     """
 
     def __init__(self, place: Place) -> None:
@@ -192,7 +192,7 @@ class SchedulingQueue:
 
     ``sort_key(pod, queued_at)`` orders the active queue, ``pre_enqueue(pod)`` keeps gated pods out of it, and
     ``events`` maps plugin name -> the events that may help a pod it rejected. With ``order_changes`` keys may change
-    while pods wait: all are asked for again before a pod is taken.
+    while pods wait: all are recomputed before each pop.
     """
 
     def __init__(
@@ -219,7 +219,7 @@ class SchedulingQueue:
         self._parked = _Pool(Place.UNSCHEDULABLE)
         self._gated = _Pool(Place.GATED)
         self._waiting_at: dict[Place | None, _Heap | _Pool] = {
-            where.place: where for where in (self._active, self._backoff, self._parked, self._gated)
+            queue.place: queue for queue in (self._active, self._backoff, self._parked, self._gated)
         }
         self._interested: dict[ClusterEvent, _Interest] = {}
         self._missed = MissedEvents() if self._options.queueing_hints else None
@@ -228,7 +228,7 @@ class SchedulingQueue:
         self._replaced = 0
         """Number of updates to queued pods."""
         self._timed_retries: list[tuple[int, int, QueuedPod]] = []
-        """A heap of (when, number of the attempt, pod) for pods that are to be tried again at a given time."""
+        """A heap of (time, attempt number, pod) for timed retries."""
 
     # -- in and out -----------------------------------------------------------------------------------------
 
@@ -286,7 +286,7 @@ class SchedulingQueue:
         """Requeue a pod after a failed attempt (upstream: AddUnschedulableIfNotPresent).
 
         ``plugins`` rejected it; none means an error, which is retried after back-off without waiting for an event. So
-        is a pod that changed during its attempt, or that an event may help which came too late for the attempt.
+        is a pod that changed during its attempt, or missed a relevant event while in flight.
 
         ``retry_at`` is a time (ns) at which it is tried again if it still waits then.
         """
@@ -354,7 +354,7 @@ class SchedulingQueue:
     def activate(self, uids: Iterable[str]) -> None:
         """Move waiting pods straight to the active queue, ignoring back-off (upstream: Activate).
 
-        One that is in flight is retried after back-off.
+        An in-flight pod is retried after back-off.
         """
         for uid in uids:
             queued = self._pods.get(uid)
@@ -411,7 +411,7 @@ class SchedulingQueue:
         for backing_off in (self._backoff, self._errors):
             while backing_off.size and _next_flush(backing_off.first_key()[0], BACKOFF_FLUSH_PERIOD) <= now:
                 queued = backing_off.pop()
-                # Where a pod may be tried before its back-off ends, PreEnqueue was asked when it began.
+                # If pods can be popped during back-off, PreEnqueue already ran when the back-off began.
                 if self._options.pop_from_backoff or not self._held(queued):
                     self._active.push(self._sort_key(queued.pod, queued.queued_at), queued)
         while self._parked.by_uid and self._leaves_pool(oldest := self._parked.oldest()) <= now:
@@ -420,7 +420,7 @@ class SchedulingQueue:
             self._move_cycle = self._cycle  # upstream does this as a move by an event of its own
 
     def next_wakeup(self) -> int | None:
-        """Return when :meth:`flush` would next move a pod, in ns; None if nothing waits for time."""
+        """Return when :meth:`flush` would next move a pod, in ns; None if no timer is pending."""
         times = [
             _next_flush(backing_off.first_key()[0], BACKOFF_FLUSH_PERIOD)
             for backing_off in (self._backoff, self._errors)
@@ -435,7 +435,7 @@ class SchedulingQueue:
     def next_attempt(self, queued: QueuedPod, now: int, *, periodic: bool) -> int | None:
         """Return when the pod is next tried if no event occurs (ns), or None for never.
 
-        ``periodic`` says whether the periodic retry of unschedulable pods counts.
+        ``periodic`` includes the periodic retry of unschedulable pods.
         """
         if queued.place is Place.GATED:
             return None
@@ -489,7 +489,7 @@ class SchedulingQueue:
             hints = interested.get(plugin)
             if hints is None:
                 if plugin not in self._events:
-                    return True  # a plugin that does not say what helps it is retried on every event
+                    return True  # a plugin that registers no events is retried on every event
             elif not hints:
                 return True
             else:
@@ -593,7 +593,7 @@ class SchedulingQueue:
 
 
 class _Pool:
-    """The pods of one place in the order they came, indexed by the plugins that rejected them."""
+    """A sub-queue in insertion order, indexed by rejecting plugin."""
 
     def __init__(self, place: Place) -> None:
         self.place = place
@@ -641,7 +641,7 @@ def _with_taint_updates(registered: Iterable[EventToRegister]) -> tuple[EventToR
     """Add taint updates to a registration for new nodes.
 
     A node often appears with a taint that keeps the pod from being woken by it (``check`` of
-    :meth:`SchedulingQueue.move`); when the taint goes, that is the event it needs (upstream: buildQueueingHintMap).
+    :meth:`SchedulingQueue.move`); removing the taint must requeue it (upstream: buildQueueingHintMap).
     """
     events = tuple(registered)
     of_nodes = Action(0)

@@ -26,7 +26,7 @@ class QueuedPods(PodColumns):
         waiting = list(waiting)
         super().__init__([queued.pod for _, queued in waiting])
         self._now = now
-        # The queue goes on changing its entries, so these are read at once.
+        # The queue mutates its entries later, so read these eagerly.
         self._keep("place", [place for place, _ in waiting], np.str_)
         self._keep("attempts", [queued.attempts for _, queued in waiting], np.int64)
         self._keep("since", [queued.first_seen for _, queued in waiting], np.int64)
@@ -70,7 +70,7 @@ class QueuedPods(PodColumns):
 class RunningPods(PodColumns):
     """The pods that have a node, in the order of the nodes; :class:`PodColumns` has more columns.
 
-    Those whose binding is under way are among them.
+    Includes pods that are being bound.
     """
 
     __slots__ = ("_now", "_started")

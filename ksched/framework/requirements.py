@@ -1,4 +1,4 @@
-"""Checks of what plugins declare that they need of a cluster (see :class:`ksched.framework.protocols.Plugin`)."""
+"""Checks of plugins' declared cluster requirements (see :class:`ksched.framework.protocols.Plugin`)."""
 
 from __future__ import annotations
 

@@ -59,7 +59,7 @@ class ServedResources:
             for resource, before in self._counts.items():
                 after = self._counts[resource] = self._count(self.classes[resource])
                 if before.shape != after.shape:
-                    continue  # nodes came or went: all rows are touched
+                    continue  # nodes were added or removed: all rows are touched
                 for row in np.flatnonzero((before != after).any(axis=0)).tolist():
                     self._table.logs[USAGE].touch(row)
 

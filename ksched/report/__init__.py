@@ -6,8 +6,8 @@ The usual way in is three lines::
     comparison = ksched.report.compare(results)
     ksched.report.write_report("results/quickstart")
 
-Nothing is imported until it is used: the processes that run simulations never pay for scipy, pandas or altair.
-This package reads result tables only; it knows nothing of clusters, policies or traces.
+Imports are lazy: the processes that run simulations never pay for scipy, pandas or altair. This package reads result
+tables only; it does not depend on clusters, policies or traces.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ __all__ = [
     "write_report",
 ]
 
-# Where each public name lives.
+# The module of each public name.
 _HOME = {
     "Comparison": "analysis.comparison",
     "Metric": "metrics.registry",

@@ -80,8 +80,8 @@ def report_tables(comparison: Comparison, departed: Sequence[Departure] = ()) ->
 def _section_tables(parts: Mapping[str, Sequence[Section]]) -> dict[str, pd.DataFrame]:
     """Collect the sections' frames by name, concatenated over workloads."""
     found: dict[str, list[pd.DataFrame]] = {}
-    for workload, some in parts.items():
-        for name, frame in (item for part in some for item in part.data.items()):
+    for workload, group in parts.items():
+        for name, frame in (item for part in group for item in part.data.items()):
             found.setdefault(name, []).append(frame.assign(workload=workload)[["workload", *frame.columns]])
     return {name: pd.concat(frames, ignore_index=True) for name, frames in found.items()}
 
@@ -116,10 +116,10 @@ def _write_page(
     if not figures:
         return
     (folder / "figures").mkdir()
-    many = len(comparison.workloads) > 1
+    multiple = len(comparison.workloads) > 1
     for position, workload in enumerate(("", *comparison.workloads[:MOST_WORKLOADS_AS_FILES])):
         # The position keeps two workloads apart whose names differ only in characters no file name can have.
-        prefix = f"{position:02d}-{_file_name(workload)}-" if many and workload else ""
+        prefix = f"{position:02d}-{_file_name(workload)}-" if multiple and workload else ""
         of_sections = [figure for part in parts.get(workload, ()) for figure in part.figures]
         for figure in (*drawn[workload], *of_sections):
             svg = figure.svg()

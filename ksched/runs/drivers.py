@@ -61,7 +61,7 @@ class Driver:
         self.client = PersistentClient(client)
         self.end_ns = 0
         self.arrived_replicas: int | None = None
-        """Replicas whose time of submission has come, where the mode keeps a job ledger."""
+        """Replicas due for submission so far, if the mode keeps a job ledger."""
         self._arrivals: Iterator[Arrival] = iter(source.replay)
         self._submitted = 0
         self._over = False
@@ -103,7 +103,7 @@ class Driver:
         if arrival.run_ns.count(None) < len(arrival.run_ns):  # pods without an entry run until they are deleted
             first = arrival.objects[0]
             if isinstance(first, Pod) and COMPLETION_INDEX in first.metadata.annotations:
-                # Bare pods of one workload may come one after the other.
+                # Bare pods of one workload may arrive separately.
                 run_ns = dict(zip(arrival.indexes, arrival.run_ns, strict=True))
                 self.cluster.processes.add_pods(arrival.workload, run_ns)
             else:
@@ -139,7 +139,7 @@ class Timestamp(Driver):
             NodeChanges(cluster, ledger, self.node_changes)
         self._dependencies = Dependencies(
             self.replay.awaited,
-            # Not at once: other components have yet to see the pod that ended.
+            # Deferred: other components have yet to see the pod that ended.
             lambda arrival: self.kernel.call_later(0, self._release, arrival, priority=SUBMIT),
         )
         if self.replay.awaited:

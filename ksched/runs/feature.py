@@ -117,7 +117,7 @@ class Feature(Generic[OptionsT]):
         return nodes
 
     def stored_options(self, resolved: Any, written: Any) -> Any:
-        """Choose what identifies a run, from the options as JSON. It must not contain paths of this machine."""
+        """Select the JSON options that identify a run. They must not contain paths of this machine."""
         return resolved
 
     def references(self) -> dict[str, str]:
@@ -150,7 +150,7 @@ class Feature(Generic[OptionsT]):
         return 0
 
     def warnings(self, end_ns: int) -> Sequence[str]:
-        """Report what may make the run mean something other than its author intended."""
+        """Return warnings about settings that may not do what the author intended."""
         return ()
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:

@@ -62,7 +62,7 @@ class NodeChanges:
             self._kernel.call_later(0, self._lose, attempt, priority=ADD_NODE)
 
     def _lose(self, attempt: Attempt) -> None:
-        """Delete a pod whose node is gone: no kubelet answers for it, and its Job counts no failure."""
+        """Delete a pod whose node was removed: no kubelet manages it, and its Job counts no failure."""
         if attempt.uid not in self._ledger.attempts:
             return
         self._ledger.interrupt(attempt, NODE_LEFT)

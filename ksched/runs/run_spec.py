@@ -55,11 +55,11 @@ class RunSpec:
     strategies: dict[str, str] = field(default_factory=dict)
     """The descheduler's plugins: name -> where the class is."""
     plugin_hashes: dict[str, str] = field(default_factory=dict)
-    """Plugin or container runtime -> source hash the run's id was made with."""
+    """Plugin or container runtime -> source hash used in the run id."""
     experiment_folder: Path | None = None
     """Base directory of files named in the cluster options."""
     ksched: dict[str, str] = field(default_factory=dict)
-    """Version and source hash of the ksched the run's id was made with."""
+    """The ksched version and source hash used in the run id."""
     folder: Path | None = None
     """Directory that long tables are streamed to; None keeps them in memory."""
 

@@ -1,4 +1,4 @@
-"""The objects that a cluster starts with and those that arrive later, and how they are made from a trace."""
+"""A cluster's initial objects and later arrivals, built from a trace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Columnar tables of the cluster's state: what policies read and the scheduler's cache writes."""
+"""Columnar tables of cluster state, read by policies and written by the scheduler cache."""
 
 from ksched.objects.wellknown import COMPLETION_INDEX, WORKLOAD_ANNOTATION
 from ksched.tables.affinity_terms import AffinityTerm, PodTerms, terms_of

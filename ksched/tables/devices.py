@@ -1,6 +1,6 @@
-"""The per-node GPU device table: how many thousandths of each device are free.
+"""The per-node GPU device table: the free thousandths of each device.
 
-Devices are what resource sums cannot express: two half-free devices do not make a whole one.
+Resource sums cannot express devices: two half-free devices do not make a whole one.
 """
 
 from __future__ import annotations

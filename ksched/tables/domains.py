@@ -47,7 +47,7 @@ def domains_of(column: LabelColumn, n: int) -> Domains:
     empty = values.get("")
     if len(values) <= 2 * n + 8:
         return Domains(ids, len(values), empty)
-    # Values no node has any more keep their ids. Renumber those in use, so that sums have one entry per domain.
+    # Unused values keep their ids. Renumber those in use, so that sums have one entry per domain.
     used, compact = np.unique(np.append(ids, ABSENT), return_inverse=True)
     at = used.tolist().index(empty) if empty is not None and empty in used else None
     return Domains(compact[:n].astype(np.intp), len(used), at)

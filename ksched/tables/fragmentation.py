@@ -1,8 +1,8 @@
-"""Fragmentation: how much of a node's free GPU capacity the typical pods of a workload could not use.
+"""Fragmentation: the free GPU capacity of a node that the typical pods of a workload could not use.
 
-Source: Weng et al., Beware of Fragmentation, USENIX ATC 2023, sections 3.1 and 3.2. Each typical pod judges all idle
-GPU milli of a node; weighted by how usual the pod is they fall into seven buckets, of which only ``q3_satisfied`` is no
-fragment. Memory and pod slots play no role.
+Source: Weng et al., Beware of Fragmentation, USENIX ATC 2023, sections 3.1 and 3.2. Each typical pod classifies all
+idle GPU milli of a node; weighted by the pod's frequency, they fall into seven buckets, of which only ``q3_satisfied``
+is unfragmented. Memory and pod slots are ignored.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ BUCKETS = (
     "no_access",
     "q3_satisfied",
 )
-"""Names of the buckets; all but the last are fragments. ``xl`` and ``xr`` are pods that want no GPU."""
+"""Names of the buckets; all but the last are fragments. ``xl`` and ``xr`` are pods that request no GPU."""
 _LACK_BOTH, _LACK_GPU, _LACK_CPU, _NO_GPU_FITS, _NO_GPU_LACKS_CPU, _NO_ACCESS, _SATISFIED = range(len(BUCKETS))
 
 _FEW = 8
@@ -98,7 +98,7 @@ class Fragmentation:
 
     def __init__(self, typical: tuple[TypicalPod, ...]) -> None:
         self.pods = sum(pod.count for pod in typical)
-        """How many pods the typical shapes stand for."""
+        """The number of pods the typical shapes represent."""
         self._requests = sorted({pod.cpu_milli for pod in typical})
         self._requests_array = np.array(self._requests, dtype=np.int64)
         self._typical = typical
@@ -164,18 +164,18 @@ class Fragmentation:
 
     def _see(self, model: str) -> ModelSeen:
         without_gpu = self._milli == 0
-        wrong = np.array([bool(pod.models) and model not in pod.models for pod in self._typical], dtype=np.bool_)
-        wrong &= ~without_gpu
+        mismatch = np.array([bool(pod.models) and model not in pod.models for pod in self._typical], dtype=np.bool_)
+        mismatch &= ~without_gpu
 
         def buckets(enough: int, short: int) -> IntArray:
             """Return the bucket indices, flattened over levels, of the pods that may use the model."""
-            with_cpu = np.where(without_gpu, _NO_GPU_FITS, np.where(wrong, _NO_ACCESS, enough))
-            without_cpu = np.where(without_gpu, _NO_GPU_LACKS_CPU, np.where(wrong, _NO_ACCESS, short))
+            with_cpu = np.where(without_gpu, _NO_GPU_FITS, np.where(mismatch, _NO_ACCESS, enough))
+            without_cpu = np.where(without_gpu, _NO_GPU_LACKS_CPU, np.where(mismatch, _NO_ACCESS, short))
             of_level = np.where(self._enough, with_cpu, without_cpu)
             return of_level + len(BUCKETS) * np.arange(len(of_level))[:, np.newaxis]
 
         # For a pod that fits, only the capacity of devices too full for it is unusable.
-        found = ModelSeen(~(without_gpu | wrong), buckets(_LACK_GPU, _LACK_CPU), buckets(_LACK_GPU, _LACK_BOTH))
+        found = ModelSeen(~(without_gpu | mismatch), buckets(_LACK_GPU, _LACK_CPU), buckets(_LACK_GPU, _LACK_BOTH))
         self._seen[model] = found
         return found
 

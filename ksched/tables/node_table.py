@@ -1,8 +1,8 @@
 """NodeTable: the scheduler's view of the cluster as a struct of arrays.
 
 One row per node, in the order nodes were added; one column per resource, label key and so on. Pods are added to and
-removed from rows in O(resources of the pod). Readers look through :class:`~ksched.tables.node_view.NodeView` and
-learn from the change logs which rows to look at again.
+removed from rows in O(resources of the pod). Readers use :class:`~ksched.tables.node_view.NodeView` and learn from the
+change logs which rows to reread.
 
 Pods of a node that is not (or no longer) in the table are remembered and counted as soon as it is added, as
 kube-scheduler's cache does when a pod is seen before its node.
@@ -36,7 +36,7 @@ from ksched.tables.volumes import VolumeColumns
 NODE = 1
 """Column group: fields of the Node object (labels, taints, allocatable, ...)."""
 USAGE = 2
-"""Column group: what the pods on the node hold (requested, ports, devices, ...)."""
+"""Column group: usage by the node's pods (requested, ports, devices, ...)."""
 IMAGES = 4
 """Column group: images, which depend on other nodes too (how many nodes have an image)."""
 ELSEWHERE = 8
@@ -95,8 +95,8 @@ class NodeTable:
     """Columns over nodes. ``n`` rows; resources as int64 (cpu millicores, memory and storage bytes, else units).
 
     ``allocatable`` and ``requested`` int64[resources, capacity] are resource-major; ``nonzero`` int64[2, capacity] is
-    the cpu and memory requested with upstream's scoring defaults. What pods hold is one array, ``held``: ``nonzero``
-    and ``requested`` one above the other.
+    the cpu and memory requested with upstream's scoring defaults. The array ``held`` stacks ``nonzero`` and
+    ``requested``.
 
     ``sidecar_requests`` False: ``nonzero`` leaves out the sidecars of running pods, as kube-scheduler did before v1.32;
     ``sidecar_ports`` False: their host ports are free, as before v1.34.
@@ -195,8 +195,8 @@ class NodeTable:
         """
         if resources not in self._neighbours:
             rows = self.resource_rows(resources)
-            together = isinstance(rows, slice)
-            self._neighbours[resources] = (self.allocatable[rows], self.requested[rows]) if together else None
+            adjacent = isinstance(rows, slice)
+            self._neighbours[resources] = (self.allocatable[rows], self.requested[rows]) if adjacent else None
         return self._neighbours[resources]
 
     def row(self, node_name: str) -> IntArray:
@@ -519,11 +519,11 @@ class NodeTable:
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:
         """Return the total contribution of each group of pods, in the form that :meth:`shift` takes."""
         each = [[self.held_by(pod) for pod in pods] for pods in groups]
-        together = np.zeros((len(each), len(self._held)), dtype=np.int64)
-        for total, held_by_group in zip(together, each, strict=True):
+        totals = np.zeros((len(each), len(self._held)), dtype=np.int64)
+        for total, held_by_group in zip(totals, each, strict=True):
             for held in held_by_group:
                 total[: len(held)] += held
-        return together
+        return totals
 
     def fork(self, *, quiet: bool = False) -> Fork:
         """Start a transaction on pod placements, ended by ``revert()`` or ``commit()``.

@@ -1,9 +1,9 @@
 """The plugins' view of nodes: read-only arrays over rows of the table.
 
-Every accessor returns an array with one entry per row of the view. The view also notes which groups of columns were
-read: that, not a declaration by the author, tells the framework after which changes a cached result must be
-recomputed. It is exact for node-local plugins: a plugin's control flow depends on what it read, so as long as none of
-that changed it would read the same again and return the same.
+Every accessor returns an array with one entry per row of the view. The view also records which groups of columns were
+read: that, not a declaration by the author, determines which changes invalidate a cached result. It is exact for
+node-local plugins: a plugin's control flow depends on what it read, so as long as none of that changed it would read
+the same again and return the same.
 """
 
 from __future__ import annotations
@@ -242,9 +242,9 @@ class NodeView:
         """Return :meth:`free` of each of ``resources``, int64[k, n]."""
         self.reads |= NODE | USAGE
         table, select = self._table, self.select
-        together = table.neighbours(resources)
-        if together is not None:
-            allocatable, requested = together
+        adjacent = table.neighbours(resources)
+        if adjacent is not None:
+            allocatable, requested = adjacent
             if isinstance(select, slice):
                 return allocatable[:, select] - requested[:, select]
             return allocatable.take(select, 1) - requested.take(select, 1)
@@ -424,7 +424,7 @@ class DeviceView:
 
     @property
     def states(self) -> list[DeviceState]:
-        """Model and free milli of each node's devices; nodes whose devices are alike have the same object."""
+        """Model and free milli of each node's devices; nodes with equal device states share one object."""
         self._view.reads |= USAGE | NODE
         return self._columns.states(self._view.numbers)
 

@@ -22,7 +22,7 @@ class PodColumns:
 
     def __init__(self, pods: Iterable[PodView]) -> None:
         self.pods: tuple[PodView, ...] = tuple(pods)
-        """The pods themselves, for what has no column."""
+        """The pods themselves, for fields without a column."""
         self._made: dict[str, AnyArray] = {}
 
     def __len__(self) -> int:

@@ -32,7 +32,7 @@ LabelKey = tuple[tuple[str, str], ...]
 class PodSelector:
     """A selector for pods in ``namespaces`` (None: all) that match all ``matchers``.
 
-    ``terminating`` says whether pods being deleted count.
+    ``terminating`` includes pods being deleted.
     """
 
     __slots__ = ("_hash", "anchor", "matchers", "namespaces", "terminating")
@@ -59,8 +59,8 @@ class PodSelector:
             return True
         if not isinstance(other, PodSelector):
             return NotImplemented
-        mine = (self._hash, self.terminating, self.namespaces, self.matchers)
-        return mine == (other._hash, other.terminating, other.namespaces, other.matchers)
+        fields = (self._hash, self.terminating, self.namespaces, self.matchers)
+        return fields == (other._hash, other.terminating, other.namespaces, other.matchers)
 
     def __hash__(self) -> int:
         return self._hash
@@ -185,7 +185,7 @@ class TermColumn(CountColumn):
 
 
 class PodClass:
-    """Placed pods with the same namespace and labels, terminating or not: ``nodes`` name -> how many there are."""
+    """Placed pods with the same namespace and labels, terminating or not: ``nodes`` name -> pod count."""
 
     __slots__ = ("columns", "label_key", "labels", "namespace", "nodes", "terminating", "version")
 
@@ -200,7 +200,7 @@ class PodClass:
 
 
 class PodCounts:
-    """Count columns over the rows of one NodeTable, which calls :meth:`hold` for every pod that comes or goes.
+    """Count columns over the rows of one NodeTable, which calls :meth:`hold` for every pod added or removed.
 
     ``index`` is the table's name -> row.
     """
@@ -212,7 +212,7 @@ class PodCounts:
         self._used: OrderedDict[CountColumn, None] = OrderedDict()
         """Columns that hold arrays, least recently used first."""
         self._classes: dict[tuple[str, LabelKey, bool], PodClass] | None = None
-        """None until a selector is first asked for: clusters without inter-pod rules pay nothing."""
+        """None until a selector is first queried: clusters without inter-pod rules pay nothing."""
         self.counting = False
         """Whether any selector was requested; until then :meth:`hold` can be skipped for pods without terms."""
         self._by_label: dict[tuple[str, str], dict[PodClass, None]] = {}
@@ -227,7 +227,7 @@ class PodCounts:
             OrderedDict()
         )
 
-    # -- what the table tells -------------------------------------------------------------------------------
+    # -- table notifications - -------------------------------------------------------------------------------
 
     def hold(self, row: int, node_name: str, pod: PodView, sign: int) -> None:
         """Add (+1) or remove (-1) a pod on a row."""

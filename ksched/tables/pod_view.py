@@ -80,7 +80,7 @@ class SpecInfo:
     """Whether the pod has pod affinity or anti-affinity."""
     scheduler_name: str
     volumes: tuple[Volume, ...]
-    """Claims and disks; not what needs nothing but the node (emptyDir, configMap, ...)."""
+    """Claims and disks, excluding node-local volumes (emptyDir, configMap, ...)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +133,7 @@ class PodView:
 
     @property
     def label_key(self) -> tuple[tuple[str, str], ...]:
-        """The labels as a sorted tuple: equal for pods that no label selector can tell apart."""
+        """The labels as a sorted tuple: equal for pods that no label selector can distinguish."""
         if self._label_key is None:
             self._label_key = tuple(sorted(self.pod.metadata.labels.items()))
         return self._label_key
@@ -183,7 +183,7 @@ class PodView:
 
     @property
     def estimated_run_s(self) -> float | None:
-        """An estimate of the run time in seconds, as good as ``replay: {estimates: ...}`` says; None without that."""
+        """The estimated run time in seconds, as configured by ``replay: {estimates: ...}``; None if unset."""
         estimate = self.pod.metadata.annotations.get(ESTIMATED_RUN)
         if estimate is None:
             note("estimate", "estimated_run_s")

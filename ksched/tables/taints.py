@@ -19,7 +19,7 @@ class TaintColumn:
         self._known: dict[tuple[tuple[str | None, ...], ...], int] = {(): 0}
 
     def set_row(self, row: int, taints: Sequence[Taint]) -> None:
-        """Replace the taints of one row. When a taint was added (timeAdded) makes no difference to scheduling."""
+        """Replace the taints of one row. Scheduling ignores timeAdded."""
         key = tuple((taint.key, taint.value, taint.effect) for taint in taints)
         found = self._known.get(key)
         if found is None:

@@ -1,8 +1,7 @@
 """Names of resources and labels that a plugin read and that no node has, and estimates that no pod has.
 
-Such a read gives 0 or "" and is legal: a GPU policy may run on a cluster without GPUs. It is also what a typo looks
-like. Inside :func:`noting_unknown_names` each unknown name is noted with the place that read it first. Names that are
-found are not looked at.
+Such a read gives 0 or "" and is legal: a GPU policy may run on a cluster without GPUs. It may also be a typo. Inside
+:func:`noting_unknown_names` each unknown name is recorded with the location of its first read. Known names are ignored.
 """
 
 from __future__ import annotations
@@ -40,8 +39,8 @@ class UnknownName(NamedTuple):
     def sentence(self, table: NodeTable) -> str:
         """Return the warning for the plugin's author, given the nodes of ``table``."""
         if self.kind == "usage":
-            why = "metrics servers know cpu and memory alone" if table.metrics else "the cluster lacks the key usage"
-            return f'usage of "{self.name}" reads as NaN everywhere: {why} ({self.place})'
+            reason = "metrics servers know cpu and memory alone" if table.metrics else "the cluster lacks the key usage"
+            return f'usage of "{self.name}" reads as NaN everywhere: {reason} ({self.place})'
         if self.kind == "estimate":
             return f"pods have no estimated run time: the replay lacks the key estimates ({self.place})"
         known = table.offered() if self.kind == "resource" else table.labels.keys()

@@ -25,7 +25,7 @@ PORTWORX = "portworxVolume"
 
 
 class VolumeUse(NamedTuple):
-    """One volume of a pod: its kind of ``source``, what identifies it within that kind, and how it is used.
+    """One volume of a pod: its kind of ``source``, its identifier within that kind, and its usage.
 
     A claim is identified by (namespace, name). ``detail`` is ``read_only`` for disks that may be shared for reading,
     with the monitors before it for RBD.
@@ -94,8 +94,8 @@ Users = Mapping[Hashable, Mapping[int, int]]
 class VolumeColumns:
     """The volumes in use on each row.
 
-    ``log`` names the rows where a use came or went. Unlike the other logs it also records changes in quiet
-    forks, so that its readers are right inside one.
+    ``log`` names the rows where a use was added or removed. Unlike the other logs it also records changes in quiet
+    forks, so that its readers stay correct inside one.
     """
 
     def __init__(self) -> None:

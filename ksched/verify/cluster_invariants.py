@@ -67,11 +67,11 @@ def within_capacity(record: Record) -> Broken:
     """The requests of running pods never exceed their node's allocatable."""
     nodes = {history[0].value.name: allocatable_amounts(history[0].value.status) for history in record.lives(Node)}
     for ran in record.ran:
-        together = [other for other in record.ran if other.node == ran.node and other.first <= ran.first <= other.last]
-        used = sum((Counter(pod_requests(other.pod.spec)) for other in together), Counter[str]())
+        peers = [other for other in record.ran if other.node == ran.node and other.first <= ran.first <= other.last]
+        used = sum((Counter(pod_requests(other.pod.spec)) for other in peers), Counter[str]())
         for resource, amount in used.items():
             if amount > nodes[ran.node].get(resource, 0):
-                pods = ", ".join(other.pod.key for other in together)
+                pods = ", ".join(other.pod.key for other in peers)
                 yield f"{pods} ran together on {ran.node} and ask for {amount} {resource}"
 
 
@@ -234,7 +234,7 @@ def _wanted(record: Record, obj: Any) -> int:
 
 
 def _reported_replicas(status: Any) -> tuple[int, int, int]:
-    """Return how many pods there are, are of the newest template, and are available."""
+    """Return the total, updated and available replica counts."""
     if hasattr(status, "current_number_scheduled"):
         found = status.current_number_scheduled, status.updated_number_scheduled, status.number_available
     else:
@@ -266,7 +266,7 @@ def pods_of_jobs_are_counted_once(record: Record) -> Broken:
         released = list(_released(record, job))
         for phase, counted in ((SUCCEEDED, job.status.succeeded or 0), (FAILED, job.status.failed or 0)):
             least = sum(was == phase and at < end for at, was in released)
-            # One that is being deleted counts as failed at once, unless the Job deletes it as one too many.
+            # A terminating pod counts as failed immediately, unless the Job deletes it as surplus.
             most = sum(was in (phase, None) for _, was in released)
             if not least <= counted <= most:
                 yield f"Job {job.key} has counted {counted} pods as {phase}, not {least} to {most}"

@@ -47,7 +47,7 @@ _create, _watch, _give_back = Client.create, Cacher.watch, Capacity.give_back
 class Mutation(NamedTuple):
     """A bug's description, the invariant it violates and the ``(owner, name, by)`` patches that inject it.
 
-    ``seed``: where to begin to look for a history that shows it, which saves time.
+    ``seed``: the first seed to try, which shortens the search for a failing history.
     """
 
     mistake: str
@@ -216,12 +216,12 @@ def main(seeds: Annotated[int, typer.Option(help="Seeds to try for each mistake.
     missed = 0
     typer.echo("| mistake | invariant | found by seed | seconds |\n|---|---|---|---|")
     for mutation in MUTATIONS:
-        begun = time.perf_counter()
+        start_time = time.perf_counter()
         seed = hunt(mutation, seeds)
         missed += seed is None
         found = "NOT FOUND" if seed is None else seed
         name = invariants.name_of(mutation.invariant)
-        typer.echo(f"| {mutation.mistake} | {name} | {found} | {time.perf_counter() - begun:.1f} |")
+        typer.echo(f"| {mutation.mistake} | {name} | {found} | {time.perf_counter() - start_time:.1f} |")
     if missed:
         raise typer.Exit(1)
 

@@ -146,7 +146,7 @@ class Record:
 class Inside:
     """The internal state of components that are created and run within :meth:`noted`.
 
-    ``steps_back``: where an informer was shown an older version of an object after a newer one.
+    ``steps_back``: cases where an informer saw an older version of an object after a newer one.
     """
 
     def __init__(self) -> None:
@@ -180,5 +180,5 @@ class Inside:
     def _check(self, informer: Informer[Any], old: KubeObject, new: KubeObject) -> None:
         before, after = old.metadata.resource_version, new.metadata.resource_version
         if int(before or 0) >= int(after or 0):
-            who = informer._client.user
-            self.steps_back.append(f"{who} was shown {new.KIND} {new.key} at revision {after} after {before}")
+            user = informer._client.user
+            self.steps_back.append(f"{user} was shown {new.KIND} {new.key} at revision {after} after {before}")

@@ -3,8 +3,8 @@
     python -m ksched.verify.cluster_swarm --seeds 0:10000 --jobs 2
     python -m ksched.verify.cluster_swarm --seeds 17           one seed, the same again
 
-A seed determines the cluster (nodes, zones, members of etcd, latencies), what its users do, and what goes wrong. When
-all faults have ended the cluster gets time to settle, and is judged (:mod:`ksched.verify.cluster_invariants`).
+A seed determines the cluster (nodes, zones, members of etcd, latencies), user actions and faults. When all faults have
+ended the cluster gets time to settle, and is checked (:mod:`ksched.verify.cluster_invariants`).
 """
 
 from __future__ import annotations

@@ -96,7 +96,7 @@ class Users:
     def _stateful_set(self) -> Mapping[str, Any]:
         policy = self._pick("OrderedReady", "Parallel")
         manifest = self._app("StatefulSet", replicas=int(self._rng.integers(1, 4)), podManagementPolicy=policy)
-        # Without grace a pod is deleted before its node knows, and the next of its name may run beside it.
+        # Without a grace period a pod is deleted before its node notices, and may overlap with its replacement.
         manifest["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = 30
         return manifest
 

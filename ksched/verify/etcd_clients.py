@@ -1,6 +1,6 @@
 """Test clients that send random requests to etcd and record their timing and responses.
 
-Every value is written once, so that a read tells which write it saw.
+Every value is written once, so that a read identifies the write it saw.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ class Trouble:
         self._etcd = etcd
         self._rng = rng
         self._mean_pause = mean_pause
-        # Not in all: the more members there are, the rarer the worst coincidences.
+        # Only in some histories: more members make the worst interleavings rarer.
         self._kinds = self._KINDS + ((Trouble._add, Trouble._remove) if rng.random() < new_members else ())
         self._active = True
         etcd.group.observers.append(self)

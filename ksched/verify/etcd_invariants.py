@@ -25,7 +25,7 @@ class _Applied(NamedTuple):
 
 
 class Invariants:
-    """An observer of the members (``etcd.group.observers``); raises Violation at the moment something breaks."""
+    """An observer of the members (``etcd.group.observers``); raises Violation as soon as an invariant fails."""
 
     def __init__(self, kernel: Kernel) -> None:
         self.elections = 0
@@ -34,7 +34,7 @@ class Invariants:
         self._kernel = kernel
         self._leaders: dict[int, int] = {}
         self._applied: dict[int, _Applied] = {}
-        # The first entry seen, and the last; earlier ones were applied before the first look.
+        # The first entry seen, and the last; earlier ones were applied before the first check.
         self._first = self._last = 0
         self._granted: dict[int, int] = {}
 

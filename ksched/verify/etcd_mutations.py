@@ -201,11 +201,11 @@ def main(seeds: Annotated[int, typer.Option(help="Seeds to try for each mistake 
     missed = 0
     typer.echo("| mistake | found by | check | seconds |\n|---|---|---|---|")
     for mutation in MUTATIONS:
-        begun = time.perf_counter()
+        start_time = time.perf_counter()
         caught = hunt(mutation, range(seeds))
         missed += caught.by is None
         found = caught.by or "NOT FOUND"
-        typer.echo(f"| {mutation.mistake} | {found} | {caught.check} | {time.perf_counter() - begun:.1f} |")
+        typer.echo(f"| {mutation.mistake} | {found} | {caught.check} | {time.perf_counter() - start_time:.1f} |")
     if missed:
         raise typer.Exit(1)
 

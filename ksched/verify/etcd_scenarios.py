@@ -31,7 +31,7 @@ _RECOVERY_TIME = 30 * MINUTE
 
 
 class _ScriptedCluster:
-    """A cluster whose clocks are so slow that members do only what a scenario tells them.
+    """A cluster whose clocks are so slow that members act only as scripted.
 
     ``members`` are their ids, that of the first leader first. A message takes a millisecond, and so does a sync.
     """
@@ -89,7 +89,7 @@ class _ScriptedCluster:
             self.etcd.group.network.send("scenario", endpoint(member), take_over)
             if self.wait_until(lambda: self._member(member).leads):
                 return
-            # A candidate without success would wait for its slow clock.
+            # An unsuccessful candidate would wait for its slow clock.
             self.begin_anew(member)
         raise Violation("schedule", f"member {member} cannot be elected")
 
@@ -107,7 +107,7 @@ class _ScriptedCluster:
     # -- what clients do --------------------------------------------------------------------------------------
 
     def write(self, member: int) -> None:
-        """Ask a member to write something new."""
+        """Write a new value through a member."""
         value = b"%d" % len(self._asked)
         self._submit(("write", value), Put(_KEY, value), member)
 
@@ -230,7 +230,7 @@ def _a_read_from_a_stranded_leader() -> None:
 
 
 class Scenario(NamedTuple):
-    """``play`` raises Violation, or InvariantViolated, if something that ``claim`` says, or etcd promises, breaks."""
+    """``play`` raises Violation, or InvariantViolated, if ``claim`` or an etcd guarantee is violated."""
 
     claim: str
     play: Callable[[], None]

@@ -46,9 +46,9 @@ def run(seed: int) -> Outcome:
     outcome = Outcome(seed)
 
     def history() -> None:
-        played = _History(seed, outcome.counts)
-        played.play()
-        outcome.digest = played.digest()
+        execution = _History(seed, outcome.counts)
+        execution.play()
+        outcome.digest = execution.digest()
 
     outcome.violation = violation_of(history)
     return outcome
@@ -206,7 +206,7 @@ class _Oracle:
 def _same_event(with_previous: bool, received: Event, truth: Event) -> bool:
     if received.kv != truth.kv:
         return False
-    # The version before may have been compacted by the time a watch that came late asks for it.
+    # The previous version may have been compacted by the time a late watch requests it.
     return received.prev_kv is None or (with_previous and received.prev_kv == truth.prev_kv)
 
 

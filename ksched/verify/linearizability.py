@@ -1,11 +1,10 @@
 """A linearizability checker. A history is linearizable if its operations could have taken effect one at a time, each
 between its call and its return, in an order that a sequential model accepts.
 
-The search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with Lowe's memory of visited
+The search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with Lowe's cache of visited
 configurations ("Testing for linearizability", 2017): depth first over which pending operation took effect next; a set
-of operations done together with the state they led to is never looked at twice. Histories that fall apart into
-independent parts (one per key) are checked part by part, since linearizability is compositional (Herlihy and Wing,
-1990).
+of operations done together with the state they led to is never visited twice. Histories that split into independent
+parts (one per key) are checked part by part, since linearizability is compositional (Herlihy and Wing, 1990).
 """
 
 from __future__ import annotations
@@ -71,7 +70,7 @@ class _Event:
     number: int
     is_call: bool
     returned: _Event | None = None
-    """Of a call: its return, None if it has none."""
+    """The matching return event of a call, if any."""
     before: _Event | None = None
     after: _Event | None = None
 
@@ -113,7 +112,7 @@ def _check(operations: Sequence[Operation], model: Model) -> bool:
     seen: set[tuple[int, Any]] = set()
     taken: list[tuple[_Event, Any]] = []
     event = head.after
-    # Operations that never returned need not have taken effect: it is over when all others have.
+    # Operations that never returned need not have taken effect: the search ends when all others have.
     while waiting:
         if event is not None and event.is_call:
             operation = operations[event.number]

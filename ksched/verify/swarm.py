@@ -66,7 +66,7 @@ def parse_seeds(text: str) -> range:
 
 def tell(run: Run, seeds: str, jobs: int, module: str) -> None:
     """Run the seeds and print a summary; exit 1 on a violation. ``module`` appears in the rerun command."""
-    begun, total, failed, ran = time.perf_counter(), Counter[str](), 0, 0
+    start_time, total, failed, ran = time.perf_counter(), Counter[str](), 0, 0
     for outcome in outcomes(run, parse_seeds(seeds), jobs):
         ran += 1
         total += outcome.counts
@@ -74,7 +74,7 @@ def tell(run: Run, seeds: str, jobs: int, module: str) -> None:
             failed += 1
             typer.echo(f"seed {outcome.seed}: {outcome.violation.check}: {outcome.violation.text}")
             typer.echo(f"  python -m {module} --seeds {outcome.seed}")
-    typer.echo(f"{ran} seeds in {time.perf_counter() - begun:.0f} s, {failed} with a violation")
-    typer.echo("checked: " + ", ".join(f"{number} {what}" for what, number in total.items()))
+    typer.echo(f"{ran} seeds in {time.perf_counter() - start_time:.0f} s, {failed} with a violation")
+    typer.echo("checked: " + ", ".join(f"{number} {label}" for label, number in total.items()))
     if failed:
         raise typer.Exit(1)

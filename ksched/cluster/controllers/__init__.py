@@ -1,4 +1,4 @@
-"""Controllers: each brings the cluster closer to what its objects ask for, through the api-server only."""
+"""Controllers: each reconciles the cluster towards its desired state, through the api-server only."""
 
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.manager import ControllerManager

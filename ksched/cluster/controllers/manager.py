@@ -77,7 +77,7 @@ class OnDemand:
 
 
 class ControllerManager:
-    """Starts every controller. They know each other only through the api-server."""
+    """Starts every controller. They communicate only through the api-server."""
 
     def __init__(
         self,
@@ -109,7 +109,7 @@ class ControllerManager:
             context, StatefulSet, StatefulSetController, ControllerRevision, PersistentVolumeClaim
         )
         self.disruption = DisruptionController(context)
-        self.ttl = TTLController(context)  # annotates nodes before the next controller looks at their taints
+        self.ttl = TTLController(context)  # annotates nodes before the next controller reads their taints
         self.node_lifecycle = NodeLifecycleController(context)
         self.taint_eviction = TaintEvictionController(context)
         if context.is_whole:

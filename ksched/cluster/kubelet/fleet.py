@@ -206,7 +206,7 @@ class Kubelets:
         if self._silenced.pop(node.name, 0):
             for listener in self.on_silence:
                 listener(node.name, True)
-            self._heartbeats.resume(node.name)  # its lease goes with it
+            self._heartbeats.resume(node.name)  # its lease is deleted with it
         self._stop(node.name)
 
     def _stop(self, node_name: str) -> None:

@@ -233,8 +233,8 @@ class Kubelet:
 
     def _limit(self, worker: PodWorker, seconds: int) -> None:
         """Enforce activeDeadlineSeconds, counted from the pod's start time."""
-        begun = worker.pod.status.start_time
-        due = (self.clock.parse(begun) if begun else self.kernel.now) + seconds * SECOND
+        start_time = worker.pod.status.start_time
+        due = (self.clock.parse(start_time) if start_time else self.kernel.now) + seconds * SECOND
         worker.deadline = self.kernel.call_at(
             max(due, self.kernel.now), self._deadline_passed, worker, priority=KUBELET
         )

@@ -41,7 +41,7 @@ class BindingCycles:
         attempts, self._due = self._due, []
         for attempt in attempts:
             self._run(attempt)
-        self._scheduler.wake()  # for those that failed at once and wait in the queue again
+        self._scheduler.wake()  # for pods that failed immediately and were requeued
 
     def _run(self, attempt: Attempt) -> None:
         framework, cycle, pod, node = attempt.framework, attempt.cycle, attempt.queued.pod, attempt.node

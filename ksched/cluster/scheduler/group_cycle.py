@@ -53,11 +53,11 @@ class _Trial:
     """Whether one PostFilter result preempts for the whole group, so that no further pod is tried."""
     attempts: list[Attempt] = field(default_factory=list)
     status: Status | None = None
-    """Why the group cannot start there."""
+    """The reason the group cannot start there."""
     evictions: dict[str, PostFilterResult] = field(default_factory=dict)
     """Preemption results by pod uid."""
     hopeless: dict[Hashable, Decision] = field(default_factory=dict)
-    """Why pods with these signatures found no node, since the last pod that found one."""
+    """Failed decisions by signature, since the last successful placement."""
 
     @property
     def assignments(self) -> dict[str, str]:
@@ -146,9 +146,9 @@ class GroupCycles:
                 self._report(name, "True", "Scheduled", "")
             else:
                 self._requeue_all(trial, wanted)
-                why = trial.status or Status.unschedulable(_PREEMPTING)
-                reason = "SchedulerError" if why.code is Code.ERROR else "Unschedulable"
-                self._report(name, "False", reason, "; ".join(why.reasons))
+                rejection = trial.status or Status.unschedulable(_PREEMPTING)
+                reason = "SchedulerError" if rejection.code is Code.ERROR else "Unschedulable"
+                self._report(name, "False", reason, "; ".join(rejection.reasons))
         activated, self._activations.uids = self._activations.uids, []
         decided = {queued.pod.uid for queued in members}
         scheduler.queue.activate(uid for uid in activated if uid not in decided)

@@ -29,7 +29,7 @@ class _Failures:
     version: int = -1
     """The version of the cluster at the latest one."""
     repeats: int = 0
-    """How many there were at that version."""
+    """Their count at that version."""
     transient: bool = False
     """Whether the cause of the latest one may pass with time alone."""
     contended: bool = False
@@ -80,8 +80,8 @@ class Progress:
 class StallDetector:
     """Raises PluginError when the scheduler repeats itself endlessly at one instant of virtual time.
 
-    There are two such loops: a pod fails again and again in an unchanged cluster, or it is bound, removed and replaced
-    again and again. In a burst every pod may cause a retry of every other, so the limit grows with ``pod_count()``.
+    There are two such loops: a pod fails repeatedly in an unchanged cluster, or it is bound, removed and replaced
+    repeatedly. In a burst every pod may cause a retry of every other, so the limit grows with ``pod_count()``.
     """
 
     def __init__(self, kernel: Kernel, pod_count: Callable[[], int]) -> None:

@@ -88,7 +88,7 @@ class SchedulerModel(Options):
 
 
 class Considered(NamedTuple):
-    """A decision that was made and not yet carried out. Its ``node`` may still be changed to another feasible one."""
+    """A decision not yet applied. Its ``node`` may still be changed to another feasible one."""
 
     framework: Framework
     cycle: Cycle
@@ -383,7 +383,7 @@ class Scheduler:
         self._busy = False
 
     def _place(self, attempt: Attempt) -> None:
-        """Reserve the chosen node and go on to Permit and the binding cycle."""
+        """Reserve the chosen node and proceed to Permit and the binding cycle."""
         framework, cycle, pod, node = attempt.framework, attempt.cycle, attempt.queued.pod, attempt.node
         # Reserve sees the table without the pod; devices it takes are counted from the moment the pod is assumed.
         status = framework.reserve(cycle, pod, node)
@@ -491,7 +491,7 @@ class Scheduler:
         """Undo the reservation.
 
         ``others_may_fit``: move waiting pods, too. Upstream does so when the binding cycle fails
-        (handleBindingCycleError), not when Permit refuses at once.
+        (handleBindingCycleError), not when Permit rejects immediately.
         """
         pod, now = attempt.pod, self._kernel.now
         attempt.framework.unreserve(attempt.cycle, pod, attempt.node)

@@ -33,8 +33,8 @@ class Machine:
 class Cloud:
     """Machines by group. ``shapes`` are the groups' template Nodes; ``changed`` is notified of changes.
 
-    How long a machine takes to start follows from its name and the seed, so that policies compared on one seed wait
-    equally long for the first, second ... node of a group.
+    A machine's start-up time is derived from its name and the seed, so that policies compared on one seed wait equally
+    long for the first, second ... node of a group.
     """
 
     def __init__(

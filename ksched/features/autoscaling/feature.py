@@ -53,9 +53,9 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         """The descheduler's plugins, each with an instance."""
         setup, descheduler, found = self.setup, self.options.descheduler, []
         for name, args in () if descheduler is None else descheduler.strategies.items():
-            where = self._where("descheduler", "strategies", name)
-            plugin = find(setup.references.get(name, name), base=setup.folder, where=where, family=STRATEGIES)
-            found.append((plugin, plugin.make(args, where=where)))
+            location = self._where("descheduler", "strategies", name)
+            plugin = find(setup.references.get(name, name), base=setup.folder, where=location, family=STRATEGIES)
+            found.append((plugin, plugin.make(args, where=location)))
         return found
 
     def _where(self, *path: str) -> str:
@@ -70,9 +70,9 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             raise InputError("nodes of node groups publish no devices to claim", where=self._where(), hint=hint)
         options, grows = self.options, self.options.scaler is not None
         if not (options.has_trace_nodes or any(one.max if grows else one.at_start for one in options.groups.values())):
-            why = "no group may have one" if grows else "groups start with none, and no autoscaler adds to them"
+            reason = "no group may have one" if grows else "groups start with none, and no autoscaler adds to them"
             hint = "raise 'max'" if grows else "give groups a 'start', or name a 'scaler'"
-            raise InputError(f"there would never be a node: {why}", where=self._where("groups"), hint=hint)
+            raise InputError(f"there would never be a node: {reason}", where=self._where("groups"), hint=hint)
         for plugin in declaring_plugins(self.setup.scheduler.profiles) if grows and self.setup.scheduler else ():
             labels = list(getattr(plugin, "required_node_labels", ()))
             if labels and has_method(plugin, "generate_placements") and gang_count(self.setup.trace()):

@@ -23,7 +23,7 @@ class Rounds:
 
     @property
     def is_due(self) -> bool:
-        """Whether the cluster has changed since the last look."""
+        """Whether the cluster has changed since the last scan."""
         return self._timer is not None and not self._timer.background
 
     def changed(self) -> None:

@@ -77,7 +77,7 @@ class ClusterSnapshot(Trials):
         self._seed = seed
         self._on_change = on_change
         self.on_waiting: Callable[[], object] = lambda: None
-        """Called after the scheduler has found no node for a pod that it had not looked at before."""
+        """Called after the first failed scheduling attempt of a pod."""
         start_informers(client, self.objects, self.table.namespaces, lambda event, old, new: on_change())
         client.informer(Node, on_add=self._node_added, on_update=self._node_changed, on_delete=self._node_gone)
         client.informer(Pod, on_add=self._pod_added, on_update=self._pod_changed, on_delete=self._pod_gone)

@@ -1,7 +1,6 @@
 """Simulate placements with the scheduler's filters on a node table whose changes can be undone.
 
-The filters are those of the very profile the scheduler has, as the cluster-autoscaler runs them over its
-ClusterSnapshot.
+Uses the filters of the scheduler's profile, as the cluster-autoscaler runs them over its ClusterSnapshot.
 """
 
 from __future__ import annotations

@@ -112,7 +112,7 @@ class StartupLog:
     def to_arrow(self) -> pa.Table:
         """Build the table, with one row per pod that ran."""
         created, bound, running = self._pods.start_times()
-        # A pod that came with its node's name was in no queue.
+        # A pod created with a node name was never queued.
         taken, decided = (_latest(self._decided, times, created) for times in (self._t_taken, self._t_decided))
         pull = _latest(self._pulled, self._pull, np.zeros_like(created))
         phases = {

@@ -56,7 +56,7 @@ class FaultsFeature(Feature[FaultsOptions]):
         self._losses = recorder.ledger.losses
 
     def busy_until(self, now: int, idle_since: int, waiting: Sequence[SpecInfo]) -> int:
-        # Faults that come at a rate never cease, so those that begin much later are not waited for.
+        # Recurring faults never end, so those that begin much later are not waited for.
         may_fit = any(
             all(amount <= size.get(name, 0) for name, amount in pod.requests.items())
             for size in self._node_sizes
@@ -117,9 +117,9 @@ def _check_targets(setup: Setup, nodes: Sequence[Node]) -> None:
                 hint="'cluster: {images: {}}' gives them sizes",
             )
         if isinstance(fault, OfMember) and fault.member > members:
-            there = "is one member" if members == 1 else f"are {members} members"
+            count_text = "is one member" if members == 1 else f"are {members} members"
             raise InputError(
-                f"there {there} of etcd, and no number {fault.member}",
+                f"there {count_text} of etcd, and no number {fault.member}",
                 where=setup.where((*path, "member")),
                 hint="'cluster: {etcd: {members: 3}}' makes it three",
             )
@@ -156,18 +156,18 @@ def _check_nodes(fault: OfNodes, nodes: list[Node], setup: Setup, path: KeyPath)
     wanted = [((*path, "node"), "node", fault.node, {node.name for node in nodes})] if fault.node else []
     labels = {ZONE_LABEL: fault.zone, **fault.labels} if fault.zone else fault.labels
     for label, value in labels.items():
-        where = (*path, "zone") if label == ZONE_LABEL and fault.zone else (*path, "labels", label)
-        noun = "zone" if where[-1] == "zone" else f"node with {label}:"
+        location = (*path, "zone") if label == ZONE_LABEL and fault.zone else (*path, "labels", label)
+        noun = "zone" if location[-1] == "zone" else f"node with {label}:"
         wanted.append(
-            (where, noun, value, {node.metadata.labels[label] for node in nodes if label in node.metadata.labels})
+            (location, noun, value, {node.metadata.labels[label] for node in nodes if label in node.metadata.labels})
         )
-    for where, noun, value, known in wanted:
+    for location, noun, value, known in wanted:
         if value not in known:
             guess = nearest(str(value), known)
             listed = ", ".join(sorted(known)[:10]) or "none: no node has such a label"
             raise InputError(
                 f"there is no {noun} {value!r}",
-                where=setup.where(where),
+                where=setup.where(location),
                 hint=f"did you mean {guess!r}?" if guess else f"there are {listed}" if known else listed,
             )
     raise InputError("no node is all of this at once", where=setup.where(path))

@@ -27,8 +27,8 @@ Begin = Callable[[Rate, list[str], int, str], object]
 class Rates:
     """The random faults of one rate: each part fails and is repaired independently.
 
-    When a part fails and for how long is a hash of the seed, the part and how often it failed before. So it is the same
-    under every policy, whatever else happens.
+    Failure times and durations are hashed from the seed, the part and its failure count, so they are identical under
+    every policy.
     """
 
     def __init__(self, cluster: Cluster, number: int, rate: Rate, begin: Begin) -> None:
@@ -82,11 +82,11 @@ class Rates:
         kernel.call_background(due, self._fail, part, count, self._rate.repair.sample(rng), priority=FAIL)
 
     def _fail(self, part: str, count: int, lasts: int) -> None:
-        fault, together = self._rate.fault, self._rate.together
+        fault, correlated = self._rate.fault, self._rate.together
         parts, called = [part], fault.target
         if isinstance(fault, OfNodes):
             parts = [node.name for node in all_nodes(self._cluster)[0] if self._group(node) == part]
-            called = f"node {part}" if together is None else f"{together.rpartition('/')[2]} {part}"
+            called = f"node {part}" if correlated is None else f"{correlated.rpartition('/')[2]} {part}"
         if parts and lasts:
             self._begin(self._rate, parts, lasts, called)
         self._cluster.kernel.call_background(

@@ -1,4 +1,4 @@
-"""The kinds of fault: how each begins and ends."""
+"""Fault kinds, with their injection and recovery."""
 
 from __future__ import annotations
 

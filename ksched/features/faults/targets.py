@@ -74,8 +74,8 @@ class OfNodes(Fault):
 
     def takes(self, name: str, cluster: Cluster, draw: str) -> bool:
         """Draw whether a node that joins later is in the failing share."""
-        lot = _lot(name, cluster, draw)
-        return self.share is None or lot < self.share * 2**512
+        sample = _lot(name, cluster, draw)
+        return self.share is None or sample < self.share * 2**512
 
     def means(self, node: Node) -> bool:
         """Test whether the fault selects this node, ignoring the share."""

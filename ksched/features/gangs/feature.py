@@ -71,7 +71,7 @@ FEATURE = GangsFeature
 def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
     """Assign each gang's pods to a group that arrives with the first of them.
 
-    ``standalone``: a PodGroup, as since v1.36, else one inside a Workload. A run goes through its replay once.
+    ``standalone``: a PodGroup, as since v1.36, else one inside a Workload. A run iterates over its replay once.
     """
     created: set[str] = set()
 
@@ -85,7 +85,7 @@ def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
             reference = {"scheduling_group": PodSchedulingGroup(pod_group_name=name)}
         else:
             reference = {"workload_ref": WorkloadReference(name=name, pod_group=_GROUP)}
-        specs: dict[int, PodSpec] = {}  # pods of one template go on sharing their spec
+        specs: dict[int, PodSpec] = {}  # pods of one template keep sharing their spec
 
         def with_reference(spec: PodSpec) -> PodSpec:
             return specs.setdefault(id(spec), spec.replaced(**reference))

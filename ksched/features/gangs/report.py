@@ -50,10 +50,10 @@ def groups_in_part(run: RunTables) -> float:
     groups = run.optional("groups")
     if groups is None:
         return math.nan
-    begun, complete = (
+    started, complete = (
         groups[name].to_numpy(float, na_value=math.inf) for name in ("t_first_start_us", "t_complete_us")
     )
-    return float((begun < complete).sum())
+    return float((started < complete).sum())
 
 
 @metric("groups_never_complete", title="Groups that never start", unit="groups", better="lower")

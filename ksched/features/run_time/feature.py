@@ -35,12 +35,12 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         return written
 
     def source_hashes(self) -> dict[str, str]:
-        options, where, hashes = self.options, self.setup.where((self.key,)), {}
+        options, origin, hashes = self.options, self.setup.where((self.key,)), {}
         for role, file in (("factors", options.factors), ("pairs", options.pairs and options.pairs.file)):
             if isinstance(file, str):
                 hashes[f"run_time {role}"] = hashlib.sha256(Path(file).read_bytes()).hexdigest()
         if options.model is not None:
-            hashes["run_time model"] = source_hash(load_class(options.model, where=where), options.model, where=where)
+            hashes["run_time model"] = source_hash(load_class(options.model, where=origin), options.model, where=origin)
         return hashes
 
     def attach(self, cluster: Cluster) -> None:

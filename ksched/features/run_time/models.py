@@ -123,7 +123,7 @@ class CpuShares:
         capacity, wanted = node.allocatable(CPU), pod.usage(CPU)
         if not wanted or node.usage(CPU) <= capacity or not capacity:
             return 1.0
-        if self._node is not node:  # asked once for each pod of the node, and the answer is for all
+        if self._node is not node:  # called per pod, but computed once per node
             self._node, self._got = node, divided(node.pods, capacity)
         return self._got[pod] / wanted
 
@@ -204,8 +204,8 @@ class MeasuredPairs:
             speed = alone / before if before else 1.0
         for other in neighbours:
             if other.devices & pod.devices if pod.devices else other.gpu is None:
-                together = self._measured(gpu_model, job, gpus, _job(other))
-                speed *= together / alone if together else _TURNS
+                pair_speed = self._measured(gpu_model, job, gpus, _job(other))
+                speed *= pair_speed / alone if pair_speed else _TURNS
         return speed
 
     def _measured(self, gpu_model: str, job: str, gpus: int, beside: str | None) -> float | None:

@@ -36,7 +36,7 @@ class Spread:
 class Group:
     """The pods of one name, or for calls from outside the cluster the nodes that take them in.
 
-    ``zones`` has those that run, by zone, node and uid; ``existing`` the uids of all that have not ended.
+    ``zones`` holds the running pods, by zone, node and uid; ``existing`` the uids of all that have not ended.
     """
 
     def __init__(self) -> None:
@@ -64,9 +64,9 @@ class Group:
     def remove(self, uid: str) -> None:
         """Remove a pod that stopped running."""
         zone, caller = self._places.pop(uid)
-        there = self.zones[zone][caller.node]
-        del there[uid]
-        if not there:
+        callers = self.zones[zone][caller.node]
+        del callers[uid]
+        if not callers:
             del self.zones[zone][caller.node]
         self.counts[zone] -= 1
         self._nodes.pop(caller.ip, None)
@@ -173,7 +173,7 @@ class Traffic:
     def _machine_changed(self, node: str) -> None:
         self._settle(self._flows_at(node))
         if node in self._machines:
-            self._down.discard(node)  # its pods say themselves when they run again
+            self._down.discard(node)  # its pods report their own recovery
             self._take_in(node)
         else:
             self._down.add(node)
@@ -237,11 +237,11 @@ class Traffic:
             return {} if flow.call.caller else {Answer(NOBODY, self._options.retries + 1): 1.0}
         quiet = round(count / flow.call.rate * SECOND)
         for zone, nodes in callers.zones.items():
-            for some in self._alike(flow, nodes, quiet):
-                first = next(iter(next(iter(some.values())).values()))
+            for group in self._alike(flow, nodes, quiet):
+                first = next(iter(next(iter(group.values())).values()))
                 port = self._port(first.node, flow)
                 backends = self._proxies.reach(first.node, port, outside=first.outside).backends if port else {}
-                number = callers.counts[zone] if some is nodes else sum(map(len, some.values()))
+                number = callers.counts[zone] if group is nodes else sum(map(len, group.values()))
                 if port is None or not backends:
                     _add(shares, [(Answer(NOBODY, self._options.retries + 1), 1.0)], number / count)
                     continue
@@ -249,7 +249,7 @@ class Traffic:
                     chosen = self._connections.choose(first, port, backends, quiet=quiet)
                     backends = {chosen.address: chosen}
                 spread = called.spread(backends, self._zones)
-                _add(shares, self._ends(zone, some, number, spread), number / count)
+                _add(shares, self._ends(zone, group, number, spread), number / count)
         return shares
 
     def _alike(self, flow: _Flow, nodes: Nodes, quiet: int) -> Iterable[Nodes]:
@@ -258,9 +258,9 @@ class Traffic:
             return ()
         port = self._port(next(iter(nodes)), flow)
         if port is not None and self._stays(port, quiet):
-            return [{node: {uid: caller}} for node, there in nodes.items() for uid, caller in there.items()]
+            return [{node: {uid: caller}} for node, callers in nodes.items() for uid, caller in callers.items()]
         if self._proxies.has_cut_off or (port is not None and port.differs_by_node(outside=flow.call.caller is None)):
-            return [{node: there} for node, there in nodes.items()]
+            return [{node: callers} for node, callers in nodes.items()]
         return [nodes]
 
     def _port(self, node: str, flow: _Flow) -> ServicePort | None:
@@ -279,11 +279,11 @@ class Traffic:
     def _ends(self, zone: str, nodes: Nodes, number: int, spread: Spread) -> Iterator[tuple[Answer, float]]:
         """Compute the outcomes for callers in one zone whose connections have equal probabilities."""
         both = nodes.keys() & spread.by_node.keys()
-        here = sum([len(nodes[node]) * spread.by_node[node] for node in both]) / number
-        near, far = spread.by_zone[zone] - here, spread.listening - spread.by_zone[zone]
+        local = sum([len(nodes[node]) * spread.by_node[node] for node in both]) / number
+        near, far = spread.by_zone[zone] - local, spread.listening - spread.by_zone[zone]
         left = 1.0
         for tries in range(1, self._options.retries + 2):
-            for reached, listening in ((NODE, here), (ZONE, near), (FAR, far)):
+            for reached, listening in ((NODE, local), (ZONE, near), (FAR, far)):
                 if listening:
                     yield Answer(reached, tries), left * listening / spread.total
             left *= 1 - spread.listening / spread.total

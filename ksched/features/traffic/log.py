@@ -13,7 +13,7 @@ from ksched.features.traffic.options import Call, TrafficOptions
 
 NODE, ZONE, FAR, NOBODY = range(4)
 REACHED = ("node", "zone", "far")
-"""Texts of column ``reached``; null for nobody."""
+"""Values of column ``reached``; null if unanswered."""
 
 
 class Answer(NamedTuple):

@@ -36,7 +36,7 @@ class Members:
             for name, number in zip(trace.workloads["name"].cast("string").to_pylist(), ids, strict=True):
                 by_name[object_name(name, number)] = number
         self._labels: dict[tuple[str, str], str] = {}
-        """The name that a label of a pod stands for."""
+        """The name that each pod label maps to."""
         self._marked: dict[int, str] = {}
         """Label of the pods of a workload, by its number."""
         self.unknown: list[str] = []

@@ -92,8 +92,8 @@ def _factor(deviation: float, key: str) -> float:
     if not deviation:
         return 1.0
     variance = math.log1p(deviation**2)
-    lot = keyed_uniform(key, size=6)
-    return math.exp(math.sqrt(variance) * _NORMAL.inv_cdf(lot) - variance / 2)
+    draws = keyed_uniform(key, size=6)
+    return math.exp(math.sqrt(variance) * _NORMAL.inv_cdf(draws) - variance / 2)
 
 
 _OF_PODS: Final = 1

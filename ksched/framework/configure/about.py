@@ -9,8 +9,8 @@
         Use: score: {BestFit: 1}
         '''
 
-The first paragraph is the idea. The rest is optional: where it comes from; when it wins, as measured with ksched or as
-the source claims; how an experiment names it, where that is not plain from its extension points.
+The first paragraph is the idea. The rest is optional: its source; when it wins, as measured with ksched or as the
+source claims; how an experiment names it, if not obvious from its extension points.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ class _Strict(Options):
     @model_validator(mode="before")
     @classmethod
     def _null_is_absent(cls, data: Any) -> Any:
-        # As in Go's JSON. Unknown keys are left in place: they are to be reported, null or not.
+        # As in Go's JSON. Unknown keys are left in place to be reported, even if null.
         if not isinstance(data, dict):
             return data
         known = {field.alias for field in cls.model_fields.values()}

@@ -37,8 +37,8 @@ def imported_sources(
 ) -> dict[str, bytes]:
     """Collect sources by path relative to the import root, such as ``ksched/tables/devices.py``.
 
-    ``root`` is that folder for ``files``. ``folder_of`` returns it for a top-level name, None where the name does
-    not count because it is of another distribution. Files in ``without`` are left out, with what only they import.
+    ``root`` is that folder for ``files``. ``folder_of`` returns it for a top-level name, None if it belongs to another
+    distribution. Files in ``without`` are excluded, as are modules only they import.
     """
     found: dict[str, bytes] = {}
     lazy: dict[Name, Name] = {}

@@ -146,7 +146,7 @@ class _Neighbours:
     def offer(self, folder: Path, sources: Mapping[str, bytes]) -> None:
         """Make ``sources`` (by path in ``folder``) importable, and unload those that changed.
 
-        A module of the same name that was imported from elsewhere, numpy for example, stays what it is.
+        A module of the same name that was imported from elsewhere, numpy for example, is not replaced.
         """
         if sources and self not in sys.meta_path:
             sys.meta_path.insert(0, self)
@@ -174,4 +174,4 @@ class _Neighbours:
 
 _neighbours = _Neighbours()
 _lock = threading.RLock()
-"""Threads of a Dask worker may load the same file at once."""
+"""Threads of a Dask worker may load the same file concurrently."""

@@ -1,8 +1,7 @@
 """Hashes of the code that a run executes: ksched's source and that of each plugin.
 
-An edited policy is another policy, and so is one of which only a helper was edited. What a plugin imports from ksched
-counts for the plugin where it is not executed in every run anyway. Other distributions count for neither: they are as
-fixed as the interpreter.
+Editing a policy or one of its helpers changes its identity. Modules imported from ksched count towards the plugin
+unless every run executes them. Other distributions are treated as fixed, like the interpreter.
 """
 
 from __future__ import annotations
@@ -37,8 +36,8 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
 def source_digest(module: str, file: Path, read: Read = read_source) -> str:
     """Hash the source of ``module`` in ``file`` and of all it imports from its own project and from ksched.
 
-    The project is the top-level package, or the folder of a module that is in no package. Where several plugins are
-    hashed at once, ``read`` may cache: they import much the same.
+    The project is the top-level package, or the folder of a module that is in no package. When several plugins are
+    hashed at once, ``read`` may cache: their imports overlap.
     """
     root, top = _project(module, file)
 

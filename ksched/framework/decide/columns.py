@@ -71,13 +71,13 @@ class Watermark:
 class CachedColumn(Watermark):
     """Base class of filter and score columns; tracks the rows to recompute.
 
-    ``groups`` are those the plugin was seen to read: while none of them moves there is nothing to refresh.
+    ``groups`` are the column groups the plugin read: no refresh is needed until one changes.
     """
 
     __slots__ = ("_reads", "cycle", "plugin", "pod", "table")
 
     def __init__(self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle) -> None:
-        # A plugin that reads no column is a constant; NODE keeps it as long as the table when rows come and go.
+        # A plugin that reads no column is a constant; NODE resizes it when rows are added or removed.
         super().__init__(table, NODE)
         self.plugin = plugin
         self.pod = pod
@@ -88,8 +88,8 @@ class CachedColumn(Watermark):
     def _changed(self, entry: Watermark | None) -> NodeView:
         """Return the nodes that changed since the last call.
 
-        Mostly they are those that the signature's ``entry`` just found, and its view of them is used: 8 % of a decision
-        in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
+        Usually these are the rows that the signature's ``entry`` just found, and its view of them is reused: 8 % of a
+        decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
         """
         if entry is not None and self.positions == entry.before and not entry.moved & ~self.groups:
             self.positions = entry.positions
@@ -157,8 +157,8 @@ class FilterColumn(CachedColumn):
 class ScoreColumn(CachedColumn):
     """Raw scores int64[n] or float64[n] of one Score for one signature.
 
-    The plugin is asked about feasible rows only. Signatures may share a column and differ in which rows are feasible:
-    a changed row is stale until :meth:`refresh_where` is called by one for which it is feasible. ``uniform`` is True
+    The plugin is called for feasible rows only. Signatures may share a column and differ in which rows are feasible: a
+    changed row is stale until :meth:`refresh_where` is called by one for which it is feasible. ``uniform`` is True
     while all values of ``raw`` are equal, those of stale rows included.
     """
 

@@ -46,8 +46,8 @@ class Filtered:
     """Filter results for ``rows`` of the table (None: all nodes). The arrays are read-only.
 
     ``first`` int32: verdict id of the first filter that rejects a node, ``PASSES`` where none does. ``feasible`` bool:
-    nodes that can run the pod and were looked at; ``count`` of them. ``nodes_by_verdict``: how many of the nodes looked
-    at have each verdict.
+    nodes that can run the pod and were evaluated; ``count`` of them. ``nodes_by_verdict``: the number of evaluated
+    nodes per verdict.
     """
 
     rows: IntArray | None
@@ -116,8 +116,8 @@ class Kept:
     """Per-node results that may be cached for later pods of the same signature.
 
     ``columns`` are verdicts of node-local filters, ``parts`` their scores; ``nominated`` are verdicts with nominated
-    pods in place (a NominatedPass), ``findings`` what PostFilter found (a RowMemory), ``shared`` more of these by key,
-    for any signature.
+    pods in place (a NominatedPass), ``findings`` PostFilter results (a RowMemory), ``shared`` more of these by key, for
+    any signature.
     """
 
     def __init__(

@@ -63,7 +63,7 @@ def call_plugin(plugin: Any, method: str, *args: Any) -> Any:
 
 
 def always_skips(plugin: Any, point: str, pod: PodView) -> bool:
-    """Return whether a plugin says that its answer for pods with this signature is always ``Status.skip()``.
+    """Return whether a plugin declares that it always returns ``Status.skip()`` for this pod signature.
 
     11 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
     """

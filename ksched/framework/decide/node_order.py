@@ -36,7 +36,7 @@ class NodeOrder:
         self._table = table
         self.start = 0
         self._zones: dict[tuple[str, str], dict[str, str | None]] = {}
-        """Zone -> node name -> uid, both in the order they came."""
+        """Zone -> node name -> uid, both in insertion order."""
         self._zone_of: dict[str, tuple[str, str]] = {}
         self._seen = (-1, -1)
         self._rows: IntArray = np.array([], dtype=np.intp)

@@ -29,8 +29,8 @@ class PreFilterOutcome:
 def merge(answers: Iterable[tuple[Any, Answer]]) -> PreFilterOutcome:
     """Merge (plugin, answer) pairs in profile order (upstream: frameworkImpl.RunPreFilterPlugins, v1.30).
 
-    "Unschedulable" is remembered while the others are still asked; "UnschedulableAndUnresolvable" ends it. ``answers``
-    may be lazy: a plugin behind the end is never asked.
+    "Unschedulable" is recorded and later plugins still run; "UnschedulableAndUnresolvable" stops the loop. ``answers``
+    may be lazy: the remaining plugins are then never called.
     """
     skipped: set[str] = set()
     rejected: Status | None = None

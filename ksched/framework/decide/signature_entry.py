@@ -1,7 +1,7 @@
 """The cache entry of a pod signature: verdicts, feasibility and total scores of all nodes.
 
 After a decision one row of the table changed, so bringing an entry up to date costs a few operations on that row; only
-the choice of the best looks at all rows.
+node selection scans all rows.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
 class SignatureEntry(Kept):
     """Cached results of the node-local plugins for one signature, and the list of uncached plugins.
 
-    ``node_local``: call arguments by plugin. ``pre_filter_answers``: by plugin, answers that follow from the
-    signature. ``uncached_scores``: (plugin, weight, silent) of the other Score plugins: to ask every time, or
-    ``silent`` for pods of this signature, which then get 0 points of it everywhere.
+    ``node_local``: call arguments by plugin. ``pre_filter_answers``: by plugin, answers that follow from the signature.
+    ``uncached_scores``: (plugin, weight, silent) of the other Score plugins: called every time, or ``silent`` for pods
+    of this signature, which then get 0 points everywhere.
     """
 
     def __init__(
@@ -54,7 +54,7 @@ class SignatureEntry(Kept):
         self.node_local = node_local
         self.pre_filter_answers = dict(pre_filter_answers)
         self.uncached_pre_filters = [p for p in plugins.pre_filters if p.name not in pre_filter_answers]
-        """The PreFilter plugins to ask every time."""
+        """The PreFilter plugins to call every time."""
         self.uncached_scores = uncached_scores
         self.outcome = merge(
             (p, pre_filter_answers[p.name]) for p in plugins.pre_filters if p.name in pre_filter_answers

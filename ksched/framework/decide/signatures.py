@@ -56,7 +56,7 @@ class SignatureCache:
             return entry
 
     def uncached_filters(self, skipped: frozenset[str]) -> list[tuple[int, Any]]:
-        """Return (order, plugin) of the Filter plugins that are asked every time, without those that PreFilter
+        """Return (order, plugin) of the Filter plugins that are called every time, without those that PreFilter
         ``skipped``.
 
         Caching saves 3 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).

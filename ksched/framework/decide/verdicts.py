@@ -1,6 +1,6 @@
 """Verdicts: per-node Filter results, interned so that a column of them is an int32 array.
 
-0 is "passes". Every other id stands for (plugin, code, reasons), and thousands of nodes share a handful of them.
+0 is "passes". Every other id denotes (plugin, code, reasons), and thousands of nodes share a handful of them.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Verdict:
 
     @cached_property
     def counted_as(self) -> tuple[tuple[str, str, bool], ...]:
-        """(plugin, reason, resolvable) per reason: what a record counts nodes by."""
+        """The keys by which records count nodes: (plugin, reason, resolvable) per reason."""
         resolvable = self.code is Code.UNSCHEDULABLE
         return tuple((self.plugin, reason, resolvable) for reason in self.reasons)
 
@@ -104,9 +104,9 @@ class Verdicts:
             counts: dict[tuple[str, str, bool], int] = {}
             for verdict_id, count in nodes.items():
                 if verdict_id != PASSES and count:
-                    for why in self[verdict_id].counted_as:
-                        counts[why] = counts.get(why, 0) + count
-            ordered = sorted([(-count, *why) for why, count in counts.items()])
+                    for cause in self[verdict_id].counted_as:
+                        counts[cause] = counts.get(cause, 0) + count
+            ordered = sorted([(-count, *cause) for cause, count in counts.items()])
             found = tuple(
                 [Rejection(plugin, reason, -count, resolvable) for count, plugin, reason, resolvable in ordered]
             )
@@ -148,8 +148,8 @@ class Verdicts:
             ids = self._combinations[key] = _Combinations(self, plugin.name, order, reasons)
         if len(reasons) > _MAX_LOOKUP_BITS:
             return np.fromiter(map(ids.__getitem__, zip(*masks.tolist(), strict=True)), np.int32, n)
-        which = masks.view(_BYTE)
-        codes: Int32Array = ids.table.take(which if masks.ndim == 1 else ids.weights.dot(which))
+        bits = masks.view(_BYTE)
+        codes: Int32Array = ids.table.take(bits if masks.ndim == 1 else ids.weights.dot(bits))
         return codes
 
 
@@ -207,8 +207,8 @@ def _stack_masks(plugin: Any, result: Any, n: int) -> tuple[Reasons, BoolArray]:
     shape = (n,)
     for reason, mask in zip(reasons, masks, strict=True):
         if not isinstance(mask, np.ndarray) or mask.dtype != _BOOL or mask.shape != shape:
-            what = "the keep mask" if isinstance(result, np.ndarray) else reason
-            raise _not_a_mask(plugin, what if isinstance(what, str) else what[0], mask, f"bool[{n}]")
+            label = "the keep mask" if isinstance(result, np.ndarray) else reason
+            raise _not_a_mask(plugin, label if isinstance(label, str) else label[0], mask, f"bool[{n}]")
     return reasons, masks[0] if len(masks) == 1 else np.array(masks, dtype=np.bool_)
 
 

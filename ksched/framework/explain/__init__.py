@@ -1,1 +1,1 @@
-"""Questions to a framework: every plugin asked about every node, and what would have to change."""
+"""Decision explanations: every plugin's result on every node, and possible remedies."""

@@ -28,8 +28,8 @@ def answer(explanation: Explanation) -> str:
         return f"nothing can be said about {name} yet: {blind}"
     if explanation.pod.pod.status.phase in FINISHED:
         status = explanation.pod.pod.status
-        why = ": ".join(part for part in (status.phase, status.reason, status.message) if part)
-        return f"{name} has ended ({why}) and takes no room any more"
+        reason = ": ".join(part for part in (status.phase, status.reason, status.message) if part)
+        return f"{name} has ended ({reason}) and takes no room any more"
     if explanation.not_started is not None:
         return f"{name} is bound to {explanation.bound_to} and does not start: {explanation.not_started}"
     if explanation.bound_to is not None:
@@ -70,8 +70,8 @@ def _cause(explanation: Explanation) -> str:
         return _short_of(explanation, explanation.shortage) + too
     if everywhere and total > 1:
         node, obstacles = next(iter(explanation.nearest.items()))
-        why = next((o.remedies[0] for o in obstacles if o.plugin == everywhere[0]), "")
-        return f"all {total} nodes fail {everywhere[0]}; on {node}, {why}"
+        remedy = next((o.remedies[0] for o in obstacles if o.plugin == everywhere[0]), "")
+        return f"all {total} nodes fail {everywhere[0]}; on {node}, {remedy}"
     start = "the only node is" if total == 1 else f"the nearest of {total} nodes is"
     return _elsewhere(explanation, start, ": ") or explanation.decision.message()
 
@@ -80,22 +80,22 @@ def _short_of(explanation: Explanation, short: Shortage) -> str:
     """Describe the insufficient resource, and the obstacles on nodes that have enough of it."""
     total, resource = len(explanation.nodes), short.resource
     wanted, free = _amount(resource, short.wanted), _amount(resource, short.free)
-    # Where the pod asks for its nodes by name, the others need no explanation.
+    # If the pod selects its nodes by name, the others need no explanation.
     others = short.nodes < total and bool(explanation.considered.all())
-    why = _elsewhere(explanation, "; elsewhere, as on", without=short.node) if others else ""
+    detail = _elsewhere(explanation, "; elsewhere, as on", without=short.node) if others else ""
     if short.nodes == 1 < total:
         has = f"{free} {resource} free and the pod requests {wanted}"
         has = "no room for one more pod" if resource == PODS else has
-        return f"{short.node}, the only node that may take it, has {has}{why}"
+        return f"{short.node}, the only node that may take it, has {has}{detail}"
     none = "no node" if short.nodes == total else f"none of the {short.nodes} nodes that may take it"
     if resource == PODS:
-        return f"{none} has room for one more pod: {short.node} takes {short.largest}{why}"
+        return f"{none} has room for one more pod: {short.node} takes {short.largest}{detail}"
     if not short.largest:
         instead = f", but there is {first(list(short.instead))}" if short.instead else ""
-        return f"{none} offers {resource}{instead}{why}"
+        return f"{none} offers {resource}{instead}{detail}"
     if short.wanted > short.largest:
-        return f"{none} has {wanted} {resource}: the largest has {_amount(resource, short.largest)}{why}"
-    return f"{none} has {wanted} {resource} free; the nearest is {short.node} with {free}{why}"
+        return f"{none} has {wanted} {resource}: the largest has {_amount(resource, short.largest)}{detail}"
+    return f"{none} has {wanted} {resource} free; the nearest is {short.node} with {free}{detail}"
 
 
 def _amount(resource: str, value: int) -> str:
@@ -118,8 +118,8 @@ def _everywhere(explanation: Explanation) -> str:
     if rejected.empty:
         return f"can run on every one of {count(total, 'node')}"
     kinds = rejected.groupby("node")["reason"].agg(tuple).reset_index().groupby("reason", sort=False)["node"].agg(list)
-    why = "; ".join(f"not on {first(nodes)}: {_why_not(explanation, nodes)}" for nodes in kinds)
-    return f"can run on {explanation.decision.feasible} of {total} nodes; {why}"
+    reason = "; ".join(f"not on {first(nodes)}: {_why_not(explanation, nodes)}" for nodes in kinds)
+    return f"can run on {explanation.decision.feasible} of {total} nodes; {reason}"
 
 
 def _why_not(explanation: Explanation, nodes: list[str]) -> str:
@@ -146,5 +146,5 @@ def _lead(explanation: Explanation) -> str:
     parts = lead.drop("total")
     parts = parts[parts != 0]
     most = parts.reindex(parts.abs().sort_values(ascending=False, kind="stable").index)
-    why = ", ".join(f"{plugin} {points:+d}" for plugin, points in most.items())
-    return f"{count(int(lead['total']), 'point')} ahead of {beaten} ({why})"
+    detail = ", ".join(f"{plugin} {points:+d}" for plugin, points in most.items())
+    return f"{count(int(lead['total']), 'point')} ahead of {beaten} ({detail})"

@@ -73,9 +73,9 @@ class Explanation:
     blocked: dict[int, Status] = field(default_factory=dict)
     """Rows that reject the pod once the nominated pods it must yield to are counted as running there, and why."""
     nominated_status: Status | None = None
-    """Why the pod's nominated node does not fit. It is looked at first, also where PreFilter leaves it out."""
+    """The rejection of the nominated node, which is evaluated first even if PreFilter excludes it."""
     via_nominated: bool = False
-    """The pod's nominated node fits and is therefore the only one looked at."""
+    """The pod's nominated node fits and is therefore the only one evaluated."""
     obstacles: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
     """The obstacles on each requested node; empty if the pod fits."""
     notes: tuple[str, ...] = ()
@@ -89,13 +89,13 @@ class Explanation:
     on_every_node: bool = False
     """Whether the subject is a DaemonSet, so that every feasible node gets a pod."""
     gated: Status | None = None
-    """Why the pod does not even enter the queue."""
+    """The status that keeps the pod out of the queue."""
     bound_to: str | None = None
     """The pod's current node. The other fields treat the pod as unbound."""
     refused: str | None = None
     """The reason why admission would reject the new pod."""
     not_started: str | None = None
-    """Why a pod that has its node does not run there."""
+    """The reason a bound pod is not running."""
     another_node: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
     """The obstacles on a new copy of each node that runs only DaemonSet pods."""
     remarks: tuple[str, ...] = ()
@@ -103,14 +103,14 @@ class Explanation:
     missing: tuple[Missing, ...] = ()
     """Absent objects on which the answer may depend."""
     planned_by: str = ""
-    """The plugin that chose the node for several pods at once: scores had no part in it."""
+    """The plugin that chose the node as part of a batch, without scoring."""
 
     in_run: str = ""
     """The run's decision, if it differs from that for the pod alone, as in a gang."""
 
     @property
     def answer(self) -> str:
-        """The answer in a sentence: where the pod goes, or what keeps it waiting."""
+        """A one-sentence summary: the chosen node, or the reason the pod is pending."""
         from ksched.framework.explain.answer import answer
 
         return answer(self)
@@ -137,8 +137,8 @@ class Explanation:
     def rejections(self) -> pd.DataFrame:
         """Return one row per node and rejecting plugin: node, plugin, code, reason; several reasons joined by "; ".
 
-        Every node that was looked at and is not feasible has a row. "PreFilter" is named where several plugins
-        narrowed the search; "nominated pods" comes before a reason that holds only once these are counted.
+        Every evaluated, infeasible node has a row. "PreFilter" is named where several plugins narrowed the search;
+        "nominated pods" comes before a reason that holds only once these are counted.
         """
         rows = [
             (self.nodes[row], plugin, status.code.value, "; ".join(status.reasons))

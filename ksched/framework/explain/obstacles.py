@@ -107,7 +107,7 @@ def find_shortage(explainer: Explainer) -> Shortage | None:
     view = NodeView(explainer.table, rows)
     free, largest = view.free(resource), int(view.allocatable(resource).max())
     if not largest and NodeView(explainer.table).allocatable(resource).any():
-        return None  # what keeps the pod from the nodes that offer it is the cause
+        return None  # the cause is the rejection by the nodes that offer it
     best = int(free.argmax())
     name = explainer.names[int(rows[best])]
     wanted, most = _wanted(explainer, resource), max(int(free[best]), 0)

@@ -16,7 +16,7 @@ from ksched.framework.protocols import POINTS, implements
 def with_weights(profile: Profile, weights: Mapping[str, int]) -> Profile:
     """Return ``profile`` with these Score weights. 0 removes a plugin; a new one is looked up by name.
 
-    Raises InputError for an unknown plugin, one that does not score, or a weight that is no whole number >= 0.
+    Raises InputError for an unknown plugin, one that does not score, or a weight that is not an integer >= 0.
     """
     for name, weight in weights.items():
         if type(weight) is not int or weight < 0:
@@ -51,7 +51,7 @@ def with_plugin(
 
 
 def with_args(profile: Profile, args: Mapping[str, Mapping[str, Any]]) -> Profile:
-    """Return ``profile`` with these arguments laid over those it has, plugin by plugin and key by key."""
+    """Return ``profile`` with these arguments merged into its own, plugin by plugin and key by key."""
     known = [plugin.name for plugin in profile.plugins()]
     merged = {name: dict(given) for name, given in profile.args.items()}
     for name, more in args.items():

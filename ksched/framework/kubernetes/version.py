@@ -1,7 +1,7 @@
 """Minor versions of Kubernetes as data: default plugins, features, queue constants and texts.
 
-``1.30.yaml`` is complete; every later file holds what changed since the one before. Plugins never ask for a version:
-like upstream's, a plugin whose behaviour changed is made with :class:`Features` (a parameter ``features`` of its
+``1.30.yaml`` is complete; every later file holds what changed since the one before. Plugins never check the version:
+like upstream's, a plugin whose behaviour changed receives :class:`Features` (a parameter ``features`` of its
 constructor) and reads the one it needs.
 """
 
@@ -169,4 +169,4 @@ DEFAULT = [version for version in known_versions() if version.recorded][-1]
 """The default version: the newest whose recorded decisions ksched agrees with."""
 
 DEFAULT_FEATURES = DEFAULT.features
-"""For plugins made by hand, as in tests."""
+"""For plugins constructed directly, as in tests."""

@@ -20,7 +20,7 @@ from ksched.tables.changes import ChangeLog
 class Nominator:
     """Nominated pods by node, in nomination order.
 
-    ``alive(pod)`` says whether a pod is still pending: one that was deleted or bound meanwhile is not nominated.
+    ``alive(pod)`` returns whether a pod is still pending: one that was deleted or bound meanwhile is not nominated.
     ``log`` has the rows of ``table`` whose nominations changed.
     """
 
@@ -50,8 +50,8 @@ class Nominator:
     def update(self, old: PodView, new: PodView) -> None:
         """Update a pending pod's nomination.
 
-        While neither version's status names a node, a nomination made in memory stands: the update was on its way
-        before the nomination reached the api-server.
+        While neither version's status names a node, an in-memory nomination is kept: the update was sent before the
+        nomination reached the api-server.
         """
         named = old.pod.status.nominated_node_name or new.pod.status.nominated_node_name
         self.add(new, None if named else self._node_of.get(old.uid))

@@ -1,8 +1,7 @@
 """Support for PostFilter: why each node was rejected, and dry runs of evicting pods.
 
 The machinery of preemption (upstream: pkg/scheduler/framework/preemption/preemption.go DryRunPreemption and
-default_preemption.go SelectVictimsOnNode). Who may be evicted, in which order pods are spared and which node is best
-are rules of the plugin.
+default_preemption.go SelectVictimsOnNode). The plugin defines victim eligibility, reprieve order and node ranking.
 """
 
 from __future__ import annotations
@@ -108,7 +107,7 @@ class RowMemory:
 class DryRuns:
     """Implements :class:`ksched.framework.protocols.PreemptionHelper` for a cycle that ended in ``failure``.
 
-    Most pods need little of it, so each part is made when it is first used.
+    Most pods need little of it, so each part is built lazily.
     """
 
     def __init__(
@@ -212,7 +211,7 @@ class DryRuns:
         return EvictionOrder(self._table, n)
 
     def dry_run(self, rows: IntArray, order: EvictionOrder) -> Trials:
-        """Evict the pods in ``order`` from ``rows``; where the pod then fits, put back in turn those it can spare.
+        """Evict the pods in ``order`` from ``rows``; where the pod then fits, reprieve victims one by one.
 
         Nothing is changed in the end.
         """

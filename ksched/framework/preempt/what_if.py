@@ -1,7 +1,7 @@
 """What-if filtering: run the filters on a fork of the table with pods added or removed.
 
-Upstream asks node by node with copies of the node and of the cycle state (RunFilterPluginsWithNominatedPods in
-framework/runtime/framework.go). Here node-local filters judge any number of rows in one call; the others get their
+Upstream filters node by node with copies of the node and of the cycle state (RunFilterPluginsWithNominatedPods in
+framework/runtime/framework.go). Here node-local filters evaluate any number of rows in one call; the others get their
 PreFilter run again, or are notified by AddPod and RemovePod, for one row at a time.
 """
 
@@ -36,7 +36,7 @@ class WhatIf:
         self.pod = evaluation.pod
         self.nominator = nominator
         self.reads = 0
-        """Bit set of what the filters called here read of the table."""
+        """Bit set of the column groups read by these filters."""
 
     @cached_property
     def is_local(self) -> bool:
@@ -108,7 +108,7 @@ class NodeTrial:
     """A trial of adding and removing pods on one row that keeps PreFilter state consistent.
 
     A filter with AddPod and RemovePod is notified of each change; any other that is not node-local has its PreFilter
-    run again before it is asked.
+    run again before it is called.
     """
 
     def __init__(self, what_if: WhatIf, row: int) -> None:

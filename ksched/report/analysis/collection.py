@@ -203,7 +203,7 @@ def _censoring(policy: str, workload: str, pair: str, tables: RunTables) -> dict
         "horizon_s": tables.run.t_end_us / 1e6,
     }
     for resource, column in REQUEST.items():
-        # What the missing pods wanted: a policy may leave few pods out, and these the largest.
+        # Demand of the missing pods: a policy may omit few pods, but the largest ones.
         demand = replicas[column].sum()
         row[f"never_scheduled_{resource}"] = float(replicas[column][never].sum() / demand) if demand else np.nan
     running = int((replicas["state"] == states.STILL_RUNNING).sum())
@@ -214,22 +214,22 @@ def _collect_common(
     collected: Collected, key: Cell, tables: RunTables, reference: RunTables, baseline: str, known: Mapping[str, Metric]
 ) -> None:
     workload, pair, policy = key
-    mine, theirs = _aligned(tables.replicas, reference.replicas)
-    collected.overlap.append(_overlap(key, tables, reference, mine, theirs))
+    own, other = _aligned(tables.replicas, reference.replicas)
+    collected.overlap.append(_overlap(key, tables, reference, own, other))
     whole = {tables: collected.values[key], reference: collected.values[workload, pair, baseline]}
     limited: dict[tuple[str, bool], tuple[RunTables, RunTables]] = {}
     for metric in known.values():
         if metric.common is None or metric.name in collected.failures:
             continue
-        which = (metric.common, metric.whole_jobs)
-        if which not in limited:
-            limited[which] = _on_common(tables, reference, mine, theirs, *which)
-            sides = (limited[which][0], tables, reference)
+        cache_key = (metric.common, metric.whole_jobs)
+        if cache_key not in limited:
+            limited[cache_key] = _on_common(tables, reference, own, other, *cache_key)
+            sides = (limited[cache_key][0], tables, reference)
             common, *each = (len(side.job_records if metric.whole_jobs else side.replicas) for side in sides)
             counts = (common, max(each))
-            collected.common_pods.setdefault((workload, policy, *which), []).append(counts)
+            collected.common_pods.setdefault((workload, policy, *cache_key), []).append(counts)
         try:
-            value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited[which])
+            value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited[cache_key])
         except PluginError as error:
             collected.failures[metric.name] = error
             continue
@@ -260,8 +260,8 @@ def _overlap(key: Cell, tables: RunTables, reference: RunTables, mine: Rows, the
 
 def _aligned(replicas: pd.DataFrame, reference: pd.DataFrame) -> tuple[Rows, Rows]:
     """Return the row numbers of the replicas that exist in both runs, in matching order."""
-    theirs = find_replicas(replicas, reference)
-    return np.flatnonzero(theirs >= 0), theirs[theirs >= 0]
+    base = find_replicas(replicas, reference)
+    return np.flatnonzero(base >= 0), base[base >= 0]
 
 
 def _on_common(

@@ -50,7 +50,7 @@ OVERLAP_COLUMNS = [
 KEYS = ["policy", "workload", "metric", "part"]
 
 UNDER_BOTH = "under both"
-"""In the note of a row whose difference is over fewer pods than the policies' own values."""
+"""Marks a row whose difference is over fewer pods than the policies' own values."""
 _COMMON_NOTE = {
     "t_scheduled_us": "scheduled",
     "t_finished_us": "finished",
@@ -105,8 +105,8 @@ class Comparison:
 
     def shortfalls(self, policy: str, workload: str) -> dict[str, Shortfall]:
         """Return the policies that did more work than this one. A policy with any is never named the winner."""
-        mine = self.work.get((policy, workload), {})
-        gaps = {other: shortfall(mine, self.work.get((other, workload), {})) for other in self.policies}
+        own = self.work.get((policy, workload), {})
+        gaps = {other: shortfall(own, self.work.get((other, workload), {})) for other in self.policies}
         return {other: gap for other, gap in gaps.items() if gap}
 
     @cached_property
@@ -260,11 +260,11 @@ def _family(
 
 def _named_metrics(results: Results) -> list[Metric]:
     """Load the metrics that the experiment file names, relative to its original folder."""
-    where = _where(results, "metrics")
+    location = _where(results, "metrics")
     named = results.experiment.get("metrics") or []
     if not isinstance(named, list):
-        raise InputError("expected a list of module:function or path/to/file.py:function", where=where)
-    return [find_metric(str(reference), base=results.origin, where=where) for reference in named]
+        raise InputError("expected a list of module:function or path/to/file.py:function", where=location)
+    return [find_metric(str(reference), base=results.origin, where=location) for reference in named]
 
 
 def _parts(collected: Collected, known: Mapping[str, Metric]) -> dict[str, list[str]]:
@@ -341,8 +341,8 @@ def _frame(
 def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, baseline: str) -> None:
     """Withdraw the verdict from differences that favour the side that did less work."""
     policy, workload = family[0]["policy"], family[0]["workload"]
-    mine, theirs = (collected.work.get((name, workload), {}) for name in (policy, baseline))
-    gaps = {policy: shortfall(mine, theirs), baseline: shortfall(theirs, mine)}
+    own, base = (collected.work.get((name, workload), {}) for name in (policy, baseline))
+    gaps = {policy: shortfall(own, base), baseline: shortfall(base, own)}
     for row in family:
         favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
         row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gaps[favoured] is None

@@ -46,13 +46,13 @@ class Departure:
         if self.decision is None:
             return f"{self.policy} decides like {self.baseline} throughout (seed {entry['seed']})."
         at = scale("s", entry["time_us"] / 1e6).value(entry["time_us"] / 1e6)
-        mine, theirs = (f"to {node}" if node else "nowhere" for node in (entry["node"], entry["baseline_node"]))
-        moment = f"Decision {self.decision:,} of seed {entry['seed']}, at {at}: pod {entry['pod']} goes {mine} under"
+        own, base = (f"to {node}" if node else "nowhere" for node in (entry["node"], entry["baseline_node"]))
+        moment = f"Decision {self.decision:,} of seed {entry['seed']}, at {at}: pod {entry['pod']} goes {own} under"
         if not entry["nodes"]:  # the two decisions cannot be compared node by node, and the note says why
             return f"{moment} {self.policy}; {entry['note']}."
         feasible = " and ".join(str(n) for n in dict.fromkeys(entry["feasible"]))
         text = (
-            f"{moment} {self.policy} and {theirs} under {self.baseline}; {feasible} of {entry['nodes']:,} nodes could "
+            f"{moment} {self.policy} and {base} under {self.baseline}; {feasible} of {entry['nodes']:,} nodes could "
             "run it."
         )
         return f"{text} {entry['note']}" if entry["note"] else text
@@ -92,7 +92,7 @@ def _read(path: Path) -> dict[str, Any]:
         return {}
     except (OSError, ValueError) as error:
         raise InputError(f"cannot read this file: {error}", where=str(path), hint=_DELETE) from error
-    # A file of another version is one that has not been made yet.
+    # Treat a file of another version as missing.
     return document if isinstance(document, dict) and document.get("version") == VERSION else {}
 
 

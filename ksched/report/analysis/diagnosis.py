@@ -18,7 +18,7 @@ from ksched.report.data.results import REPLICA_KEY, RunTables, last_attempts
 
 @dataclass(frozen=True)
 class Fingerprint:
-    """Digests of the parts of one run; where those of two seeds differ, the seed varies that part."""
+    """Digests of the parts of one run; if they differ between seeds, the seed varies that part."""
 
     pods: str
     order: str
@@ -81,9 +81,9 @@ def seed_variation(prints: Sequence[Fingerprint]) -> tuple[list[str], list[str]]
 
 def moved_share(pods: pd.DataFrame, reference: pd.DataFrame) -> tuple[int, int]:
     """Return (pods placed in both runs, of these on different nodes); the rows of the two frames match."""
-    mine, theirs = pods["node"].astype("object").to_numpy(), reference["node"].astype("object").to_numpy()
-    both = ~(pd.isna(mine) | pd.isna(theirs))
-    return int(both.sum()), int((mine[both] != theirs[both]).sum())
+    own, base = pods["node"].astype("object").to_numpy(), reference["node"].astype("object").to_numpy()
+    both = ~(pd.isna(own) | pd.isna(base))
+    return int(both.sum()), int((own[both] != base[both]).sum())
 
 
 STILL_COMPARED = (
@@ -98,7 +98,7 @@ STILL_COMPARED = (
     "still_running_jobs",
     "deleted_jobs",
 )
-"""An empty cluster is balanced and has no fragments, but that is no merit: only these are compared with it."""
+"""An empty cluster is balanced and has no fragments, but only trivially: compare it on these metrics alone."""
 
 
 @dataclass
@@ -106,7 +106,7 @@ class Refusals:
     """Counts of node rejections in runs that placed no pod."""
 
     nodes: int = 0
-    """Most nodes that one decision looked at."""
+    """Maximum nodes evaluated in one decision."""
     counts: Counter[tuple[str, str]] = field(default_factory=Counter)
     """(plugin, reason) -> nodes rejected."""
 
@@ -126,7 +126,7 @@ class Refusals:
         total = self.counts.total()
         if most == total:
             return f"all {self.nodes:,} nodes rejected by {plugin}: {reason}"
-        others = [f"{name}: {why}" for (name, why), _ in self.counts.most_common(3)[1:]]
+        others = [f"{name}: {cause}" for (name, cause), _ in self.counts.most_common(3)[1:]]
         share = f"{100 * most / total:.0f} %"
         return f"every node rejected, {share} of them by {plugin}: {reason}; others by {', '.join(others)}"
 
@@ -140,10 +140,10 @@ def sentences(
     refusals: Mapping[tuple[str, str], Refusals], policies: Iterable[str], workloads: Iterable[str]
 ) -> list[str]:
     """Write a sentence for each policy that placed no pod; ``refusals`` by (policy, workload)."""
-    messages, many = [], len(list(workloads))
+    messages, total = [], len(list(workloads))
     for policy in policies:
-        mine = {workload: found for (name, workload), found in refusals.items() if name == policy}
-        if mine:
-            where = f" on {len(mine)} of {many} workloads" if many > 1 else ""
-            messages.append(f"{policy} placed no pod{where}: {next(iter(mine.values())).sentence()}.")
+        own = {workload: found for (name, workload), found in refusals.items() if name == policy}
+        if own:
+            scope = f" on {len(own)} of {total} workloads" if total > 1 else ""
+            messages.append(f"{policy} placed no pod{scope}: {next(iter(own.values())).sentence()}.")
     return messages

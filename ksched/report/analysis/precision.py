@@ -50,7 +50,7 @@ class Target:
 def parse_target(text: str, known: Mapping[str, Metric]) -> Target:
     """Parse ``pending p99=5%`` or ``makespan=60``. Raise InputError for an unknown metric and for a width that is
     none."""
-    where = f"--until {text}"
+    location = f"--until {text}"
     name, equals, width = text.rpartition("=")
     found = _WIDTH.fullmatch(width)
     if not equals or found is None or float(found[1]) == 0:
@@ -59,7 +59,7 @@ def parse_target(text: str, known: Mapping[str, Metric]) -> Target:
             where="--until",
             hint="for example 'pending p99=5%' (of the baseline's mean), or 'makespan=60' (in the metric's unit)",
         )
-    metric, part = find_name(name.strip(), known, where=where)
+    metric, part = find_name(name.strip(), known, where=location)
     return Target(known[metric], part, float(found[1]), bool(found[2]))
 
 
@@ -72,8 +72,8 @@ class Stop:
 
 
 def judge(directory: Path, target: Target, seeds: Sequence[str], total: int) -> Stop:
-    """Look at the finished runs of ``seeds`` (of ``total`` in the file) and nothing else, and note the verdict in
-    DIR/until.json. InputError when the baseline's mean is zero and the width relative to it."""
+    """Evaluate only the finished runs of ``seeds`` (of ``total`` in the file) and record the verdict in DIR/until.json.
+    InputError when the baseline's mean is zero and the width relative to it."""
     results = open_results(directory).of_seeds(seeds)
     pairs = metric_pairs(results, {target.metric.name: target.metric})
     if target.part:

@@ -36,18 +36,18 @@ def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:
     time, stranded capacity, imbalance and allocation of the resource most in demand under the baseline, makespan,
     failed pods.
 
-    Of these the states of the cluster are means over time, or those at the end where the replay gives time no meaning
-    (``timed`` false); times have no values then. ``pressed``: resources, the most in demand first.
+    Cluster state metrics are means over time, or final values in an untimed replay (``timed`` false); times have no
+    values then. ``pressed``: resources, the most in demand first.
     """
-    when = "mean" if timed else "final"
-    states = [(f"{name}_{when}", resource) for resource in pressed[:1] for name in _OF_RESOURCE]
+    statistic = "mean" if timed else "final"
+    states = [(f"{name}_{statistic}", resource) for resource in pressed[:1] for name in _OF_RESOURCE]
     return [*((name, "") for name in _OF_PODS), *states, *((name, "") for name in _LAST)]
 
 
 def named_primary(
     names: Iterable[str], known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], *, where: str
 ) -> list[Key]:
-    """Resolve the declared family; a metric without a part stands for all its parts. Raise InputError for unknown
+    """Resolve the declared family; a metric without a part selects all its parts. Raise InputError for unknown
     names."""
     family: list[Key] = []
     for name in names:

@@ -112,7 +112,7 @@ class WorkMeter:
 
     def measure(self) -> dict[str, Work]:
         """Return the work of each policy."""
-        # Results of earlier versions know a run time only under the policies that completed the replica.
+        # Results of earlier versions record a run time only under the policies that completed the replica.
         durations = pd.concat(one[["nominal_s", "lifetime"]] for one in self._replicas.values()).groupby(level=0).max()
         scarce = self._scarce_resource()
         return {

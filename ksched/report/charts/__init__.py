@@ -1,4 +1,4 @@
-"""The figures (Altair). Each carries its data, is named, and comes out byte for byte the same every time."""
+"""The figures (Altair). Each carries its data, is named, and is byte-for-byte reproducible."""
 
 from __future__ import annotations
 

@@ -79,11 +79,11 @@ def progress(
 def _after_divergence(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
     """Crop the curves to just before policies diverge for good by 0.3% of capacity, unless that is early or never."""
     by_x = frame.groupby("x")[measure]
-    together = by_x.max() - by_x.min() <= 0.3
-    if together.iloc[-1] or not together.any():
+    close = by_x.max() - by_x.min() <= 0.3
+    if close.iloc[-1] or not close.any():
         return frame
     end = float(frame["x"].max())
-    start = float(together[together].index[-1]) - 0.1 * end
+    start = float(close[close].index[-1]) - 0.1 * end
     return frame[frame["x"] >= start] if start > 0.3 * end else frame
 
 

@@ -40,7 +40,7 @@ def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor:
             rows.append({"begin": begin, "end": end, "fault": text, "label": label})
     if not rows:
         return spec
-    if "spec" in spec:  # one panel stands for all
+    if "spec" in spec:  # all panels share one spec
         return {**spec, "spec": with_faults(spec["spec"], faults, last, factor)}
     if "layer" in spec:
         labels = [_labels(rows)] if len(rows) <= MOST_LABELS else []

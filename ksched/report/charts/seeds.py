@@ -21,14 +21,14 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     import altair as alt
 
     rows = comparison.per_run[comparison.per_run["workload"] == workload].dropna(subset=["value"])
-    # Where a policy placed no pod, its metrics mean nothing.
+    # Metrics are meaningless if a policy placed no pod.
     rows = rows[[(policy, workload) not in comparison.refusals for policy in rows["policy"]]]
     panels: list[alt.LayerChart] = []
     for column in _ordered_columns(comparison, workload):
-        mine = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
-        if mine["value"].nunique() > 1 and len(panels) < MOST_PANELS:
+        selected = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
+        if selected["value"].nunique() > 1 and len(panels) < MOST_PANELS:
             name = name_of(column.metric, column.title, column.part)
-            panels.append(_panel(comparison, mine, name, column.metric, first=not panels))
+            panels.append(_panel(comparison, selected, name, column.metric, first=not panels))
     if not panels:
         return []
     caption = "A dot is a run with one seed, a bar the mean of a policy."
@@ -40,8 +40,8 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
 def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
     """Order the headline metrics so that the first one that got worse comes second."""
     columns = headline_columns(comparison)
-    mine = comparison.frame[(comparison.frame["workload"] == workload) & (comparison.frame["verdict"] == "worse")]
-    worse = set(zip(mine["metric"], mine["part"], strict=True))
+    selected = comparison.frame[(comparison.frame["workload"] == workload) & (comparison.frame["verdict"] == "worse")]
+    worse = set(zip(selected["metric"], selected["part"], strict=True))
     lead = separating_column(comparison)
     price = next((c for c in columns if (c.metric, c.part) in worse and c != lead), None)
     first = [lead] if price is None else [lead, price]
@@ -51,14 +51,14 @@ def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
 def _panel(comparison: Comparison, rows: pd.DataFrame, name: str, metric: str, *, first: bool) -> Any:
     import altair as alt
 
-    about = comparison.metrics[metric]
-    shown = scale(about.unit, float(rows["value"].abs().max()))
+    definition = comparison.metrics[metric]
+    shown = scale(definition.unit, float(rows["value"].abs().max()))
     frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / shown.factor)
     frame["mean"] = frame.groupby("policy")["value"].transform("mean")
     present = ordered(list(frame["policy"]), comparison.policies)
     shade = colour(comparison, present).legend(None)
     y = alt.Y("policy:N", title=None, sort=present, axis=alt.Axis(labels=first, ticks=False, domain=False))
-    title = ", ".join(part for part in (shown.suffix.strip(), _BETTER.get(about.better, "")) if part)
+    title = ", ".join(part for part in (shown.suffix.strip(), _BETTER.get(definition.better, "")) if part)
     x = alt.X("value:Q", title=title, axis=alt.Axis(tickCount=4), scale=alt.Scale(zero=True))
     tooltip = [alt.Tooltip("policy:N"), alt.Tooltip("seed:N"), alt.Tooltip("value:Q", format=".4~g")]
     base = alt.Chart()

@@ -36,14 +36,14 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         return []
     panels = []
     for column in shown:
-        mine = frame[(frame["metric"] == column.metric) & (frame["part"] == column.part)]
+        selected = frame[(frame["metric"] == column.metric) & (frame["part"] == column.part)]
         unit = comparison.metrics[column.metric].unit
-        chosen = scale(unit, *mine["y"])
+        chosen = scale(unit, *selected["y"])
         title = heading(comparison, column)
         suffix = chosen.suffix.strip() or unit
         panels.append(
-            mine[["line", "x", "baseline", "verdict", "less_work"]]
-            .assign(**{name: mine[name] / chosen.factor for name in ("y", "lo", "hi", "own")})
+            selected[["line", "x", "baseline", "verdict", "less_work"]]
+            .assign(**{name: selected[name] / chosen.factor for name in ("y", "lo", "hi", "own")})
             .assign(panel=title if title.endswith(suffix) else f"{title}, {suffix}")
         )
     data = pd.concat(panels)

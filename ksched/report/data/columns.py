@@ -18,7 +18,7 @@ class Column(NamedTuple):
 
 
 class Table(NamedTuple):
-    """One table: what a row is, and its columns in the order they are written."""
+    """A table schema: the meaning of a row, and the columns in output order."""
 
     name: str
     row: str

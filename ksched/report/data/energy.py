@@ -1,4 +1,4 @@
-"""The energy of a run's nodes, from what pods held on them over time."""
+"""The energy of a run's nodes, from pod allocations over time."""
 
 from __future__ import annotations
 

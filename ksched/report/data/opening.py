@@ -19,8 +19,8 @@ _GIVE = "give the -o DIR of an earlier 'ksched run EXPERIMENT -o DIR'"
 def open_results(directory: Path | str) -> Results:
     """Open a result directory.
 
-    Raises InputError when it is no result directory, holds no finished run or runs of another experiment, was written
-    by another schema version, or a run's files are damaged.
+    Raises InputError when it is not a result directory, holds no finished run or runs of another experiment, was
+    written by another schema version, or a run's files are damaged.
     """
     directory = Path(directory)
     _check_directory(directory)

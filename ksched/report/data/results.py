@@ -8,7 +8,7 @@
     results.axis_columns["workload"]               # "axis_workload": the pods have a column of that name themselves
     results.finished[0].table("decisions")         # one run
 
-Opening reads the small JSON files only; Parquet is read when a table is asked for, and only the columns asked for.
+Opening reads the small JSON files only; Parquet is read on demand, and only the requested columns.
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ class InMemoryRun(Run):
 
 @dataclass(frozen=True)
 class FailedRun:
-    """A run that ended in an error: which, and the error in one message."""
+    """The identity and error message of a failed run."""
 
     run_id: str
     axes: Mapping[str, str]
@@ -336,7 +336,7 @@ class Results:
 
     @property
     def origin(self) -> Path:
-        """The folder of the experiment file these results are of, as far as it was noted; else their own."""
+        """The folder of the experiment file, if recorded; otherwise the result directory."""
         path = self.directory / "origin.json"
         try:
             return Path(json.loads(path.read_text(encoding="utf-8"))["experiment"]).parent

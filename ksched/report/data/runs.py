@@ -6,7 +6,7 @@
     ksched.results("results/a", only=["policy=best-fit"], status="failed")
     side_by_side(["results/a", "results/b"], metrics=["pending_mean"])    # joined on the axes both have
 
-Only the small JSON files are read unless a metric is asked for.
+Only the small JSON files are read unless a metric is requested.
 """
 
 from __future__ import annotations
@@ -264,8 +264,8 @@ def run_differences(one: Path | str, other: Path | str) -> pd.DataFrame:
     """Compare the identities of two runs: columns ``what`` (a dotted path below configuration, trace,
     plugin sources, ksched or seed), ``one``, ``other``. Empty for the same run.
 
-    A run is named by its folder (``DIR/runs/ID``), by ``DIR/ID`` where a unique beginning of the id is enough, or by
-    ``DIR/axis=value,axis=value``. InputError when that is no run, or several.
+    A run is named by its folder (``DIR/runs/ID``), by ``DIR/ID`` where a unique prefix of the id is enough, or by
+    ``DIR/axis=value,axis=value``. InputError when it matches no run, or several.
     """
     first, second = (dict(_identity(_facts_of(str(run)))) for run in (one, other))
     rows = [
@@ -287,7 +287,7 @@ def _flat(value: Any, path: str) -> Iterator[tuple[str, Any]]:
     if isinstance(value, Mapping):
         for key, inner in value.items():
             if key == "name" and len(value) > 1 and path.endswith(f"[{inner}]"):
-                continue  # the path says it
+                continue  # encoded in the path
             yield from _flat(inner, f"{path}.{key}")
     elif isinstance(value, list):
         for position, inner in enumerate(value):
@@ -308,12 +308,12 @@ def _facts_of(reference: str) -> dict[str, Any]:
 
 
 def _find(reference: str) -> ListedRun:
-    directory, _, which = reference.rstrip("/").rpartition("/")
+    directory, _, selector = reference.rstrip("/").rpartition("/")
     listing = list_runs(directory or ".")
-    if "=" in which:
-        found = [run for run in listing.select(which.split(",")).runs if run.status in ("done", "failed")]
+    if "=" in selector:
+        found = [run for run in listing.select(selector.split(",")).runs if run.status in ("done", "failed")]
     else:
-        found = [run for run in listing.runs if run.facts and run.run_id.startswith(which.removesuffix(FAILED))]
+        found = [run for run in listing.runs if run.facts and run.run_id.startswith(selector.removesuffix(FAILED))]
     if len(found) == 1:
         return found[0]
     raise InputError(

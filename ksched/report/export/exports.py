@@ -14,9 +14,9 @@ EXPORTS = {"load-curves": "ksched.report.export.load_curves"}
 
 
 def write_exports(directory: Path | str) -> list[Path]:
-    """Write what the experiment in a result directory asks for, from the runs that are finished; returns the files.
+    """Write the experiment's configured exports from its finished runs; return the files.
 
-    Each file appears whole and replaces an older one. InputError when the runs lack what it needs.
+    Each file is written atomically and replaces an older one. InputError when the runs lack the required data.
     """
     from ksched.report.data.opening import open_results
 

@@ -29,13 +29,13 @@ Rows = dict[tuple[str, ...], dict[str, str]]
 
 
 class Published(NamedTuple):
-    """Our runs beside the published ones, of those that are both.
+    """Our runs compared with the matching published runs.
 
     ``means``: columns workload, policy, file, percent and the means ``ours`` and ``published`` over runs (NaN where
     demand never was near). ``agreement``: columns workload, policy, file, runs, cells, equal (cells the same as
-    printed), one_sided (cells that are empty here or there, but not in both), largest (greatest absolute difference
-    of two cells that are not empty; NaN where there is none). ``only_ours``: policy -> our runs that were not
-    published. ``only_published``: how many published runs are not ours.
+    printed), one_sided (cells that are empty on one side only), largest (greatest absolute difference of two cells that
+    are not empty; NaN where there is none). ``only_ours``: policy -> our runs that were not published.
+    ``only_published``: the number of published runs we lack.
     """
 
     means: pd.DataFrame
@@ -88,10 +88,10 @@ def compare_with(comparison: Comparison, folder: Path) -> Published:
             for number, file in enumerate(FILES if both else ()):
                 ours = pd.DataFrame([cells(of_run[number]) for of_run in curves], columns=PERCENTS)
                 published = pd.DataFrame([theirs[file][key(run)] for run in both])[list(PERCENTS)]
-                where = {"workload": workload, "policy": policy, "file": file}
-                agreement.append({**where, "runs": len(both), **_agreement(ours, published)})
-                for percent, mine, their in zip(PERCENTS, _means(ours), _means(published), strict=True):
-                    means.append({**where, "percent": int(percent), "ours": mine, "published": their})
+                labels = {"workload": workload, "policy": policy, "file": file}
+                agreement.append({**labels, "runs": len(both), **_agreement(ours, published)})
+                for percent, own, their in zip(PERCENTS, _means(ours), _means(published), strict=True):
+                    means.append({**labels, "percent": int(percent), "ours": own, "published": their})
     if not agreement:
         raise InputError(
             "none of these runs is in the results",
@@ -103,11 +103,11 @@ def compare_with(comparison: Comparison, folder: Path) -> Published:
 
 def _agreement(ours: pd.DataFrame, published: pd.DataFrame) -> dict[str, Any]:
     pairs = list(zip(ours.to_numpy().ravel().tolist(), published.to_numpy().ravel().tolist(), strict=True))
-    off = [abs(float(mine) - float(their)) for mine, their in pairs if mine and their]
+    off = [abs(float(own) - float(their)) for own, their in pairs if own and their]
     return {
         "cells": len(pairs),
-        "equal": sum(same(mine, their) for mine, their in pairs),
-        "one_sided": sum((mine == "") != (their == "") for mine, their in pairs),
+        "equal": sum(same(own, their) for own, their in pairs),
+        "one_sided": sum((own == "") != (their == "") for own, their in pairs),
         "largest": max(off, default=math.nan),
     }
 
@@ -150,12 +150,12 @@ def read(folder: Path, file: str, percents: Sequence[str] = ()) -> Rows:
 
 def _by_run(rows: Iterable[tuple[str, dict[str, str]]]) -> Rows:
     found: Rows = {}
-    for where, row in rows:
+    for location, row in rows:
         run = tuple(original(row[name]) for name in KEYS)
         if run in found:
             raise InputError(
                 f"the run {', '.join(run)} is in this file twice",
-                where=where,
+                where=location,
                 hint="leave one line a run: which of them counts cannot be told",
             )
         found[run] = row
@@ -167,9 +167,9 @@ def _rows(path: Path, percents: Sequence[str]) -> Iterator[tuple[str, dict[str, 
     table = read_text(path, (*KEYS, *percents))
     columns = [column.to_pylist() for column in table.columns.values()]
     for line, *values in zip(table.lines, *columns, strict=True):
-        where, row = f"{path}:{line}", dict(zip(table.columns, values, strict=True))
-        _check(row, where)
-        yield where, row
+        location, row = f"{path}:{line}", dict(zip(table.columns, values, strict=True))
+        _check(row, location)
+        yield location, row
 
 
 def _check(row: Mapping[str, str], where: str) -> None:

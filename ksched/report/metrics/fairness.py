@@ -89,8 +89,8 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
     had, asked_for = np.nan_to_num(ends - begins) * weights, stayed * weights
     found: dict[str, float] = {}
     for by in OWNERS:
-        whose = pods["job"].astype("object").map(run.jobs[by])
-        sums = pods.assign(had=had, asked=asked_for)[["had", "asked"]].groupby(whose.to_numpy()).sum()
+        pod_owners = pods["job"].astype("object").map(run.jobs[by])
+        sums = pods.assign(had=had, asked=asked_for)[["had", "asked"]].groupby(pod_owners.to_numpy()).sum()
         sums = sums[sums["asked"] > 0]
         if len(sums) > 1:
             found[by] = jain(sums["had"] / sums["asked"])

@@ -1,6 +1,6 @@
 """Metrics over the table ``fragmentation``, which an experiment records with ``probes: [fragmentation]``.
 
-What the buckets mean: Weng et al., "Beware of Fragmentation", USENIX ATC 2023 (see ksched.tables.fragmentation).
+Bucket definitions: Weng et al., "Beware of Fragmentation", USENIX ATC 2023 (see ksched.tables.fragmentation).
 """
 
 from __future__ import annotations

@@ -178,8 +178,8 @@ def _states_with(run: RunTables, column: str) -> pd.DataFrame:
 
 
 def weighted_mean(run: RunTables, column: str) -> float:
-    """Average a state of the cluster: over time, each value holding until the next one; in a replay that gives
-    time no meaning over arrived pods instead, so that every arrival counts alike. NaN samples are left out."""
+    """Average a state of the cluster: over time, each value holding until the next one; in an untimed replay over
+    arrived pods instead, so that every arrival counts equally. NaN samples are left out."""
     samples = _states_with(run, column)
     if not len(samples):
         return math.nan

@@ -48,14 +48,14 @@ RESOURCE_NAMES = {"cpu": "CPU", "memory": "memory", "gpu": "GPU"}
 
 @dataclass(frozen=True)
 class Metric:
-    """A named function of one run, with what a reader needs to know about it.
+    """A named function of one run, with descriptive metadata.
 
-    ``better`` says which direction is an improvement ("none": a property, not a merit). ``parts_default`` is the
-    value of a part that a run does not mention: 0 for counts by reason, NaN for a resource the cluster lacks.
-    ``common`` names a nullable time column of ``pods``: two policies are then compared on the replicas that have that
-    time under both, since means over different sets say nothing about either policy. With ``whole_jobs`` they are
-    compared on the jobs whose every replica has it, and ``common`` may also be a column that only ``jobs`` has.
-    ``meaning`` is the function's docstring as one paragraph.
+    ``better`` is the direction of improvement ("none": descriptive only). ``parts_default`` is the value of a part that
+    a run does not mention: 0 for counts by reason, NaN for a resource the cluster lacks. ``common`` names a nullable
+    time column of ``pods``: two policies are then compared on the replicas that have that time under both, since means
+    over different sets are not comparable. With ``whole_jobs`` they are compared on the jobs whose every replica has
+    it, and ``common`` may also be a column that only ``jobs`` has. ``meaning`` is the function's docstring as one
+    paragraph.
     """
 
     name: str
@@ -129,11 +129,11 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
             _add(found, one, module.__name__)
     installed = sorted(importlib.metadata.entry_points(group=ENTRY_POINT_GROUP), key=lambda e: (e.name, e.value))
     for entry in installed:
-        where = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"
-        given = _load(entry.load, where)
-        resolved = _of(given, where)
-        # An undecorated function is called what its package registered it as.
-        _add(found, resolved if resolved is given else replace(resolved, name=entry.name), where)
+        location = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"
+        given = _load(entry.load, location)
+        resolved = _of(given, location)
+        # An undecorated function takes its registered name.
+        _add(found, resolved if resolved is given else replace(resolved, name=entry.name), location)
     for given in extra:
         _add(found, _of(given, "metrics"), "metrics")
     return found

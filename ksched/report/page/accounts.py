@@ -49,7 +49,7 @@ def _total(comparison: Comparison, policy: str, metric: str) -> float:
 
 
 def less_work_sentences(comparison: Comparison) -> list[str]:
-    """Say which policies did less work than another, and by how much."""
+    """Report which policies did less work than another, and by how much."""
     sentences = {}
     for policy in comparison.policies:
         # A policy that placed no pod has a sentence of its own.
@@ -61,9 +61,9 @@ def less_work_sentences(comparison: Comparison) -> list[str]:
         if not workloads:
             continue
         other, gap = next(iter(comparison.shortfalls(policy, workloads[0]).items()))
-        where = f" on {workloads[0]}" if len(comparison.workloads) > 1 else ""
+        scope = f" on {workloads[0]}" if len(comparison.workloads) > 1 else ""
         more = f", and less than another policy on {len(workloads) - 1} more" if len(workloads) > 1 else ""
-        sentences[policy] = f"{policy} did less work than {other}{where} ({_amounts(gap)}){more}."
+        sentences[policy] = f"{policy} did less work than {other}{scope} ({_amounts(gap)}){more}."
     if len(sentences) <= _MOST_EXPLAINED:
         return list(sentences.values())
     first, *rest = sentences

@@ -63,11 +63,11 @@ def of_runs(comparison: Comparison) -> list[str]:
     for text, cells in concerned.items():
         policies, workloads = (list(dict.fromkeys(names)) for names in zip(*cells, strict=True))
         who = listed(policies) if len(policies) < len(comparison.policies) else ""
-        where = f"on {listed(workloads)}" if len(workloads) < len(comparison.workloads) else ""
+        scope = f"on {listed(workloads)}" if len(workloads) < len(comparison.workloads) else ""
         if len(cells) < len(policies) * len(workloads):
-            who, where = listed([f"{policy} on {workload}" for policy, workload in cells]), ""
-        about = f"{who} {where}".strip()
-        sentence = f"{about}: {text}." if about else f"{text}."
+            who, scope = listed([f"{policy} on {workload}" for policy, workload in cells]), ""
+        subject = f"{who} {scope}".strip()
+        sentence = f"{subject}: {text}." if subject else f"{text}."
         messages.append(sentence if who else capitalised(sentence))
     return messages
 
@@ -96,10 +96,10 @@ def _never_ran(comparison: Comparison) -> list[str]:
             total = float(comparison.censoring.loc[comparison.censoring["policy"] == policy, "created"].mean())
             reasons = means[means.index.get_level_values("metric") == "unscheduled_by_reason"].droplevel("metric")
             shown = scale("pods", total).plain if missed >= 1 else "{:,.2f}".format
-            why = ", ".join(
+            detail = ", ".join(
                 f"{name} ({shown(count)})" for name, count in reasons.nlargest(3).items() if count >= missed / 10
             )
-            text = f"{shown(missed)} of {shown(total)} pods never ran: {why}."
+            text = f"{shown(missed)} of {shown(total)} pods never ran: {detail}."
             messages.setdefault(text, []).append(policy)
     return [
         text if len(who) == len(comparison.policies) else f"{listed(who)}: {text}" for text, who in messages.items()
@@ -154,13 +154,13 @@ def describe_power(comparison: Comparison, workload: str, column: Column) -> lis
     for policy in comparison.policies[1:]:
         row = comparison.row(policy, workload, column.metric, column.part)
         pairs = comparison.pairs
-        mine = pairs[
+        selected = pairs[
             (pairs["policy"] == policy)
             & (pairs["workload"] == workload)
             & (pairs["metric"] == column.metric)
             & (pairs["part"] == column.part)
         ]
-        if row is None or not len(mine):
+        if row is None or not len(selected):
             continue
         tests = comparison.frame[
             (comparison.frame["policy"] == policy)
@@ -169,7 +169,7 @@ def describe_power(comparison: Comparison, workload: str, column: Column) -> lis
             & (comparison.frame["verdict"] != "equal")
         ]
         alpha = SIGNIFICANT / max(1, len(tests))
-        note = statistics.power_note(mine["value"].to_numpy(), mine["baseline"].to_numpy(), alpha=alpha)
+        note = statistics.power_note(selected["value"].to_numpy(), selected["baseline"].to_numpy(), alpha=alpha)
         if note.note or note.needed is None:
             continue
         detectable = f"{row_scale(row).value(note.detectable)} ({note.detectable_percent:.0f} % of the baseline)"
@@ -221,11 +221,11 @@ def different_pods(comparison: Comparison) -> list[str]:
     """Describe, per policy, how many scheduled or finished pods differ from the baseline's."""
     messages = []
     for policy in comparison.policies[1:]:
-        mine = comparison.overlap[comparison.overlap["policy"] == policy]
-        if not len(mine):
+        selected = comparison.overlap[comparison.overlap["policy"] == policy]
+        if not len(selected):
             continue
         for word, verb in (("scheduled", "placed"), ("finished", "finished")):
-            here, there = (float(mine[f"{word}_{where}_only"].mean()) for where in ("here", "there"))
+            here, there = (float(selected[f"{word}_{where}_only"].mean()) for where in ("here", "there"))
             if here or there:
                 counts = scale("pods", here, there)
                 messages.append(

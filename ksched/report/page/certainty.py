@@ -48,7 +48,7 @@ def is_uninformative(row: Mapping[str, Any]) -> bool:
 
 
 def caveat(row: Mapping[str, Any], tested: int) -> str:
-    """Return a clause on why a difference is not significant, or "" if it is. ``tested``: how many metrics were tested
+    """Return a clause on why a difference is not significant, or "" if it is. ``tested``: the number of metrics tested
     together."""
     n = int(row["n"])
     found = certainty(row)

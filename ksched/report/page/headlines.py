@@ -34,18 +34,18 @@ HEADLINES = 6
 def headline_columns(comparison: Comparison) -> list[Column]:
     """List the headline metrics that are defined, primary ones first."""
     timed = any(run.pending_time_meaningful for run in comparison.results.finished)
-    when = "mean" if timed else "final"
+    statistic = "mean" if timed else "final"
     resources = resources_by_pressure(comparison)
     wanted = [*comparison.primary, ("scheduled_pods", ""), ("pending_p95", ""), ("completion_mean", "")]
-    wanted += [(f"stranded_{when}", r) for r in resources[:1]]
-    wanted += [(f"imbalance_{when}", r) for r in resources[:1]]
+    wanted += [(f"stranded_{statistic}", r) for r in resources[:1]]
+    wanted += [(f"imbalance_{statistic}", r) for r in resources[:1]]
     wanted += [("pending_p50", ""), ("makespan", ""), ("nodes_used", "")]
-    wanted += [(f"imbalance_{when}", r) for r in resources[1:]]
-    wanted += [(f"stranded_{when}", r) for r in resources[1:]]
+    wanted += [(f"imbalance_{statistic}", r) for r in resources[1:]]
+    wanted += [(f"stranded_{statistic}", r) for r in resources[1:]]
     defined = comparison.per_run.dropna(subset=["value"])
     present = set(zip(defined["metric"], defined["part"], strict=True))
     columns = [Column(m, p, comparison.metrics[m].label(p)) for m, p in dict.fromkeys(wanted) if (m, p) in present]
-    # Primary metrics come first, and of these and of the others what is equal under all policies last.
+    # Primary metrics first; within each group, metrics equal under all policies last.
     rows = comparison.frame[comparison.frame["verdict"] != "equal"]
     differing = set(zip(rows["metric"], rows["part"], strict=True))
 
@@ -115,8 +115,8 @@ def separating_column(comparison: Comparison) -> Column:
     columns = headline_columns(comparison)
     rows = comparison.frame
     for column in columns:
-        mine = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
-        if len(mine) and (mine["verdict"] != "equal").any():
+        selected = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
+        if len(selected) and (selected["verdict"] != "equal").any():
             return column
     return columns[0]
 

@@ -55,17 +55,17 @@ def render(
         lstrip_blocks=True,
     )
     environment.filters["unbroken"] = _unbroken
-    many = len(comparison.workloads) > 1
+    multiple = len(comparison.workloads) > 1
     headlines = headline_columns(comparison)[:MOST_HEADS]
-    if many:
+    if multiple:
         leading = separating_column(comparison)
         headlines = [leading, *(column for column in headlines if column != leading)][:MOST_HEADS]
     known = ideas(comparison)
     sections = sections or {}
     figures = _within_budget(figures, sections)
     overview = [(_figure_id(comparison, "", figure), figure) for figure in figures.get("", ())]
-    own: Sequence[charts.Figure] = () if many else figures.get(comparison.workloads[0], ())
-    # Of a single workload the figures in the overview are sweeps, which say more than its runs one by one.
+    own: Sequence[charts.Figure] = () if multiple else figures.get(comparison.workloads[0], ())
+    # For a single workload the overview shows sweeps, which are more informative than individual runs.
     picture = (overview or [(_figure_id(comparison, comparison.workloads[0], figure), figure) for figure in own])[:1]
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
     specs = {_figure_id(comparison, workload, figure): figure.spec for workload, figure in drawn}
@@ -91,7 +91,7 @@ def render(
             _workload(comparison, w, figures.get(w), sections.get(w, ()), departed, picture)
             for w in comparison.workloads
         ],
-        many=many,
+        many=multiple,
         columns=METRIC_COLUMNS,
         whole=whole(comparison),
         seeds=cautions.describe_seed_variation(comparison),
@@ -117,12 +117,12 @@ def _within_budget(
 ) -> dict[str, Sequence[charts.Figure]]:
     """Select the workloads whose figures fit the page's budget, in order and each in full."""
     kept, used = {}, 0
-    for workload, some in figures.items():
-        everything = [*some, *(figure for part in sections.get(workload, ()) for figure in part.figures)]
+    for workload, group in figures.items():
+        everything = [*group, *(figure for part in sections.get(workload, ()) for figure in part.figures)]
         used += sum(len(_script_json(figure.spec)) for figure in everything)
         if used > SPEC_BUDGET:
             break
-        kept[workload] = some
+        kept[workload] = group
     return kept
 
 
@@ -205,8 +205,8 @@ def _power(comparison: Comparison) -> tuple[str, list[str]]:
     """Return (metric, sentences) of the metric and the first workload that the verdict is about."""
     column = separating_column(comparison)
     workload = comparison.workloads[0]
-    where = f" on {workload}" if len(comparison.workloads) > 1 else ""
-    return f"{column.title}{where}", cautions.describe_power(comparison, workload, column)
+    scope = f" on {workload}" if len(comparison.workloads) > 1 else ""
+    return f"{column.title}{scope}", cautions.describe_power(comparison, workload, column)
 
 
 def _workload(

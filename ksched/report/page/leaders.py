@@ -15,9 +15,9 @@ FEWEST_POLICIES = 3
 
 @dataclass(frozen=True)
 class Leaders:
-    """The policy with the best mean; those equal to it in every pair; those whose difference to it is not shown
-    (Holm over all policies compared with the leader). Policies that did less work than another never lead;
-    ``excluded`` are those of them whose mean is at least as good as the leader's."""
+    """The policy with the best mean; those equal to it in every pair; those whose difference to it is not significant
+    (Holm over all policies compared with the leader). Policies that did less work than another never lead; ``excluded``
+    are those of them whose mean is at least as good as the leader's."""
 
     best: str
     equal: tuple[str, ...]

@@ -19,12 +19,12 @@ COLUMNS = (
     "Hedges' g", "rank-biserial", "p: t", "rank", "sign flips", "Holm", "n", "verdict", "note",
 )  # fmt: skip
 VERDICTS = {"undecided": "not sure", "exploratory": "", "untested": ""}
-"""Verdicts that the page words otherwise than tables/. Titles say which metrics were tested, so rows need not."""
+"""Verdicts worded differently from tables/. Titles name the tested metrics, so rows need not."""
 
 
 @dataclass(frozen=True)
 class MetricRows:
-    """One metric: its title, what it means, and a row a policy; a single one where all policies are equal."""
+    """One metric: its title, description and one row per policy; a single row if all policies are equal."""
 
     title: str
     meaning: str
@@ -45,16 +45,16 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
     for metric, part in defined[["metric", "part"]].drop_duplicates().itertuples(index=False):
         if metric == "unscheduled_by_reason" or (first is not None and (metric, part) not in first):
             continue
-        about = comparison.metrics[metric]
-        mine = defined[(defined["metric"] == metric) & (defined["part"] == part)]["value"]
-        shown = scale(about.unit, float(mine.abs().mean()))
-        # What stands in the row above is not said again: the next part of the same metric is named alone.
-        title = RESOURCE_NAMES.get(part, part) if metric == before else about.label(part)
+        definition = comparison.metrics[metric]
+        selected = defined[(defined["metric"] == metric) & (defined["part"] == part)]["value"]
+        shown = scale(definition.unit, float(selected.abs().mean()))
+        # Do not repeat the metric name from the row above: label further parts by part name only.
+        title = RESOURCE_NAMES.get(part, part) if metric == before else definition.label(part)
         unit = "" if metric == before and shown.suffix == " %" else shown.suffix
         tested = " (tested)" if (metric, part) in comparison.primary else ""
         before = metric
         rows = _rows(comparison, workload, (metric, part), shown)
-        found.append(MetricRows(f"{title}{',' if unit else ''}{unit}{tested}", about.meaning, rows))
+        found.append(MetricRows(f"{title}{',' if unit else ''}{unit}{tested}", definition.meaning, rows))
     return found
 
 

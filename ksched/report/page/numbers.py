@@ -10,7 +10,7 @@ from typing import Any
 MINUS = "\N{MINUS SIGN}"
 NOTHING = "\N{EN DASH}"
 COUNTED = ("pods", "jobs", "nodes", "groups")
-"""Units of which there are fewer, not less; their numbers stand alone."""
+"""Countable units ("fewer", not "less"), printed without a unit suffix."""
 _TIME_UNITS = ((86_400.0 * 2, 86_400.0, "d"), (7_200.0, 3_600.0, "h"), (120.0, 60.0, "min"), (1.0, 1.0, "s"))
 
 

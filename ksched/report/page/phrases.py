@@ -1,7 +1,7 @@
 """Metrics and their differences as phrases. A metric without an entry uses its title.
 
-To give a metric its words, add a line to :data:`PHRASES`. In the texts ``{size}`` is how much ("90 %", "5.8 points",
-"12 s") and ``{part}`` the resource, class or user a part of the metric is about.
+To add wording for a metric, add a line to :data:`PHRASES`. In the texts ``{size}`` is the magnitude ("90 %", "5.8
+points", "12 s") and ``{part}`` the resource, class or user a part of the metric is about.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ DOCUMENT = "docs/background/statistics.md"
 
 
 def render(comparison: Comparison) -> str:
-    """Render the page, then what each metric of this report means."""
+    """Render the page, followed by the report's metric definitions."""
     import jinja2
     from markdown_it import MarkdownIt
 

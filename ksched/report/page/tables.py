@@ -25,7 +25,7 @@ class Cell:
 
 @dataclass(frozen=True)
 class Matrix:
-    """A table of cells with row and column headers; ``note`` stands below the table."""
+    """A table of cells with row and column headers; ``note`` appears below the table."""
 
     title: str
     columns: Sequence[str]
@@ -65,7 +65,7 @@ def part_table(
     note: str = "",
 ) -> list[Matrix]:
     """Tabulate a metric's parts (classes, users, queues) against policies, as a list of at most one table. ``heads``:
-    part -> what stands beside its row."""
+    part -> row header."""
     columns = {c.part: c for c in metric_columns(comparison, [metric], workload)}
     heads = heads or {part: part for part in columns}
     rows = [

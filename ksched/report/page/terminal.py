@@ -64,8 +64,8 @@ def comparison_table(
         parts.append(Text("; ".join([legend, *marks]), style="dim"))
     departed = [one for one in departures(comparison, divergence) if one.decision is not None]
     for one in departed[:MOST_DEPARTURES]:
-        where = f" on {one.workload}" if len(comparison.workloads) > 1 else ""
-        parts.append(Text(f"{one.policy}{where}: {one.sentence}", style="dim"))
+        scope = f" on {one.workload}" if len(comparison.workloads) > 1 else ""
+        parts.append(Text(f"{one.policy}{scope}: {one.sentence}", style="dim"))
     return Group(*parts)
 
 
@@ -95,10 +95,10 @@ def _policies(comparison: Comparison) -> list[Text]:
 
 
 def _table(comparison: Comparison, width: int, metrics: Sequence[Column]) -> Table:
-    many = len(comparison.workloads) > 1
+    multiple = len(comparison.workloads) > 1
     rows = [(w, p) for w in comparison.workloads for p in comparison.policies]
     shown = rows[:MOST_ROWS]
-    names = [("workload", [w if p == comparison.policies[0] else "" for w, p in shown])] if many else []
+    names = [("workload", [w if p == comparison.policies[0] else "" for w, p in shown])] if multiple else []
     names.append(("policy", [p for _, p in shown]))
     left = width - sum(_width(header, [Text(v) for v in values]) for header, values in names)
     table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")

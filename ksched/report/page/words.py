@@ -31,7 +31,7 @@ class Statement:
 def statements(comparison: Comparison, policy: str) -> list[Statement]:
     """List a policy's gains and losses against the baseline, then its nonsignificant differences."""
     columns = headline_columns(comparison)[:HEADLINES]
-    # What was not tested says least; it is in the tables.
+    # Untested metrics appear only in the tables.
     tested_keys = {*comparison.primary, ("scheduled_pods", "")} if comparison.primary else None
     columns = [c for c in columns if tested_keys is None or (c.metric, c.part) in tested_keys]
     if len(comparison.workloads) > 1:
@@ -46,7 +46,7 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     for one in (Certainty.LIKELY, Certainty.ONE_SEED, Certainty.ONE_RUN):
         for row in by_certainty[one]:
             by_caveat.setdefault(caveat(row, tested), []).append(_qualified(row))
-    found += [Statement(f"{', '.join(wording)}; {why}", "undecided") for why, wording in by_caveat.items()]
+    found += [Statement(f"{', '.join(wording)}; {note}", "undecided") for note, wording in by_caveat.items()]
     silent = [row_name(row) for row in by_certainty[Certainty.OPEN]]
     if silent:
         found.append(Statement(f"no clear difference: {', '.join(silent)}", "undecided"))
@@ -64,10 +64,10 @@ def _qualified(row: Row) -> str:
 def _across(comparison: Comparison, policy: str, column: Column) -> Statement | None:
     """Count one metric's verdicts over many workloads."""
     rows = comparison.frame
-    mine = rows[(rows["policy"] == policy) & (rows["metric"] == column.metric) & (rows["part"] == column.part)]
-    if not len(mine):
+    selected = rows[(rows["policy"] == policy) & (rows["metric"] == column.metric) & (rows["part"] == column.part)]
+    if not len(selected):
         return None
-    records = [{str(name): value for name, value in record.items()} for record in mine.to_dict("records")]
+    records = [{str(name): value for name, value in record.items()} for record in selected.to_dict("records")]
     words = {"better": "better", "worse": "worse", "higher": "higher", "lower": "lower", "equal": "the same"}
     words[INCOMPARABLE] = "incomparable (unequal work)"
     counts = dict.fromkeys([*words.values(), "not sure"], 0)
@@ -75,14 +75,14 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
         counts[words.get(row["verdict"], "not sure")] += 1
     wording = [f"{word} on {count}" for word, count in counts.items() if count]
     one = records[0]
-    relative = one["unit"] != "%" and bool(mine["relative"].notna().all())
-    median = float(mine["relative" if relative else "diff"].median())
+    relative = one["unit"] != "%" and bool(selected["relative"].notna().all())
+    median = float(selected["relative" if relative else "diff"].median())
     size = f"{Scale(1.0, 1, '').signed(median)} %" if relative else row_scale(one).difference(median)
     better, worse = counts["better"], counts["worse"]
     tone = "better" if better and not worse else "worse" if worse and not better else "neutral"
-    if counts["the same"] == len(mine):
+    if counts["the same"] == len(selected):
         return Statement(f"{row_name(one)}: the same on all workloads", "equal")
-    text = f"{row_name(one)}: {', '.join(wording)} of {len(mine)} workloads (median difference {size})"
+    text = f"{row_name(one)}: {', '.join(wording)} of {len(selected)} workloads (median difference {size})"
     return Statement(text, tone if better or worse else "undecided")
 
 
@@ -121,8 +121,8 @@ def _answer(comparison: Comparison) -> str:
 
 def _with_caveat(comparison: Comparison, row: Row) -> str:
     """State a difference and why it is not significant."""
-    why = caveat(row, len(comparison.primary))
-    return f"{_qualified(row)}; {why}" if why else _qualified(row)
+    note = caveat(row, len(comparison.primary))
+    return f"{_qualified(row)}; {note}" if note else _qualified(row)
 
 
 def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> str:
@@ -142,7 +142,7 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     row = cell(comparison, ahead.best, workload, column)
     assert row is not None
     best, baseline = listed([ahead.best, *ahead.equal]), comparison.baseline
-    many = bool(ahead.equal)
+    tied = bool(ahead.equal)
     scale = row_scale(row)
     means = f"{scale.value(row['value'])} instead of {scale.value(row['baseline'])}"
     sure = certainty(row)
@@ -152,17 +152,17 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     if sure is Certainty.OPEN:
         size = "" if is_uninformative(row) else f" ({means})"
         wording = (
-            f"No clear winner in {row_name(row)}: {best} {'are' if many else 'is'} ahead of {baseline}{size}, but "
+            f"No clear winner in {row_name(row)}: {best} {'are' if tied else 'is'} ahead of {baseline}{size}, but "
         )
         return f"{wording}{caveat(row, len(comparison.primary))}.{certain}"
-    verb = ("do" if many else "does") if sure in (Certainty.SHOWN, Certainty.ONE_RUN) else "look" if many else "looks"
+    verb = ("do" if tied else "does") if sure in (Certainty.SHOWN, Certainty.ONE_RUN) else "look" if tied else "looks"
     wording = f"{best} {verb} best: {clause(row)} than under {baseline} ({means})"
-    if why := caveat(row, len(comparison.primary)):
-        wording += f"; {why}"
+    if note := caveat(row, len(comparison.primary)):
+        wording += f"; {note}"
     wording += f".{_price(comparison, workload, ahead.best)}{certain}"
     rivals = [f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline]
     if rivals:
-        wording += f" Whether {'they are' if many else 'it is'} really ahead of {listed(rivals)} is not sure."
+        wording += f" Whether {'they are' if tied else 'it is'} really ahead of {listed(rivals)} is not sure."
     return wording
 
 
@@ -191,18 +191,18 @@ def _for_the_worse(row: Row) -> bool:
 
 def _finding_across(comparison: Comparison, column: Column) -> str:
     rows = comparison.frame
-    mine = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
-    wins = {p: int(((mine["policy"] == p) & (mine["verdict"] == "better")).sum()) for p in comparison.policies[1:]}
+    subset = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
+    wins = {p: int(((subset["policy"] == p) & (subset["verdict"] == "better")).sum()) for p in comparison.policies[1:]}
     excluded = [p for p in wins if wins[p] and _mostly_did_less(comparison, p)]
     wins = {policy: count for policy, count in wins.items() if policy not in excluded}
     name, most = name_of(column.metric, column.title, column.part), max(wins.values(), default=0)
-    if not most and (excluded or not mine["comparable"].all()):
+    if not most and (excluded or not subset["comparable"].all()):
         wording = f"No overall winner in {name}, because the policies did unequal work."
     elif not most:
         wording = f"On no workload is it sure that a policy does better than {comparison.baseline} in {name}."
     else:
         best = [policy for policy in wins if wins[policy] == most]
-        lost = [int(((mine["policy"] == p) & (mine["verdict"] == "worse")).sum()) for p in best]
+        lost = [int(((subset["policy"] == p) & (subset["verdict"] == "worse")).sum()) for p in best]
         worse = str(lost[0]) if len(set(lost)) == 1 else listed([str(n) for n in lost])
         wording = (
             f"In {name}, {listed(best)} {'does' if len(best) == 1 else 'each do'} better than {comparison.baseline} on "

@@ -48,7 +48,7 @@ ROUNDS = 1000
 RESAMPLES = 999
 
 STOP_AT = 40
-"""The sequential rule is asked for the width that this many values would give if their spread were known."""
+"""The sequential rule targets the width that this many values would give if their spread were known."""
 CAP = 400
 
 

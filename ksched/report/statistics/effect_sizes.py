@@ -1,4 +1,4 @@
-"""Effect sizes: how large a difference is, which p does not say.
+"""Effect sizes: the magnitude of a difference.
 
 References: Hedges, "Distribution theory for Glass's estimator of effect size", J. Educ. Stat. 6 (1981). Cohen,
 "Statistical Power Analysis for the Behavioral Sciences" (1988). Kerby, "The simple difference formula", Comprehensive

@@ -80,9 +80,9 @@ def studentised_interval(
 ) -> tuple[float, float]:
     """Compute the bootstrap-t interval of the mean (Davison and Hinkley 1997, section 5.2.1).
 
-    Each resample gives one t = (its mean - mean) / its standard error; their quantiles stand in for Student's.
-    A resample that drew one value only has no spread and counts as infinitely far out. Where such resamples reach
-    into a tail (fewer than four values, or nearly all values equal) the bound is infinite: the data cannot say.
+    Each resample gives one t = (its mean - mean) / its standard error; their quantiles replace Student's. A resample
+    that drew one value only has no spread and counts as infinitely far out. Where such resamples reach into a tail
+    (fewer than four values, or nearly all values equal) the bound is infinite: the data are insufficient.
     """
     d = sample(values, least=2)
     tail = math.floor((1 - confidence) / 2 * (resamples + 1) + 1e-9)
@@ -120,7 +120,7 @@ def bca_interval(
 ) -> tuple[float, float]:
     """Compute the bias-corrected accelerated bootstrap interval of the mean (Efron 1987), as scipy computes it.
 
-    Where nearly all values are equal the acceleration is not defined; plain percentiles take its place.
+    If nearly all values are equal the acceleration is not defined; plain percentiles are used.
     """
     from scipy import stats
 

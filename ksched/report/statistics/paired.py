@@ -1,4 +1,4 @@
-"""A paired comparison as a whole: means, difference, interval, effect sizes, tests, or why there are none."""
+"""A complete paired comparison: means, difference, interval, effect sizes, tests, or why there are none."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ class PairedDifference:
 
     ``value`` and ``baseline`` are means over the same pairs, ``difference`` their difference; ``low`` and ``high``
     bound its confidence interval, found by ``method``. ``effect`` is Hedges' g of the differences, ``rank_biserial``
-    its counterpart on ranks; ``p`` is the t test's, the other two check it with less assumed. Fields that cannot be
-    estimated are NaN, and ``note`` says why.
+    its counterpart on ranks; ``p`` is the t test's, the other two check it with fewer assumptions. Fields that cannot
+    be estimated are NaN, and ``note`` says why.
     """
 
     n: int
@@ -71,9 +71,9 @@ def paired_difference(
 ) -> PairedDifference:
     """Compare two equally long samples pair by pair. Pairs with a NaN on either side are left out.
 
-    ``key`` names the comparison; what is drawn at random depends on it and on nothing else, so the same comparison
-    always gives the same interval. ``interval`` picks another interval
-    than the default (t below 30 pairs, BCa from 30 on). Raises ValueError when the lengths differ.
+    ``key`` names the comparison; it alone seeds the random draws, so the same comparison always gives the same
+    interval. ``interval`` picks another interval than the default (t below 30 pairs, BCa from 30 on). Raises ValueError
+    when the lengths differ.
     """
     x, y = pairs(values, baseline)
     n = len(x)

@@ -40,8 +40,8 @@ def power(difference: float, sd: float, n: int, *, alpha: float = ALPHA) -> floa
     critical, shift = t_quantile(df, 1 - alpha / 2), math.sqrt(n) * abs(difference) / sd
     scale = math.log(2) + df / 2 * math.log(df / 2) - math.lgamma(df / 2)
 
-    # The chance given that the sample's sd is s times the true one, over the distribution of s. scipy's noncentral t
-    # would be the same in one call, but is NaN for some large noncentralities.
+    # The probability if the sample's sd is s times the true one, over the distribution of s. scipy's noncentral t would
+    # need only one call, but is NaN for some large noncentralities.
     def found(s: float) -> float:
         density = math.exp(scale + (df - 1) * math.log(s) - df * s * s / 2)
         return density * (_normal_cdf(shift - critical * s) + _normal_cdf(-shift - critical * s))
@@ -91,10 +91,10 @@ def detectable_difference(sd: float, n: int, *, target: float = POWER, alpha: fl
 class PowerNote:
     """A power analysis based on the observed spread.
 
-    ``needed`` pairs show a difference of ``percent`` % of the baseline's mean, taking the observed ``sd`` for the true
-    one; ``needed_cautious`` does so for the upper limit of an 80 % one-sided interval of the sd, because a few pairs
-    often understate it. ``detectable`` (in the metric's unit) and ``detectable_percent`` are what the present n pairs
-    can show. What cannot be had is None or NaN, and ``note`` says why. ``str()`` gives one sentence.
+    ``needed`` pairs detect a difference of ``percent`` % of the baseline's mean, taking the observed ``sd`` for the
+    true one; ``needed_cautious`` does so for the upper limit of an 80 % one-sided interval of the sd, because a few
+    pairs often understate it. ``detectable`` (in the metric's unit) and ``detectable_percent`` are what the present n
+    pairs can detect. Unavailable values are None or NaN, and ``note`` says why. ``str()`` gives one sentence.
     """
 
     n: int
@@ -131,7 +131,7 @@ def power_note(
 ) -> PowerNote:
     """Analyse the power of two paired samples, dropping pairs with a NaN.
 
-    For a family of m tests with Holm's correction pass ``alpha / m``: what the strictest step asks for.
+    For a family of m tests with Holm's correction pass ``alpha / m``: the level of the strictest step.
     """
     if not percent > 0:
         raise ValueError(f"percent must be above zero, not {percent}")

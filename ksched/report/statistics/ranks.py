@@ -1,7 +1,7 @@
 """Ranks of several policies over several workloads: Friedman's test and Nemenyi's critical difference.
 
-Values of different workloads cannot be averaged, ranks can. Each workload is one observation: replicates of a cell are
-to be averaged first, or the test would count them as independent workloads.
+Values of different workloads cannot be averaged, ranks can. Each workload is one observation: replicates of a cell must
+be averaged first, or the test would count them as independent workloads.
 
 References: Friedman, JASA 32 (1937). Iman and Davenport, Communications in Statistics A 9 (1980). Nemenyi,
 "Distribution-free multiple comparisons" (1963). Demsar, "Statistical comparisons of classifiers over multiple data

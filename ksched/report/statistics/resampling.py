@@ -1,6 +1,6 @@
 """Estimate uncertainty from a single trace by resampling its time blocks or jobs.
 
-A recorded trace has no seeds. What can be asked is how much a result hangs on the stretch of time, or on the jobs, that
+A recorded trace has no seeds. Resampling measures how much a result depends on the period, or on the jobs, that
 happened to be recorded. Neither replays anything: queues and packing stay those of the recorded order, so the answer
 holds for this cluster and load, not for another trace.
 
@@ -58,9 +58,9 @@ def block_bootstrap(
 ) -> Resampled:
     """Compute the interval of a statistic of a time series, by drawing blocks of ``length`` successive rows.
 
-    ``series`` has one row per moment, the moments evenly spaced: shape (n,), or (n, k) for a statistic of k columns
-    such as a ratio. Without ``length`` the rule of ``block_length`` picks it (the longest over the columns). The
-    statistic gets an array shaped like ``series``. ValueError if there is no room for three blocks.
+    ``series`` has one row per time point, evenly spaced: shape (n,), or (n, k) for a statistic of k columns such as a
+    ratio. Without ``length`` the rule of ``block_length`` picks it (the longest over the columns). The statistic gets
+    an array shaped like ``series``. ValueError if fewer than three blocks fit.
     """
     rows = _rows(series)
     if length is None:

@@ -31,8 +31,8 @@ class Precision:
     """The precision reached by a sequence of replicates. True in an ``if`` when it may stop.
 
     ``n`` counts the replicates with a value, ``width`` is that of the present interval (NaN below two), ``needed``
-    estimates from the present spread how many replicates the target takes in all. ``note`` says if more replicates
-    are of no use.
+    estimates from the present spread how many replicates the target takes in all. ``note`` is set if more replicates
+    cannot help.
     """
 
     enough: bool
@@ -52,10 +52,10 @@ def enough(
     """Test whether the replicates so far give the mean an interval at most ``width`` wide, upper minus lower bound.
 
     ``values`` are one metric's replicates in the order of their seeds, or for a comparison the differences within
-    pairs; NaN (metric not defined) does not count. ``width`` has their unit: for one percent of a baseline pass
-    0.01 * its mean. Never true before ``least`` replicates; true at ``most`` with any width. Also true, with a
-    note, when the first ``least`` replicates are all alike: the seed changes nothing, and more of them tell no more.
-    ValueError for a width not above zero or ``least`` below 2.
+    pairs; NaN (metric not defined) does not count. ``width`` has their unit: for one percent of a baseline pass 0.01 *
+    its mean. Never true before ``least`` replicates; true at ``most`` with any width. Also true, with a note, when the
+    first ``least`` replicates are all equal: the seed changes nothing, and more add no information. ValueError for a
+    width not above zero or ``least`` below 2.
     """
     if not width > 0 or least < 2:
         raise ValueError(f"needs a width above zero and at least two replicates, not width={width}, least={least}")

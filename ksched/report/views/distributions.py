@@ -14,7 +14,7 @@ from ksched.report.metrics.outcomes import job_seconds, pending_seconds
 from ksched.report.views.series import points, runs_of
 
 SHORTEST_S = 0.001
-"""Times are drawn on a logarithmic axis from here; shorter ones, zero included, stand at its left end."""
+"""The lower limit of the logarithmic time axis; shorter times, including zero, are clamped to it."""
 COLUMNS = ["policy", "seconds", "share", "lo", "hi"]
 
 Floats = npt.NDArray[np.float64]

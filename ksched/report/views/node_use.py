@@ -27,7 +27,7 @@ Floats = npt.NDArray[np.float64]
 @dataclass(frozen=True)
 class NodeUse:
     """``cells``: columns policy, row, bin, allocated (percent of the row's capacity, mean over the bin). ``labels``:
-    what stands beside each row. ``width`` of a bin: seconds, or percent of arrived demand; bins start at 0."""
+    the row labels. ``width`` of a bin: seconds, or percent of arrived demand; bins start at 0."""
 
     seed: str
     resource: str
@@ -40,8 +40,8 @@ class NodeUse:
 def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | None:
     """Compute the allocation per group of nodes and time of one seed, the first that all policies share.
 
-    Nodes of the same kind stand together, and each row is a run of neighbours as long as it must be. None when there
-    are more maps than the budget allows, or nothing to show.
+    Nodes of the same kind are adjacent, and each row merges as many neighbours as needed. None when there are more maps
+    than the budget allows, or nothing to show.
     """
     size = _size(len(comparison.policies) * len(comparison.workloads))
     runs = _one_seed(runs_of(comparison, workload))
@@ -90,9 +90,9 @@ def _size(maps: int) -> tuple[int, int] | None:
 
 def _one_seed(runs: dict[str, list[Run]]) -> dict[str, Run]:
     """Pick each policy's run with the first shared seed, or else its own first."""
-    by_seed = {policy: {run.axes.get("seed", ""): run for run in some} for policy, some in runs.items()}
-    shared = [s for s in next(iter(by_seed.values()), {}) if all(s in some for some in by_seed.values())]
-    return {policy: some[shared[0]] if shared else next(iter(some.values())) for policy, some in by_seed.items()}
+    by_seed = {policy: {run.axes.get("seed", ""): run for run in group} for policy, group in runs.items()}
+    shared = [s for s in next(iter(by_seed.values()), {}) if all(s in group for group in by_seed.values())]
+    return {policy: group[shared[0]] if shared else next(iter(group.values())) for policy, group in by_seed.items()}
 
 
 def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
@@ -137,7 +137,7 @@ def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int
     else:
         start = _arrived(tables, resource)[placed]
         stop = np.full(len(pods), np.inf)
-    # The integral of what a group holds from the start to an edge; differences of it are the bins'.
+    # A group's allocation integrated up to each edge; differences give the bins.
     integrals = [np.bincount(group, amount * np.clip(edge - start, 0, stop - start), minlength=rows) for edge in edges]
     stacked: Floats = np.stack(integrals)
     held: Floats = (stacked[1:] - stacked[:-1]).T / (edges[1:] - edges[:-1])

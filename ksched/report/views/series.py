@@ -135,11 +135,11 @@ def gain_by_load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> 
     timed = any(run.pending_time_meaningful for run in comparison.results.finished)
     found = []
     for resource in [] if timed else dict.fromkeys(r for frame in curves.values() for r in frame["resource"]):
-        some = {w: frame[frame["resource"] == resource] for w, frame in curves.items()}
-        ends = [float(frame["x"].max()) for frame in some.values() if len(frame)]
+        part = {w: frame[frame["resource"] == resource] for w, frame in curves.items()}
+        ends = [float(frame["x"].max()) for frame in part.values() if len(frame)]
         grid = np.linspace(0, min(ends), MOST_POINTS // 2 + 1)[1:]
         for policy in comparison.policies:
-            gains = [g for frame in some.values() if (g := _gain(frame, policy, comparison.baseline, grid)) is not None]
+            gains = [g for frame in part.values() if (g := _gain(frame, policy, comparison.baseline, grid)) is not None]
             if policy == comparison.baseline or not gains:
                 continue
             stacked = np.stack(gains)
@@ -149,22 +149,22 @@ def gain_by_load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> 
 
 
 def _gain(frame: pd.DataFrame, policy: str, baseline: str, grid: Floats) -> Floats | None:
-    mine, base = (frame[frame["policy"] == p] for p in (policy, baseline))
-    if not len(mine) or not len(base):
+    own, base = (frame[frame["policy"] == p] for p in (policy, baseline))
+    if not len(own) or not len(base):
         return None
-    gain: Floats = np.interp(grid, mine["x"], mine["allocated"]) - np.interp(grid, base["x"], base["allocated"])
+    gain: Floats = np.interp(grid, own["x"], own["allocated"]) - np.interp(grid, base["x"], base["allocated"])
     return gain
 
 
 def unscheduled_table(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Compute the mean unscheduled pods by reason (rows) and policy (columns), the most frequent reason first."""
     rows = comparison.per_run
-    mine = rows[(rows["workload"] == workload) & (rows["metric"] == "unscheduled_by_reason")]
-    if not len(mine):
+    selected = rows[(rows["workload"] == workload) & (rows["metric"] == "unscheduled_by_reason")]
+    if not len(selected):
         return pd.DataFrame()
     # A reason that did not occur in a run counts 0 there, so the mean is over all runs of the policy.
     runs = rows[rows["workload"] == workload].groupby("policy", sort=False)["run_id"].nunique()
-    totals = mine.groupby(["part", "policy"], sort=False)["value"].sum().unstack(fill_value=0)
+    totals = selected.groupby(["part", "policy"], sort=False)["value"].sum().unstack(fill_value=0)
     policies = [p for p in comparison.policies if p in runs.index]
     means = totals.reindex(columns=policies, fill_value=0.0).div(runs[policies], axis=1)
     means = means[means.sum(axis=1) > 0].sort_index()
@@ -184,16 +184,16 @@ def over_time(
     ``curves`` takes a run's table and the bin edges and returns each panel's values, NaN where undefined.
     """
     runs = {
-        policy: [run for run in some if run.pending_time_meaningful and run.counts.get(table)]
-        for policy, some in runs_of(comparison, workload).items()
+        policy: [run for run in group if run.pending_time_meaningful and run.counts.get(table)]
+        for policy, group in runs_of(comparison, workload).items()
     }
-    end_us = min((run.t_end_us for some in runs.values() for run in some), default=0)
+    end_us = min((run.t_end_us for group in runs.values() for run in group), default=0)
     if not end_us:
         return pd.DataFrame(columns=["policy", "panel", "x", "value", "lo", "hi"])
     edges = np.linspace(0, end_us / 1e6, points(comparison, len(panels)) + 1)
     rows = []
-    for policy, some in runs.items():
-        found = [curves(run.table(table), edges) for run in some]
+    for policy, group in runs.items():
+        found = [curves(run.table(table), edges) for run in group]
         for number, panel in enumerate(panels if found else ()):
             seeds = pd.DataFrame([values[number] for values in found])
             summary = {"value": seeds.mean(), "lo": seeds.min(), "hi": seeds.max()}

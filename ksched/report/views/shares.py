@@ -41,7 +41,7 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
     or of the time ``until_s``.
 
     The index is the middle of each span in seconds, a column is an owner. The dominant share is that of the resource of
-    which it has most (Ghodsi et al., 2011), 0 to 1, of what the nodes offer on average over the run.
+    which it has most (Ghodsi et al., 2011), 0 to 1, of the mean node capacity over the run.
     """
     named = owners(run, by)
     end = run.run.t_end_us / 1e6
@@ -54,9 +54,9 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
     total = capacity(run)
     shares = {}
     for name in named.cat.categories:
-        mine = (owner == name).to_numpy()
-        amounts = {asked: pods[asked].to_numpy(dtype="float64")[mine] for asked in total}
-        parts = [np.diff(integral(begins[mine], ends[mine], amounts[asked], edges)) / total[asked] for asked in total]
+        mask = (owner == name).to_numpy()
+        amounts = {asked: pods[asked].to_numpy(dtype="float64")[mask] for asked in total}
+        parts = [np.diff(integral(begins[mask], ends[mask], amounts[asked], edges)) / total[asked] for asked in total]
         shares[name] = np.max(parts, axis=0) / np.diff(edges)
     return pd.DataFrame(shares, index=pd.Index((edges[1:] + edges[:-1]) / 2, name="time_s"))
 
@@ -84,5 +84,5 @@ def _ramps(since: Floats, slopes: Floats, times: Floats) -> Floats:
     since, slopes = since[order], slopes[order]
     rise = np.concatenate([[0.0], np.cumsum(slopes)])
     offset = np.concatenate([[0.0], np.cumsum(slopes * since)])
-    begun = np.searchsorted(since, times, side="right")
-    return np.asarray(rise[begun] * times - offset[begun])
+    started = np.searchsorted(since, times, side="right")
+    return np.asarray(rise[started] * times - offset[started])

@@ -36,7 +36,7 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.Da
     to ``y`` where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
     ``less_work`` where it did less work than another.
 
-    The interval is that of the paired difference, so it is to be read against the baseline it was paired with.
+    The interval is that of the paired difference, so read it against the baseline it was paired with.
     """
     others = [a for a, values in comparison.results.axes.items() if len(values) > 1 and a not in (axis, SEED_AXIS)]
     rows = []

@@ -57,5 +57,5 @@ def interruption_of(pod: Pod) -> Interruption | None:
     if not failed:
         return None
     exits = [each.state.terminated for each in status.container_statuses if each.state and each.state.terminated]
-    # No process of a trace fails by itself.
+    # Trace processes never fail spontaneously.
     return OUT_OF_MEMORY if any(each.reason == OUT_OF_MEMORY.reason for each in exits) else NODE_CRASH

@@ -1,7 +1,7 @@
 """Follow each submitted replica through its attempts to one final state.
 
 The ledger only observes. :mod:`ksched.runs.jobs.recovery` acts on interruptions, and :mod:`ksched.runs.jobs.run_end`
-decides when the run is over. Objects exist only for what has not ended; the rest is in columns.
+decides when the run is over. Objects exist only for unfinished work; the rest is in columns.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Gang:
     quorum: int
     members: dict[int, Replica] = field(default_factory=dict)
     lost_to: Interruption | None = None
-    """Why a member will not be restarted, if there is one."""
+    """The interruption that permanently lost a member, if any."""
 
 
 @dataclass(slots=True, eq=False)

@@ -96,7 +96,7 @@ class Recovery:
 
     def _resubmit(self, replica: Replica, pod: Pod) -> None:
         def created(result: object, error: Exception | None) -> None:
-            if not replica.is_open:  # the trace deleted it while the request was under way
+            if not replica.is_open:  # the trace deleted it while the request was in flight
                 self._client.delete(Pod, pod.namespace, pod.name)
 
         if replica.is_open:

@@ -48,7 +48,7 @@ class RunEnd:
         self.expected = 0
         """Arrivals and deletions that the driver has scheduled."""
         self.warning: str | None = None
-        """Why the run was given up, if it was."""
+        """The reason the run was abandoned, if any."""
         self._cluster = cluster
         self._features = features
         self._kernel = cluster.kernel

@@ -58,9 +58,9 @@ class RejectionLog:
             pa.array([rejection.reason for rejection in flat], pa.string()),
             np.array([rejection.nodes for rejection in flat], dtype=np.int64),
         )
-        which = np.array(self._which, dtype=np.int64)
-        which[which == _TALLIED] = np.arange(len(distinct), len(distinct) + len(self._tallies))
-        return pa.concat_arrays([distinct_lists, self._tallies.to_arrow()]).take(pa.array(which))
+        indexes = np.array(self._which, dtype=np.int64)
+        indexes[indexes == _TALLIED] = np.arange(len(distinct), len(distinct) + len(self._tallies))
+        return pa.concat_arrays([distinct_lists, self._tallies.to_arrow()]).take(pa.array(indexes))
 
 
 class TallyLog:
@@ -112,10 +112,10 @@ class _Reasons:
         counted = [verdict.counted_as if verdict else () for table in tables for verdict in table.table]
         self.base: Ints = np.array([0, *accumulate(len(table.table) for table in tables)], dtype=np.int64)
         self.whys = sorted(set(chain.from_iterable(counted)))
-        number = {why: i for i, why in enumerate(self.whys)}
+        number = {reason: i for i, reason in enumerate(self.whys)}
         self.count: Ints = np.array([len(whys) for whys in counted], dtype=np.int64)
         self.start: Ints = np.cumsum(self.count) - self.count
-        self.flat: Ints = np.array([number[why] for whys in counted for why in whys], dtype=np.int64)
+        self.flat: Ints = np.array([number[reason] for whys in counted for reason in whys], dtype=np.int64)
 
 
 def _repeat_indexes(times: Ints) -> Ints:

@@ -26,7 +26,7 @@ Ints = npt.NDArray[np.int64]
 
 
 _GROWTH = 1024
-"""Rows by which columns that are filled in later grow at once: a multiple of BLOCK."""
+"""Growth increment in rows for columns filled in later: a multiple of BLOCK."""
 _NEVER = array("q", [NEVER]) * _GROWTH
 _ZERO = array("i", [0]) * _GROWTH
 _NO_WORK = array("q", [0]) * _GROWTH

@@ -68,7 +68,7 @@ _COUNTS = ("t_us", "arrived_pods", "pending_pods", "running_pods", "scheduled_po
 
 
 class Recorder:
-    """Fills the result tables of one run; with a ``folder``, long ones are written there as it goes."""
+    """Fills the result tables of one run; with a ``folder``, long ones are written there incrementally."""
 
     def __init__(
         self,
@@ -141,7 +141,7 @@ class Recorder:
         if decision.node is not None:
             self.pods.attempted(decision.pod, decision.attempt, None)
             return
-        # Retries of a waiting pod mostly fail for the same reasons: the texts are made once.
+        # Retries of a waiting pod mostly fail for the same reasons: cache the messages.
         key = (decision.nodes, decision.rejections, decision.pre_filter_reasons)
         messages = self._messages.get(key)
         if messages is None:

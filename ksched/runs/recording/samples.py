@@ -1,7 +1,7 @@
 """The state of the cluster as a few numbers: allocation, imbalance and stranded capacity per resource.
 
-Everything is computed from the columns of the scheduler's NodeTable. What a node strands is kept per node and computed
-again only for nodes whose pods changed since the last sample.
+Everything is computed from the columns of the scheduler's NodeTable. Stranded capacity is cached per node and
+recomputed only for nodes whose pods changed since the last sample.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ Floats = npt.NDArray[np.float64]
 RESOURCES = ("cpu", "memory", "gpu")
 GPU = RESOURCES.index("gpu")
 MAX_SHAPES = 1000
-"""A trace with more distinct request shapes is judged by its most frequent ones."""
+"""A trace with more distinct request shapes is represented by its most frequent ones."""
 
 _SHARE, _WASTE = range(2)
 _BATCH = 40_000
@@ -146,8 +146,8 @@ class StateSampler:
 class _Nodes:
     """Node capacities: ``amounts`` int64[resources, nodes] and ``models``, the ids of their devices' models.
 
-    As of the last computed sample: what is ``used`` of the amounts int64[resources, nodes], and ``measures``
-    float64[2, resources, nodes], the share that is used and what is stranded (_SHARE, _WASTE).
+    As of the last computed sample: the ``used`` amounts int64[resources, nodes], and ``measures`` float64[2, resources,
+    nodes], the used share and the stranded capacity (_SHARE, _WASTE).
     """
 
     def __init__(self, table: NodeTable) -> None:

@@ -79,11 +79,11 @@ class Forecast:
             last = len(self._times)
         else:
             last = self._step_at(end)
-        together = np.zeros_like(self._free[0])
+        totals = np.zeros_like(self._free[0])
         for row, amounts in zip(start.rows, wanted, strict=True):
-            together[:, row] += amounts
+            totals[:, row] += amounts
         for step in range(first, last):
-            self._free[step] = self._free[step] - together
+            self._free[step] = self._free[step] - totals
 
     def _step_at(self, time: float) -> int:
         """Return the step that begins at ``time``, inserting it if needed."""
@@ -117,11 +117,11 @@ def packed(wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], capacity:
     if (np.sum(wanted, axis=0) > capacity.clip(0).sum(axis=1)).any():
         return None
     rows = [0] * len(wanted)
-    alike: dict[tuple[bytes, bytes], list[int]] = {}
+    grouped: dict[tuple[bytes, bytes], list[int]] = {}
     for i, (amounts, nodes) in enumerate(zip(wanted, allowed, strict=True)):
-        alike.setdefault((amounts.tobytes(), nodes.tobytes()), []).append(i)
+        grouped.setdefault((amounts.tobytes(), nodes.tobytes()), []).append(i)
     left = capacity
-    for pods in sorted(alike.values(), key=lambda pods: -int(wanted[pods[0]].max())):
+    for pods in sorted(grouped.values(), key=lambda pods: -int(wanted[pods[0]].max())):
         amounts, nodes = wanted[pods[0]], allowed[pods[0]]
         number = np.where(nodes, count_fitting(left, amounts), 0)
         if number.sum() < len(pods):
@@ -131,7 +131,7 @@ def packed(wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], capacity:
         taken: IntArray = np.repeat(order, number[order])[: len(pods)]
         for i, row in zip(pods, taken.tolist(), strict=True):
             rows[i] = row
-        if len(alike) > 1:
+        if len(grouped) > 1:
             left = left.copy()
             np.subtract.at(left.T, taken, amounts)
     return rows

@@ -32,12 +32,12 @@ class Job(NamedTuple):
     wanted: tuple[Int64Array, ...]
     """The request of each pod, int64[resources]."""
     length: float
-    """How long they are expected to run, in seconds; infinite where that is unknown."""
+    """Expected run time in seconds; infinite if unknown."""
 
     has_its_turn: bool
     """Whether it may start now: not if filters have rejected its pods and nothing changed since."""
     attempts: int = 0
-    """How often its pods have been tried."""
+    """Scheduling attempts of its pods."""
 
     @property
     def is_in_batch(self) -> bool:

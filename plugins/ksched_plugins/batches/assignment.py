@@ -1,8 +1,8 @@
 """BatchAssignment: as many pods of a batch as possible, found as an integer programme.
 
-Of the plans that place the most it takes one that leaves little free on the nodes it uses. This is the generalised
-assignment problem (Martello, Toth: Knapsack Problems, 1990, ch. 7) with a capacity for each resource and each GPU of a
-node. HiGHS solves it, through scipy.
+Among plans that place the most pods, it picks one with little free capacity on the nodes it uses. This is the
+generalised assignment problem (Martello, Toth: Knapsack Problems, 1990, ch. 7) with a capacity for each resource and
+each GPU of a node. HiGHS solves it, through scipy.
 """
 
 from __future__ import annotations
@@ -58,9 +58,9 @@ class BatchAssignment:
         capacity, rows, names = FreeCapacity(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp), nodes.names
         self._devices = {}
         for priority in sorted(set(pods.priority.tolist()), reverse=True):
-            alike = np.flatnonzero(pods.priority == priority)
-            for one in self._plan([pods[i] for i in alike.tolist()], pods.fits[alike], capacity):
-                i = int(alike[one.pod])
+            tier = np.flatnonzero(pods.priority == priority)
+            for one in self._plan([pods[i] for i in tier.tolist()], pods.fits[tier], capacity):
+                i = int(tier[one.pod])
                 rows[i] = one.row
                 self._devices[pods[i].uid] = (str(names[one.row]), one.devices)
         return rows

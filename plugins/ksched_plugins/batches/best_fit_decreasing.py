@@ -45,9 +45,9 @@ class BestFitDecreasing:
         """Return the planned node row of each pod."""
         capacity, rows = FreeCapacity(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp)
         for priority in sorted(set(pods.priority.tolist()), reverse=True):
-            alike = np.flatnonzero(pods.priority == priority)
-            for planned in largest_first([pods[i] for i in alike.tolist()], pods.fits[alike], capacity):
-                rows[alike[planned.pod]] = planned.row
+            tier = np.flatnonzero(pods.priority == priority)
+            for planned in largest_first([pods[i] for i in tier.tolist()], pods.fits[tier], capacity):
+                rows[tier[planned.pod]] = planned.row
         return rows
 
 

@@ -1,4 +1,4 @@
-"""The integer programme behind BatchAssignment: which pod goes to which node, and which share to which GPU."""
+"""The integer programme behind BatchAssignment: assigns pods to nodes and shares to GPUs."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ class Programme:
             integrality=np.ones(len(self._values), dtype=np.int64),
             bounds=Bounds(0, 1),
             constraints=LinearConstraint(matrix, -np.inf, limits),
-            # What remains free counts for half a pod in all, so no plan within this gap places more pods.
+            # Free capacity counts for half a pod in all, so no plan within this gap places more pods.
             options={"node_limit": search_limit, "mip_rel_gap": 0.4 / len(self._pods)},
         )
         if found.x is None:

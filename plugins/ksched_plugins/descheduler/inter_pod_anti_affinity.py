@@ -17,10 +17,10 @@ class RemovePodsViolatingInterPodAntiAffinity:
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
         """Evict one pod of each conflicting pair."""
-        there = {name: {pod.uid: pod for pod in cycle.pods_on(name)} for name in nodes.names.tolist()}
-        for name, pods in there.items():
+        by_node = {name: {pod.uid: pod for pod in cycle.pods_on(name)} for name in nodes.names.tolist()}
+        for name, pods in by_node.items():
             for pod in sorted(pods.values(), key=first_to_go):
-                if cycle.may_evict(pod) and _is_violated(pod, name, there, nodes):
+                if cycle.may_evict(pod) and _is_violated(pod, name, by_node, nodes):
                     del pods[pod.uid]
                     yield pod
 

@@ -30,14 +30,14 @@ class RemoveDuplicates:
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
         """Select duplicates: pods with the same owner and images."""
-        alike: defaultdict[Hashable, dict[str, list[PodView]]] = defaultdict(dict)
+        grouped: defaultdict[Hashable, dict[str, list[PodView]]] = defaultdict(dict)
         for name in nodes.names.tolist():
             for pod in cycle.pods_on(name):
                 owner = pod.pod.metadata.controller
                 if owner is not None and owner.kind not in self._args.exclude_owner_kinds and cycle.may_evict(pod):
                     key = (pod.namespace, owner.kind, owner.name, tuple(sorted(pod.images)))
-                    alike[key].setdefault(name, []).append(pod)
-        for by_node in alike.values():
+                    grouped[key].setdefault(name, []).append(pod)
+        for by_node in grouped.values():
             kinds = {pod.info: pod for pods in by_node.values() for pod in pods[1:]}
             if not kinds:
                 continue

@@ -29,8 +29,8 @@ class RemovePodsHavingTooManyRestarts:
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
         """Select pods whose restart count has reached the threshold."""
         restarts = [(self._restarts(pod), pod) for pod in nodes.pods()]
-        many = [(number, pod) for number, pod in restarts if number >= self._args.pod_restart_threshold]
-        return [pod for _, pod in sorted(many, key=lambda one: -one[0])]
+        offenders = [(number, pod) for number, pod in restarts if number >= self._args.pod_restart_threshold]
+        return [pod for _, pod in sorted(offenders, key=lambda one: -one[0])]
 
     def _restarts(self, pod: PodView) -> int:
         status = pod.pod.status

@@ -50,7 +50,7 @@ class RemovePodsViolatingTopologySpreadConstraint:
                     ]
                     domains[domain] += [pod for pod in of_node if selector.matches(pod.labels)]
             average = sum(map(len, domains.values())) / max(len(domains), 1)
-            small = [domain for domain, there in domains.items() if len(there) < average]
+            small = [domain for domain, members in domains.items() if len(members) < average]
             wanting = taking_part & np.isin(nodes.label(key), small)
             for pod in _surplus(domains.values(), constraint.max_skew or 1, cycle):
                 if (cycle.fits(pod) & wanting).any():

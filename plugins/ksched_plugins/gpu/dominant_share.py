@@ -7,7 +7,7 @@ resource r (cpu, memory, GPU milli over all devices):
 
     score = 100 (1 - max over r of (f_r - d_r) / C_r)
 
-Ghodsi et al. take shares of the cluster, to compare users; shares of the machine say how much of it stays unused.
+Ghodsi et al. take shares of the cluster, to compare users; shares of the machine measure its unused capacity.
 """
 
 from __future__ import annotations

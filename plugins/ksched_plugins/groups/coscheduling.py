@@ -30,7 +30,7 @@ from ksched_plugins.capacity import capacity_shortfall
 from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.plugin_args import PluginArgs
 
-# Unresolvable: no pod is to be evicted for one that could not start even so.
+# Unresolvable: preemption would not let this pod start.
 _NOT_FIRST = Status.unschedulable("another pod of the gang found no node and is tried first", resolvable=False)
 
 
@@ -48,9 +48,9 @@ class _Gang:
 
     def __init__(self) -> None:
         self.pods: dict[str, SpecInfo] = {}
-        """Those that have not passed Permit, by uid."""
+        """Pods that have not passed Permit, by uid."""
         self.held: set[str] = set()
-        """Those that have a node."""
+        """Pods that hold a node."""
         self.started: set[str] = set()
         """The pods that have passed Permit."""
         self.first: str | None = None
@@ -73,7 +73,7 @@ class Coscheduling:
         self._objects = Listers()
         self._gangs: dict[tuple[str, str], _Gang] = {}
         self._first: set[str] = set()
-        """The ``first`` of every gang: asked for each waiting pod whenever one ends."""
+        """The ``first`` of every gang: checked for each waiting pod whenever one ends."""
 
     def observe(self, objects: Listers) -> None:
         """Store the listers that determine a gang's quorum."""
@@ -127,10 +127,10 @@ class Coscheduling:
         if gang.first not in (None, pod.uid):
             return _NOT_FIRST
         if not gang.held and not cycle.cluster.any_priority_below(pod.priority):
-            alike = least - sum(info is not pod.info for info in gang.pods.values())
-            if why := capacity_shortfall(pod, alike, cycle.cluster):
+            same_spec = least - sum(info is not pod.info for info in gang.pods.values())
+            if reason := capacity_shortfall(pod, same_spec, cycle.cluster):
                 self._try_first(gang, pod.uid)
-                return Status.unschedulable(why)
+                return Status.unschedulable(reason)
         return None
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:

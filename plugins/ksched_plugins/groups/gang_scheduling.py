@@ -2,7 +2,7 @@
 
 Upstream: pkg/scheduler/framework/plugins/gangscheduling. Off by default there (feature gate GangScheduling, in v1.37
 GenericWorkload); here a profile that enables the plugin has it. In v1.35 Permit alone holds the pods until there are
-enough. Later a group is tried as a whole, and ``placement_feasible`` says whether it may start.
+enough. Later a group is tried as a whole, and ``placement_feasible`` decides whether it may start.
 """
 
 from __future__ import annotations
@@ -147,10 +147,10 @@ def _shortfall(cycle: Cycle, group: PodGroupInfo, least: int) -> str:
     it individually.
     """
     first = group.pods[0]
-    alike = least - sum(pod.info is not first.info for pod in group.pods)
+    same_spec = least - sum(pod.info is not first.info for pod in group.pods)
     if group.needs_post_filter or cycle.cluster.any_priority_below(first.priority):
         return ""
-    return capacity_shortfall(first, alike, cycle.cluster, cycle.state.get(PLACEMENT))
+    return capacity_shortfall(first, same_spec, cycle.cluster, cycle.state.get(PLACEMENT))
 
 
 def _let_go(cycle: Cycle, group: GroupPods) -> None:

@@ -1,4 +1,4 @@
-"""How many pods of a gang must hold a node at once, for every plugin that admits, places or preempts for gangs."""
+"""Gang quorum: the number of pods that must be placed at once, used in gang admission, placement and preemption."""
 
 from __future__ import annotations
 

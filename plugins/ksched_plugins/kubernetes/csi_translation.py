@@ -1,6 +1,6 @@
 """Translation of in-tree volumes to CSI for nodes with migrated plugins.
 
-Upstream: staging/src/k8s.io/csi-translation-lib (translate.go, plugins/*.go), as far as scheduling can tell.
+Upstream: staging/src/k8s.io/csi-translation-lib (translate.go, plugins/*.go), scheduling aspects only.
 """
 
 from __future__ import annotations

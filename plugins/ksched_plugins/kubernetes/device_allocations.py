@@ -102,9 +102,9 @@ class DeviceAllocations:
     def _offers_everywhere(self, search: _Search, nodes: NodeView) -> list[Offer]:
         known, names = search.known, nodes.names.tolist()
         if missing := [row for row, name in enumerate(names) if name not in known]:
-            every = nodes.objects
+            objects = nodes.objects
             for row in missing:
-                self._offer(search, every[row])
+                self._offer(search, objects[row])
         return [known[name] for name in names]
 
     def shortages(self, objects: Listers, claims: Iterable[ResourceClaim], node: Node) -> list[str]:

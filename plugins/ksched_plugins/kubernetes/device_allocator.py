@@ -92,7 +92,7 @@ class Allocator:
         self._consuming: defaultdict[DeviceId, Counter[str]] = defaultdict(Counter)
         self._available: dict[str, Counter[CounterId]] = {}
         self._counting: defaultdict[str, Counter[CounterId]] = defaultdict(Counter)
-        """What is left of counters before this search, and what the search takes of them, both by name of the pool."""
+        """Counters remaining before this search, and those it consumes, both by pool name."""
 
     def allocate(self, claims: Sequence[DeviceClaim]) -> list[list[Allocated]] | None:
         """Return each claim's devices, or None if they do not all fit. May raise :class:`AllocationError`."""
@@ -146,9 +146,9 @@ class Allocator:
                 state = "being updated" if pool.incomplete else "invalid"
                 text = f"asks for all devices, but resource pool {'/'.join(pool.id)} is currently {state}"
                 raise AllocationError(f", request {wanted.own_name}: {text}", claim)
-        every = [device for device in self._candidates if self._suits(device, claim, wanted)]
-        self._every[claim, wanted.name] = every
-        return len(every)
+        devices = [device for device in self._candidates if self._suits(device, claim, wanted)]
+        self._every[claim, wanted.name] = devices
+        return len(devices)
 
     # -- the search -----------------------------------------------------------------------------------------
 
@@ -178,22 +178,22 @@ class Allocator:
     def _devices(self, claim: int, request: int, wanted: Wanted, have: int, start: int) -> bool:
         """Complete a request that has ``have`` devices, then allocate the later ones.
 
-        Candidates before ``start`` were tried: which of a request's devices comes first makes no difference.
+        Candidates before ``start`` were tried: the order of a request's devices is irrelevant.
         """
-        every = self._every.get((claim, wanted.name))
-        number = len(every) if every is not None else wanted.request.count or 1
-        if every is not None and not every:
+        devices = self._every.get((claim, wanted.name))
+        number = len(devices) if devices is not None else wanted.request.count or 1
+        if devices is not None and not devices:
             return False
         if have >= number:
             return self._from(claim, request + 1)
         if len(self._found[claim]) + number - have > MOST_DEVICES:
             raise _TooMany
-        candidates = self._candidates if every is None else every[: have + 1]
-        for position in range(start if every is None else have, len(candidates)):
+        candidates = self._candidates if devices is None else devices[: have + 1]
+        for position in range(start if devices is None else have, len(candidates)):
             device = candidates[position]
-            if every is None and not (self._is_free(device, claim, wanted) and self._suits(device, claim, wanted)):
+            if devices is None and not (self._is_free(device, claim, wanted) and self._suits(device, claim, wanted)):
                 continue
-            if not self._take(device, claim, wanted, must=every is not None):
+            if not self._take(device, claim, wanted, must=devices is not None):
                 continue
             done = False
             try:
@@ -283,8 +283,8 @@ class Allocator:
     def _counters_suffice(self, device: PoolDevice) -> bool:
         """Consume the device's share of its pool's counters; return False if too little is left.
 
-        Upstream knows counters by the pool's name alone: of two drivers' pools with one name the first that is asked
-        for counts for both.
+        Upstream keys counters by pool name only: if two drivers' pools share a name, the first one queried applies to
+        both.
         """
         name = device.id.pool
         available = self._available.get(name)
@@ -315,7 +315,7 @@ class _Constraint:
         self._attribute = constraint.match_attribute or constraint.distinct_attribute or ""
         self._devices = 0
         self._values: dict[str, tuple[object, ...]] = {}
-        """By request where they are to differ, else only that of the first device."""
+        """Per request if values must be distinct, otherwise only the first device's."""
 
     def add(self, device: PoolDevice, wanted: Wanted) -> bool:
         """Add a device; return False if it violates the constraint or lacks the attribute."""

@@ -106,14 +106,14 @@ class DeviceInventory:
             whole = self._by_pool[pool_id]
             if any(_generation(found) > generation for found in whole):
                 return None
-            here = {id(found) for found in slices}
-            others = [found for found in whole if _generation(found) == generation and id(found) not in here]
+            local_ids = {id(found) for found in slices}
+            others = [found for found in whole if _generation(found) == generation and id(found) not in local_ids]
             if len(slices) + len(others) != wanted:
                 return Pool(pool_id, incomplete=True)
-        every = [device for found in sorted(slices, key=lambda s: s.name) for device in self._devices_of(found)]
+        matching = [device for found in sorted(slices, key=lambda s: s.name) for device in self._devices_of(found)]
         devices: list[PoolDevice] = []
         elsewhere = [device for found in others for device in self._devices_of(found)]
-        for device in every:
+        for device in matching:
             local = not device.slice.spec.per_device_node_selection or reaches(device.device, node)
             (devices if local else elsewhere).append(device)
         sets = [counter_set for found in slices for counter_set in found.spec.shared_counters]
@@ -122,9 +122,9 @@ class DeviceInventory:
             for counter_set in sets
             for name, counter in counter_set.counters.items()
         }
-        names = Counter(device.id for device in every)
+        names = Counter(device.id for device in matching)
         consumed = {counter for device in (*devices, *elsewhere) for counter, _ in device.counters}
-        twice = len(names) < len(every) or len({counter_set.name for counter_set in sets}) < len(sets)
+        twice = len(names) < len(matching) or len({counter_set.name for counter_set in sets}) < len(sets)
         if twice or consumed - counters.keys():
             return Pool(pool_id, invalid=True)
         return Pool(pool_id, devices, elsewhere, counters)

@@ -58,7 +58,7 @@ class _State:
 
     claims: Sequence[ResourceClaim] = ()
     extended: tuple[str, ...] = ()
-    """Extended resources the pod asks for, where devices serve any of them; else none."""
+    """The pod's extended resources if devices serve any of them; otherwise empty."""
     classes: Mapping[str, DeviceClass] = field(default_factory=dict)
     """By the resource they serve."""
     offers: dict[str, Offer] = field(default_factory=dict)
@@ -156,8 +156,8 @@ class DynamicResources:
         if not claims and not extended:
             return Status.skip()
         for claim in claims:
-            if wrong := self._claim_problem(claim, pod, cycle.objects):
-                return Status.unschedulable(wrong, resolvable=False)
+            if error := self._claim_problem(claim, pod, cycle.objects):
+                return Status.unschedulable(error, resolvable=False)
         cycle.state[_STATE] = _State(claims, extended, classes)
         return None
 
@@ -203,8 +203,8 @@ class DynamicResources:
             if any(offer.found.error for offer in offers):
                 for row in none_left.nonzero()[0].tolist():
                     if (found := offers[row].found).error:
-                        why = (_named(found, pod, state.waiting), found.fatal)
-                        rejects.setdefault(why, np.zeros(len(nodes), dtype=np.bool_))[row] = True
+                        rejection = (_named(found, pod, state.waiting), found.fatal)
+                        rejects.setdefault(rejection, np.zeros(len(nodes), dtype=np.bool_))[row] = True
                         none_left[row] = False
         unavailable = np.zeros(len(nodes), dtype=np.bool_)
         for place, claim in enumerate(state.claims):
@@ -229,7 +229,7 @@ class DynamicResources:
         ]
         try:
             return allocated + self._allocations.shortages(cycle.objects, state.waiting, node.objects[0])
-        except SelectorError:  # the filter's reason says it
+        except SelectorError:  # reported by the filter
             return allocated
 
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult:
@@ -340,7 +340,7 @@ class ClaimProblem(Exception):
 
 
 def claims_of(pod: Pod, objects: Listers) -> list[ResourceClaim]:
-    """Return the pod's claims in the order of its spec, without those that were deliberately not made."""
+    """Return the pod's claims in the order of its spec, without those that were deliberately not created."""
     namespace = pod.namespace or DEFAULT_NAMESPACE
     created = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     claims = []

@@ -16,7 +16,7 @@ from ksched.tables.arrays import Int64Array
 
 MIB = 1 << 20
 MIN_THRESHOLD = 23 * MIB
-"""Below this sum of bytes nothing is worth preferring."""
+"""Image sizes that sum to less than this score 0."""
 MAX_CONTAINER_THRESHOLD = 1000 * MIB
 """Per container of the pod: above this sum of bytes everything is equally good."""
 

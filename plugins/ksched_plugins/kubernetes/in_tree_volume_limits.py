@@ -1,4 +1,4 @@
-"""EBSLimits, GCEPDLimits, AzureDiskLimits, CinderLimits: how many in-tree disks of one kind a node may have attached.
+"""EBSLimits, GCEPDLimits, AzureDiskLimits, CinderLimits: per-node attach limits for each kind of in-tree disk.
 
 Upstream: pkg/scheduler/framework/plugins/nodevolumelimits/non_csi.go and utils.go (v1.30). The environment variable
 KUBE_MAX_PD_VOLS is not modelled.
@@ -61,9 +61,9 @@ class InTreeVolumeLimits:
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray] | list[Reject] | None:
         """Count the pod's disks that are not attached yet on top of those that are."""
-        wrong = missing_claim(cycle.objects, pod)
-        if wrong is not None:
-            return [Reject(np.ones(len(nodes), dtype=np.bool_), wrong, resolvable=False)]
+        problem = missing_claim(cycle.objects, pod)
+        if problem is not None:
+            return [Reject(np.ones(len(nodes), dtype=np.bool_), problem, resolvable=False)]
         new = self._new(pod, cycle.objects)
         if not new:
             return None
@@ -139,9 +139,9 @@ def missing_claim(objects: Listers, pod: PodView) -> str | None:
         claim = get_claim(objects, pod, name)
         if claim is None:
             return f"looking up PVC {pod.namespace}/{name}: {not_found('persistentvolumeclaim', name)}"
-        wrong = not_owned(claim, pod) if ephemeral else None
-        if wrong is not None:
-            return wrong
+        problem = not_owned(claim, pod) if ephemeral else None
+        if problem is not None:
+            return problem
     return None
 
 

@@ -1,7 +1,7 @@
 """InterPodAffinity: affinity and anti-affinity of both the incoming pod and the placed pods.
 
-Upstream: pkg/scheduler/framework/plugins/interpodaffinity/{filtering,scoring}.go. What upstream counts by looking at
-every pod comes from the table's count columns, summed per topology domain.
+Upstream: pkg/scheduler/framework/plugins/interpodaffinity/{filtering,scoring}.go. Upstream scans every pod; this uses
+the table's count columns, summed per topology domain.
 
 The queueing hints follow isSchedulableAfterPodChange and isSchedulableAfterNodeChange of v1.36: deleting a pod does
 not requeue pods with affinity to it.
@@ -143,23 +143,23 @@ class InterPodAffinity:
                 elif not _count_at(node, key, incoming.near):
                     wanted = " and ".join(map(str, incoming.near.matchers))
                     anywhere = next(_matching(incoming.near, cycle.cluster.pods()), None)
-                    where = f"in {key}={labels[key]}" if anywhere else "on any node"
+                    scope = f"in {key}={labels[key]}" if anywhere else "on any node"
                     spaces = sorted(incoming.near.namespaces or ())
                     among = f" of namespace {' or '.join(spaces)}" if spaces else ""
-                    remedies.append(f"required pod affinity: no pod{among} with {wanted} runs {where}")
+                    remedies.append(f"required pod affinity: no pod{among} with {wanted} runs {scope}")
         for key, selector in incoming.apart:
             if key in labels and (count := _count_at(node, key, selector)):
                 old = other_revisions(pod, selector, count, partial(_count_at, node, key))
-                there = first(_matching(selector, _neighbours(cycle.cluster, key, labels[key])))
-                remedies.append(f"required pod anti-affinity: {there} in {key}={labels[key]} keeps the pod away{old}")
+                matches = first(_matching(selector, _neighbours(cycle.cluster, key, labels[key])))
+                remedies.append(f"required pod anti-affinity: {matches} in {key}={labels[key]} keeps the pod away{old}")
         for column in node.existing_terms(TermKind.REQUIRED_ANTI, pod):
             key = column.term.topology_key
             domains = node.domains(key)
             domain = int(node.of_rows(domains.ids)[0])
             if domain and node.terms_per_domain(column, domains)[domain]:
                 others = _neighbours(cycle.cluster, key, labels[key])
-                there = first(other for other in others if column.term in terms_of(other).required_anti)
-                remedies.append(f"the required anti-affinity of {there} in {key}={labels[key]} keeps the pod away")
+                matches = first(other for other in others if column.term in terms_of(other).required_anti)
+                remedies.append(f"the required anti-affinity of {matches} in {key}={labels[key]} keeps the pod away")
         return remedies
 
     def _apart(self, incoming: Incoming, nodes: NodeView) -> _Banned:
@@ -230,8 +230,8 @@ class InterPodAffinity:
         """Sum the scores of each node's domains, int64[n]."""
         total: Int64Array | None = None
         for key, points in cycle.state[self.name].items():
-            mine = points[nodes.of_rows(nodes.domains(key).ids)]
-            total = mine if total is None else total + mine
+            node_points = points[nodes.of_rows(nodes.domains(key).ids)]
+            total = node_points if total is None else total + node_points
         assert total is not None
         return total
 
@@ -294,8 +294,8 @@ class _Banned:
             banned = pods > 0
             banned[0] = False
             if banned.any():
-                mine = banned[self._nodes.of_rows(domains.ids)]
-                total = mine if total is None else total | mine
+                banned_rows = banned[self._nodes.of_rows(domains.ids)]
+                total = banned_rows if total is None else total | banned_rows
         if total is None:
             return None
         for mask in unless:
@@ -336,10 +336,10 @@ def _add(points: dict[str, Int64Array], key: str, weight: int, counts: Int64Arra
     """Add ``weight`` per counted pod; keys with no pod in any domain stay out."""
     if not counts[1:].any():
         return
-    mine = counts * weight
-    mine[0] = 0
+    weighted = counts * weight
+    weighted[0] = 0
     before = points.get(key)
-    points[key] = mine if before is None else before + mine
+    points[key] = weighted if before is None else before + weighted
 
 
 def after_pod_change(pod: PodView, old: Pod | None, new: Pod | None) -> bool:

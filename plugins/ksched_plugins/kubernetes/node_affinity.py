@@ -49,7 +49,7 @@ class NodeAffinityArgs(PluginArgs):
     @field_validator("added_affinity")
     @classmethod
     def _known_keys(cls, rules: NodeAffinityRules | None) -> NodeAffinityRules | None:
-        # Kubernetes objects keep what they do not know; in a profile an unknown key is a typo.
+        # Kubernetes objects keep unknown fields; in a profile an unknown key is a typo.
         unknown = sorted(_unknown_keys(rules)) if rules else []
         if unknown:
             raise ValueError(f"unknown key {unknown[0]}")
@@ -80,7 +80,7 @@ class NodeAffinity:
         return (EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE), self._matches_now),)
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | PreFilterResult | None:
-        """Skip pods without rules; terms on metadata.name narrow the nodes before any is looked at."""
+        """Skip pods without rules; terms on metadata.name narrow the nodes before any is evaluated."""
         required = _required(pod)
         if required is None and self._added_required is None and not pod.spec.node_selector:
             return Status.skip()
@@ -114,10 +114,10 @@ class NodeAffinity:
             if labels.get(key) != value
         ]
         rules = {"the profile's addedAffinity": self._added_required, "required node affinity": _required(pod)}
-        for whose, selector in rules.items():
+        for source, selector in rules.items():
             if selector is not None and not node_selector_matches(selector, labels, name):
                 terms = [unmatched(term, labels, name) for term in selector.node_selector_terms]
-                remedies.append(f"{whose}: {', or '.join(terms) or 'it has no term, which matches nothing'}")
+                remedies.append(f"{source}: {', or '.join(terms) or 'it has no term, which matches nothing'}")
         return remedies
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:

@@ -1,4 +1,4 @@
-"""NodeName: a pod that names its node goes there or nowhere.
+"""NodeName: restricts a pod to the node it names.
 
 Upstream: pkg/scheduler/framework/plugins/nodename/node_name.go
 """

@@ -54,8 +54,8 @@ class NodePorts:
                 holders = (
                     other for other in node.pods() if any(_conflict(port, taken) for taken in self._ports(other))
                 )
-                why = ", which its hostNetwork makes of a containerPort," if pod.spec.host_network else ""
-                remedies.append(f"host port {port.port}/{port.protocol}{why} is taken by {first(holders)}")
+                detail = ", which its hostNetwork makes of a containerPort," if pod.spec.host_network else ""
+                remedies.append(f"host port {port.port}/{port.protocol}{detail} is taken by {first(holders)}")
         return remedies
 
     def _ports(self, pod: PodView) -> tuple[HostPort, ...]:

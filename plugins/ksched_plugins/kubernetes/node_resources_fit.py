@@ -227,8 +227,8 @@ def _shortage(resource: str, wanted: int, node: NodeView) -> str:
     missing, of_all = shown(resource, wanted - allocatable + requested), shown(resource, allocatable)
     wants = f"{resource}: {missing} more; the pod wants {shown(resource, wanted)}"
     if not allocatable and resource != PODS:
-        how = "; a device plugin that runs there would report it" if is_extended(resource) else ""
-        return f"the node offers no {resource}{how}"
+        hint = "; a device plugin that runs there would report it" if is_extended(resource) else ""
+        return f"the node offers no {resource}{hint}"
     if wanted > allocatable:
         return f"{wants}, more than the node's {of_all}: only a smaller request or a larger node helps"
     free = shown(resource, max(allocatable - requested, 0))

@@ -14,7 +14,7 @@ from ksched.tables import NodeView, PodView
 
 REASON = "node(s) were unschedulable"
 
-# spec.unschedulable is judged as if it were this taint, whether or not the node really carries it.
+# spec.unschedulable is treated as this taint, whether or not the node really carries it.
 CORDON = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 
 

@@ -1,4 +1,4 @@
-"""NodeVolumeLimits: how many volumes of a CSI driver a node may have attached.
+"""NodeVolumeLimits: per-node volume attach limits for each CSI driver.
 
 Upstream: pkg/scheduler/framework/plugins/nodevolumelimits/csi.go and utils.go (v1.30).
 """
@@ -67,9 +67,9 @@ class NodeVolumeLimits:
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray] | list[Reject] | None:
         """Reject nodes over their limit, counting in-tree disks only on nodes with a CSINode."""
-        wrong = missing_claim(cycle.objects, pod)
-        if wrong is not None:
-            return [Reject(np.ones(len(nodes), dtype=np.bool_), wrong, resolvable=False)]
+        problem = missing_claim(cycle.objects, pod)
+        if problem is not None:
+            return [Reject(np.ones(len(nodes), dtype=np.bool_), problem, resolvable=False)]
         cluster = cycle.cluster
         self._csi_nodes.refresh(cluster, cycle.objects)
         exist = self._csi_nodes.exist()

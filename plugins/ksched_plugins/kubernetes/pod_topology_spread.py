@@ -1,7 +1,7 @@
 """PodTopologySpread: matching pods spread evenly over topology domains, as a rule or as a preference.
 
-Upstream: pkg/scheduler/framework/plugins/podtopologyspread/{plugin,common,filtering,scoring}.go. What upstream counts
-by looking at every pod comes from the table's count columns, summed per topology domain.
+Upstream: pkg/scheduler/framework/plugins/podtopologyspread/{plugin,common,filtering,scoring}.go. Upstream scans every
+pod; this uses the table's count columns, summed per topology domain.
 """
 
 from __future__ import annotations

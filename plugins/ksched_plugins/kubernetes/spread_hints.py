@@ -1,7 +1,7 @@
 """Queueing hints of PodTopologySpread.
 
 Upstream: podtopologyspread/plugin.go isSchedulableAfterPodChange, isSchedulableAfterNodeChange. Pods that fall under
-default constraints always get another try: what those select is not known outside a scheduling cycle.
+default constraints are always requeued: their selectors are unknown outside a scheduling cycle.
 """
 
 from __future__ import annotations

@@ -71,10 +71,10 @@ class TaintToleration:
             text = self._text.format(key=taint.key, value=taint.value or "")
             return reasons.setdefault(text, len(reasons))
 
-        which = nodes.per_taints(verdict, np.int64)
+        codes = nodes.per_taints(verdict, np.int64)
         if not reasons:
             return []
-        return [Reject(which == number, text, resolvable=False) for text, number in reasons.items()]
+        return [Reject(codes == number, text, resolvable=False) for text, number in reasons.items()]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report every untolerated taint."""

@@ -1,7 +1,7 @@
 """Volumes and claims as the scheduler assumes them until the api-server confirms (upstream: AssumeCache).
 
-Upstream: pkg/scheduler/util/assumecache. An assumption is made about one version of an object; as soon as a newer one
-is seen, that is the truth.
+Upstream: pkg/scheduler/util/assumecache. An assumption applies to one version of an object; any newer version
+supersedes it.
 """
 
 from __future__ import annotations

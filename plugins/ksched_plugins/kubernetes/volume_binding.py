@@ -230,7 +230,7 @@ class VolumeBinding:
         """Retry on changes to volumes, claims, classes, nodes and drivers."""
         both = Action.ADD | Action.UPDATE
         kinds = (STORAGE_CLASS, PERSISTENT_VOLUME, CSI_NODE, CSI_DRIVER, CSI_STORAGE_CAPACITY)
-        # A node that comes unready is let in only when its taint goes (upstream: issue 109437).
+        # A node added unready is usable only once its taint is removed (upstream: issue 109437).
         node = Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_TAINT
         return [
             *(EventToRegister(ClusterEvent(kind, both)) for kind in kinds),
@@ -247,9 +247,9 @@ class VolumeBinding:
         claims = []
         for name, ephemeral in pod_claims(pod):
             claim = get_claim(cycle.objects, pod, name)
-            wrong = _claim_problem(claim, name, ephemeral, pod)
-            if wrong or claim is None:
-                return Status.unschedulable(wrong, resolvable=False)
+            problem = _claim_problem(claim, name, ephemeral, pod)
+            if problem or claim is None:
+                return Status.unschedulable(problem, resolvable=False)
             claims.append(self._claims.latest(claim))
         if not claims:
             return Status.skip()
@@ -438,7 +438,7 @@ def storage_score(
 ) -> int:
     """Return the mean over storage classes of ``curve`` at the used percentage, 0..100.
 
-    If volumes that exist are to be bound, they alone count; otherwise the pools in which volumes would be provisioned.
+    If existing volumes will be bound, only they are scored; otherwise the pools that would provision volumes.
     """
     used: dict[str | None, list[int]] = {}
     for volume, claim in bindings:

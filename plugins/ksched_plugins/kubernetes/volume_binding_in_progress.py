@@ -57,11 +57,11 @@ class BindingInProgress:
         if self._error is not None:
             return Status.error(self._error)
         if len(self._written) == len(self._bindings) + len(self._provisions):
-            wrong = self._look(objects, reaches)
-            if wrong is None:
+            problem = self._look(objects, reaches)
+            if problem is None:
                 return None
-            if wrong:
-                return Status.error(f"binding volumes: {wrong}")
+            if problem:
+                return Status.error(f"binding volumes: {problem}")
         self._left -= 1
         if self._left <= 0:
             return Status.error("binding volumes: context deadline exceeded")

@@ -1,7 +1,7 @@
 """Matching a claim to the smallest suitable volume on a node.
 
 Upstream: staging/src/k8s.io/component-helpers/storage/volume/pv_helpers.go (FindMatchingVolume, v1.30). Everything but
-the node affinity is the same on all nodes and looked at once.
+the node affinity is the same on all nodes and checked once.
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ class _State:
         return replace(self)
 
     def count(self, other: PodView, sign: int) -> None:
-        # As upstream this looks at names alone: a claim of the same name in another namespace counts too.
+        # Like upstream, compare names only: a claim of the same name in another namespace counts too.
         names = (claim.name for claim in pod_claims(other) if not claim.ephemeral)
         self.conflicts += sign * sum(name in self.claims for name in names)
 

@@ -56,7 +56,7 @@ class VolumeZone:
         ]
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Collect the labels of the pod's volumes; claims of ephemeral volumes are not looked at."""
+        """Collect the labels of the pod's volumes; claims of ephemeral volumes are ignored."""
         try:
             found = [topology for volume in _volumes(cycle.objects, pod) for topology in _topologies(volume)]
         except _Rejection as rejection:

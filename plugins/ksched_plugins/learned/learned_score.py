@@ -57,8 +57,8 @@ def scores(weights: Mapping[str, FloatArray], nodes: Float32Array, pod: Float32A
     Sums are taken one product after the other. A matrix product rounds differently from row to row, and equal nodes
     would be unequal.
     """
-    every = np.broadcast_to(pod, (len(nodes), len(pod)))
-    seen = np.concatenate([nodes, every, nodes[:, :3] - pod[:3]], axis=1)
+    repeated = np.broadcast_to(pod, (len(nodes), len(pod)))
+    seen = np.concatenate([nodes, repeated, nodes[:, :3] - pod[:3]], axis=1)
     hidden = np.tanh((seen.T[:, :, None] * weights["hidden"][:, None]).sum(axis=0) + weights["hidden_bias"])
     given: FloatArray = (hidden.T * weights["score"][:, None]).sum(axis=0)
     return given

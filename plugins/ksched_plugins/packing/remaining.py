@@ -11,7 +11,7 @@ from ksched.tables.arrays import FloatArray, Int64Array
 from ksched_plugins.plugin_args import PluginArgs
 
 GPU = "gpu"
-"""Stands for the milli of all GPU devices of a node, whichever resource name the pod asked for them by."""
+"""The milli of all GPU devices of a node, regardless of the requested resource name."""
 
 
 class FitArgs(PluginArgs):

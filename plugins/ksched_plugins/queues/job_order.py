@@ -81,9 +81,9 @@ class JobOrder:
         self._known: tuple[tuple[PodView, ...], int, list[_Placed]] | None = None
         """The cached running jobs, and when they were computed."""
         self._gang_created: dict[Job, str] = {}
-        """When the first pod of each waiting gang was created: no other job may come between its pods."""
+        """Creation time of each waiting gang's first pod: no other job may come between its pods."""
         self._unblocked: set[str] = set()
-        """Pods that came to the head of the line because the pod before them was deleted."""
+        """Pods that reached the head of the queue because the pod before them was deleted."""
 
     @property
     def cluster_wide_state(self) -> bool:

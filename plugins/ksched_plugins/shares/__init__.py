@@ -1,1 +1,1 @@
-"""Shares of the cluster: quotas with borrowing and reclaim, and queues ordered by what each owner has."""
+"""Shares of the cluster: quotas with borrowing and reclaim, and queues ordered by each owner's usage."""

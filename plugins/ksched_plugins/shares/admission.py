@@ -15,7 +15,7 @@ from ksched_plugins.shares.quota import Amounts, ClusterQueue, Workload
 from ksched_plugins.shares.reclaim import Target, short_of, targets
 
 _MAX_PREEMPTIONS = 3
-"""How often a job may preempt until the demand changes.
+"""Maximum preemptions per job until demand changes.
 
 Fair sharing and preemption within a queue can form a cycle in which jobs displace each other for ever.
 """
@@ -26,7 +26,7 @@ class _Waiting(NamedTuple):
 
     order: tuple[int, int, str]
     shape: tuple[int, tuple[tuple[str, int], ...]]
-    """Priority and requests. Where one does not fit, another like it that came later does not either."""
+    """Priority and requests. If one does not fit, later ones of the same shape do not either."""
     workload: Workload
 
 
@@ -76,15 +76,15 @@ class _Head(NamedTuple):
     fits: bool
     targets: Sequence[Target] = ()
     wants_held_quota: bool = False
-    """Whether others hold what it could have."""
+    """Whether others hold quota it could use."""
 
     @property
     def borrows(self) -> bool:
         """Whether its queue borrows once it is admitted."""
         queue = self.line.queue
-        going = [target.workload.requests for target in self.targets if target.queue is queue]
+        released = [target.workload.requests for target in self.targets if target.queue is queue]
         more = {
-            resource: amount - sum(requests.get(resource, 0) for requests in going)
+            resource: amount - sum(requests.get(resource, 0) for requests in released)
             for resource, amount in self.workload.requests.items()
         }
         return queue.borrows_for(more)
@@ -142,7 +142,7 @@ class Admission:
             queue, workload = head.line.queue, head.workload
             names = {target.workload.name for target in head.targets}
             if names & chosen or (head.fits and not queue.fits(workload.requests)):
-                continue  # another took the quota or what was to be evicted; the next cycle judges it again
+                continue  # another took the quota or the victims; the next cycle retries
             chosen |= names
             if head.fits:
                 self._admitted += 1
@@ -159,7 +159,7 @@ class Admission:
                 head.line.hopeless.add(head.line.untried[0].shape)
                 head.line.park()
                 goes_on = True
-            # One that waits for an eviction stays the first of its queue, so that no other takes what becomes free.
+            # A workload awaiting evictions stays at its queue's head, so that no other takes the freed quota.
             elif new := [target for target in head.targets if not target.workload.evicted]:
                 head.line.preemptor = workload
                 self._preemptions[workload.created] += 1

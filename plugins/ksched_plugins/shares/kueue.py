@@ -31,7 +31,7 @@ class _Job:
     queue: ClusterQueue
     workload: Workload
     least: int = 1
-    """How many pods there must be before it can be admitted."""
+    """The minimum pod count for admission."""
     waiting: dict[str, PodView] = field(default_factory=dict)
     placed: dict[str, tuple[PodView, str]] = field(default_factory=dict)
     is_queued: bool = False
@@ -65,14 +65,14 @@ class Kueue:
         self._job_of: dict[str, _Job] = {}
         """By uid of the pod."""
         self._open: dict[_Key, _Job] = {}
-        """The jobs that are not admitted: pods that come join them."""
+        """The jobs that are not admitted: new pods join them."""
         self._created: dict[_Key, int] = {}
-        """Numbers the workloads in the order they came; one that was preempted keeps its own."""
+        """Numbers the workloads in arrival order; one that was preempted keeps its own."""
         self._arrivals = 0
         self._with_quota: dict[_Key, set[str]] = {}
         """The pods of each job that were admitted and not preempted."""
         self._additions = 0
-        """Numbers the workloads of pods that came after their job was admitted."""
+        """Numbers the workloads of pods that arrived after their job was admitted."""
         self._objects = Listers()
         self._changed = False
         """Whether there may be something to admit."""
@@ -180,7 +180,7 @@ class Kueue:
                 self._created[key] = self._arrivals = self._arrivals + 1
                 self._admission.demand_changed()
             name, number = _name_of(key), self._created[key]
-            if name in self._jobs:  # pods that come when their workload has been admitted are a workload of their own
+            if name in self._jobs:  # pods arriving after admission form a separate workload
                 self._additions += 1
                 name = f"{name}+{self._additions}"
             job = self._open[key] = self._jobs[name] = _Job(key, queue, Workload(name, {}, pod.priority, number))
@@ -254,19 +254,19 @@ class Kueue:
                 del self._open[job.key]
                 self._spare(job)
                 found += job.waiting
-            for name, going in preempting.items():
+            for name, victims in preempting.items():
                 job = self._jobs[name]
                 if not job.is_admitted:
-                    job.evicts += going
+                    job.evicts += victims
                     found += job.waiting  # a gang plugin may let only one of them into the queue
                 else:
-                    job.evicts = going
+                    job.evicts = victims
                     self._spare(job)
         self._released |= dict.fromkeys(found)
         return found
 
     def _spare(self, job: _Job) -> None:
-        """Cancel the evictions for a job that was admitted or has gone. Another may now have to ask for them."""
+        """Cancel the evictions for a job that was admitted or deleted. Another may now have to request them."""
         for target in job.evicts:
             target.workload.evicted = False
             self._changed = True

@@ -57,9 +57,9 @@ def safety(
     mean: FloatArray, deviation: FloatArray, request: float, allocatable: Int64Array, margin: float, sensitivity: float
 ) -> FloatArray:
     """Return each node's safety from 0 to 100, float64[n]; NaN without metrics."""
-    there = np.where(allocatable > 0, allocatable, np.nan)
-    mu = np.clip((np.clip(mean, 0, there) + request) / there, 0, 1)
-    sigma = np.clip(deviation / there, 0, 1)
+    capacity = np.where(allocatable > 0, allocatable, np.nan)
+    mu = np.clip((np.clip(mean, 0, capacity) + request) / capacity, 0, 1)
+    sigma = np.clip(deviation / capacity, 0, 1)
     if sensitivity > 0:
         sigma = sigma ** (1 / sensitivity)
     elif sensitivity == 0:

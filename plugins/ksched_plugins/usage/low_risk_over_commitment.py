@@ -105,12 +105,12 @@ def risk(
     """Return each node's risk from 0 to 1, float64[n]; requests and limits are totals with the new pod and ``before``
     it."""
     by_limits = np.where(limit > allocatable, (limit - allocatable) / np.maximum(limit - request, 1), 0)
-    there = np.maximum(allocatable, 1)
-    mu = np.clip(mean / there, 0, 1)
-    sigma = np.minimum(np.clip(deviation / there, 0, None), np.sqrt(_LARGEST_VARIANCE * mu * (1 - mu)))
-    within = _probability(mu, sigma, np.clip(request_before / there, 0, 1))
+    capacity = np.maximum(allocatable, 1)
+    mu = np.clip(mean / capacity, 0, 1)
+    sigma = np.minimum(np.clip(deviation / capacity, 0, None), np.sqrt(_LARGEST_VARIANCE * mu * (1 - mu)))
+    within = _probability(mu, sigma, np.clip(request_before / capacity, 0, 1))
     # Usage cannot exceed the limits, so ignore the tail beyond them if they are below capacity.
-    possible = np.where(sigma > 0, _probability(mu, sigma, np.clip(limit_before / there, 0, 1)), 1)
+    possible = np.where(sigma > 0, _probability(mu, sigma, np.clip(limit_before / capacity, 0, 1)), 1)
     is_limited = (limit_before < allocatable) & (request_before <= limit_before)
     within = np.where(is_limited & (possible > 0), np.clip(within / np.where(possible > 0, possible, 1), 0, 1), within)
     within = np.where(is_limited & (limit_before == 0), 1, within)

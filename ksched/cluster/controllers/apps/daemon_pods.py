@@ -202,7 +202,7 @@ class DaemonRollout:
                 now.append(node)
             elif surging < most:
                 candidates.append(node)
-        # Pods that moved to other nodes go when those work, so that there are always as many as wanted.
+        # Delete misplaced pods only once replacements are available, to keep the desired count.
         delete += unwanted[: max(available - desired, 0)]
         return Moves(delete, now + candidates[: max(most - surging, 0)])
 

@@ -1,4 +1,4 @@
-"""The DaemonSet controller: one pod on every node that wants it (pkg/controller/daemon)."""
+"""The DaemonSet controller: one pod on every eligible node (pkg/controller/daemon)."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ class DaemonSetController:
     # -- pods -------------------------------------------------------------------------------------------------
 
     def _manage(self, daemon_set: DaemonSet, digest: str) -> Any:
-        """Create pods where they are missing, and delete those that failed, are too many or in the wrong place."""
+        """Create missing pods and delete failed, surplus or misplaced ones."""
         placement = Placement(daemon_set)
         by_node = yield from self._by_node(daemon_set)
         nodes, create, delete = self._nodes.list(), [], []
@@ -218,11 +218,11 @@ class DaemonSetController:
             return created
         if not error.is_already_exists:
             raise error
-        there, missing = yield call(self._client.get, ControllerRevision, daemon_set.namespace, name)
+        existing, missing = yield call(self._client.get, ControllerRevision, daemon_set.namespace, name)
         if missing is not None:
             raise missing
-        if there.data == data_of(daemon_set.spec.template):
-            return there
+        if existing.data == data_of(daemon_set.spec.template):
+            return existing
         # Another template has the same hash: counting the collision changes the hash of the next try.
         collisions = (daemon_set.status.collision_count or 0) + 1
         status = daemon_set.status.replaced(collision_count=collisions)

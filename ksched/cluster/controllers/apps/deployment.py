@@ -76,7 +76,7 @@ class DeploymentController:
         self.queue.add(deployment.key)
 
     def _pod_deleted(self, pod: Pod) -> None:
-        # Only Recreate looks at single pods: it waits for the last old one to be gone.
+        # Only Recreate watches individual pods: it waits for the last old one to be gone.
         reference = pod.metadata.controller
         if reference is None or reference.kind != ReplicaSet.KIND:
             return
@@ -173,7 +173,7 @@ class DeploymentController:
                     spare -= taken
                     removed += taken
         except ApiError:
-            return False  # the next sync goes on from here
+            return False  # the next sync resumes here
         return removed > 0
 
     def _recreate(self, sync: _Sync) -> Any:
@@ -266,13 +266,13 @@ class DeploymentController:
 
     def _resolve_collision(self, sync: _Sync, wanted: ReplicaSet, error: ApiError) -> Any:
         """Return the existing set of this name if it matches; otherwise retry with another name."""
-        there = self._replica_sets.get(wanted.namespace, wanted.name)
-        if there is None:
+        existing = self._replica_sets.get(wanted.namespace, wanted.name)
+        if existing is None:
             raise error
-        owner, deployment = there.metadata.controller, sync.deployment
+        owner, deployment = existing.metadata.controller, sync.deployment
         is_ours = owner is not None and owner.uid == deployment.metadata.uid
-        if is_ours and rollout.same_template(there.spec.template, deployment.spec.template):
-            return there
+        if is_ours and rollout.same_template(existing.spec.template, deployment.spec.template):
+            return existing
         # Another template has the same hash: counting the collision changes the hash of the next try.
         status = deployment.status
         collisions = (status.collision_count or 0) + 1
@@ -387,7 +387,7 @@ class DeploymentController:
 
 
 def _is_scaled(sync: _Sync) -> bool:
-    """Return whether ``spec.replicas`` is not what the sets with pods were last sized for."""
+    """Return whether ``spec.replicas`` changed since the active sets were last scaled."""
     wanted = sync.deployment.spec.replicas or 0
     sized_for = (rollout.desired_replicas(s) for s in sync.sets if s.spec.replicas)
     return any(size is not None and size != wanted for size in sized_for)

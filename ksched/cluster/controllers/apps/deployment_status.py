@@ -88,18 +88,18 @@ def _progress(clock: Clock, deployment: Deployment, newest: ReplicaSet | None, s
     is_over = (status.replicas or 0) == (status.updated_replicas or 0)
     if is_over and current is not None and current.reason == COMPLETE:
         return status.conditions
-    about = f'ReplicaSet "{newest.name}"' if newest is not None else f'Deployment "{deployment.name}"'
+    subject = f'ReplicaSet "{newest.name}"' if newest is not None else f'Deployment "{deployment.name}"'
     if is_complete(deployment, status):
-        done = condition(clock, PROGRESSING, "True", COMPLETE, f"{about} has successfully progressed.")
+        done = condition(clock, PROGRESSING, "True", COMPLETE, f"{subject} has successfully progressed.")
         return noted(status.conditions, done)
     if _has_progressed(deployment.status, status):
-        new = condition(clock, PROGRESSING, "True", "ReplicaSetUpdated", f"{about} is progressing.")
+        new = condition(clock, PROGRESSING, "True", "ReplicaSetUpdated", f"{subject} is progressing.")
         if current is not None and current.status == "True":
             new = new.replaced(last_transition_time=current.last_transition_time)
         # The time of the last progress changes although the reason stays.
         return with_condition(status.conditions, new)
     if _has_timed_out(clock, deployment, status):
-        late = condition(clock, PROGRESSING, "False", TIMED_OUT, f"{about} has timed out progressing.")
+        late = condition(clock, PROGRESSING, "False", TIMED_OUT, f"{subject} has timed out progressing.")
         return noted(status.conditions, late)
     return status.conditions
 

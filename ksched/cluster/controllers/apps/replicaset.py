@@ -72,9 +72,9 @@ class ReplicaSetController:
     def _terminating(self, replica_set: Any) -> int | None:
         if not self.COUNTS_TERMINATING:
             return None
-        going = [pod for pod in self._pods.of(replica_set) if is_terminating(pod)]
-        selector = LabelSelectorMatcher(replica_set.spec.selector) if going else None
-        return sum(selector is not None and selector.matches(pod.metadata.labels) for pod in going)
+        terminating = [pod for pod in self._pods.of(replica_set) if is_terminating(pod)]
+        selector = LabelSelectorMatcher(replica_set.spec.selector) if terminating else None
+        return sum(selector is not None and selector.matches(pod.metadata.labels) for pod in terminating)
 
     def _manage(self, replica_set: Any, pods: list[Pod]) -> Any:
         difference = len(pods) - (replica_set.spec.replicas or 0)

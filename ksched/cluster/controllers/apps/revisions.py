@@ -180,7 +180,7 @@ def _written(kind: str, value: Any) -> Any:
             continue
         known = value.get(field.json)
         if known is None and _plain(field.kind) in _fields()[1]:
-            known = {}  # a struct that is no pointer is never empty
+            known = {}  # a non-pointer struct is never empty
         known = _written(field.kind, known)
         if known or known == {} or "o" not in field.flags or (known is not None and field.kind.startswith("*")):
             out[field.json] = known
@@ -188,7 +188,7 @@ def _written(kind: str, value: Any) -> Any:
 
 
 REVISION_LABEL: Final = "controller-revision-hash"
-"""Label of a pod: the revision it was made from, by its hash in a DaemonSet, by its name in a StatefulSet."""
+"""Pod label naming its revision: by hash in a DaemonSet, by name in a StatefulSet."""
 
 _data: IdentityCache[PodTemplateSpec, dict[str, Any]] = IdentityCache()
 _templates: IdentityCache[ControllerRevision, PodTemplateSpec] = IdentityCache()

@@ -109,7 +109,7 @@ def new_set_size(deployment: Deployment, sets: Sequence[ReplicaSet], current: in
 
 
 def is_saturated(deployment: Deployment, newest_set: ReplicaSet | None) -> bool:
-    """Return whether the newest ReplicaSet has all the pods that the deployment wants, and all are available."""
+    """Return whether the newest ReplicaSet has the desired replica count, and all are available."""
     wanted = deployment.spec.replicas or 0
     return (
         newest_set is not None
@@ -123,7 +123,7 @@ def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> list[tupl
     """Return the new size of each set when a deployment is scaled during a rollout, in update order.
 
     Each grows or shrinks by its share, larger ones first; of equal ones the newer grows and the older shrinks first.
-    What rounding leaves over goes to the first.
+    The rounding remainder goes to the first.
     """
     surge, _ = surge_and_unavailable(deployment)
     wanted = deployment.spec.replicas or 0
@@ -183,13 +183,13 @@ def new_set_annotations(deployment: Deployment, known: dict[str, str], number: i
         return annotations
     if int(old or 0) < number:
         annotations[REVISION_ANNOTATION] = str(number)
-        if old is not None:  # the deployment has gone back to this template
+        if old is not None:  # the deployment rolled back to this template
             annotations |= _history(known.get(REVISION_HISTORY), old)
     return annotations
 
 
 def _history(known: str | None, old: str) -> dict[str, str]:
-    """Return the numbers a ReplicaSet had before, the oldest dropped where there are too many."""
+    """Return a ReplicaSet's earlier revision numbers, dropping the oldest beyond the limit."""
     if not known:
         return {REVISION_HISTORY: old}
     kept = [*known.split(","), old]

@@ -32,13 +32,13 @@ def ordinal(pod: Pod) -> int:
 
 
 def is_member(stateful_set: StatefulSet, pod: Pod) -> bool:
-    """Return whether the pod's name is one that the set gives."""
+    """Return whether the pod's name matches the set's naming pattern."""
     found = _ORDINAL.fullmatch(pod.name)
     return found is not None and found[1] == stateful_set.name
 
 
 def ordinals(stateful_set: StatefulSet) -> range:
-    """Return the ordinals of the pods that the set wants."""
+    """Return the set's desired pod ordinals."""
     first = stateful_set.spec.ordinals
     start = (first.start or 0) if first is not None else 0
     return range(start, start + (stateful_set.spec.replicas or 0))
@@ -117,13 +117,13 @@ class Claims:
             if known is None:
                 created, error = yield call(self._client.create, claim)
                 failure = failure or error
-                what = f"Create Claim {claim.name} Pod {pod.name} in StatefulSet {stateful_set.name}"
+                action = f"Create Claim {claim.name} Pod {pod.name} in StatefulSet {stateful_set.name}"
                 if created is not None:
                     self._written.note(stateful_set.key, created)
-                    self._events.record(COMPONENT, stateful_set, "SuccessfulCreate", f"{what} success")
+                    self._events.record(COMPONENT, stateful_set, "SuccessfulCreate", f"{action} success")
                 elif not error.is_already_exists:
-                    why = f"{what} failed error: {error.message}"
-                    self._events.record(COMPONENT, stateful_set, "FailedCreate", why, WARNING)
+                    message = f"{action} failed error: {error.message}"
+                    self._events.record(COMPONENT, stateful_set, "FailedCreate", message, WARNING)
             elif known.metadata.deletion_timestamp is not None:
                 failure = failure or conflict("persistentvolumeclaims", claim.name, "it is being deleted")
         if failure is not None:

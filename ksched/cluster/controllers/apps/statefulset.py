@@ -37,10 +37,10 @@ _TRIES, _BETWEEN_TRIES = 5, 10 * MILLISECOND
 
 
 class _Sync:
-    """A StatefulSet and its pods: ``replicas`` in order, those to be created among them, and ``surplus`` from the last.
+    """A StatefulSet and its pods: ``replicas`` in order, including uncreated ones, and ``surplus`` in reverse.
 
-    ``first_missing`` is the first pod that is not available, which may hold up all others; ``replaced`` counts the
-    pods that were deleted to be made anew from another template.
+    ``first_missing`` is the first pod that is not available, which may block all others; ``replaced`` counts the pods
+    that were deleted to be recreated from another template.
     """
 
     __slots__ = ("current", "first_missing", "replaced", "replicas", "set", "surplus", "update")
@@ -249,7 +249,7 @@ class StatefulSetController:
     def _replace_outdated(self, sync: _Sync) -> Any:
         """Delete pods of another template, from the last on, as far as maxUnavailable lets them be missing.
 
-        A parallel set first gives up those that are missing anyway.
+        A parallel set first deletes pods that are already unavailable.
         """
         owner, wanted = sync.set, sync.update.name
         rolling = owner.spec.update_strategy.rolling_update if owner.spec.update_strategy is not None else None
@@ -280,11 +280,11 @@ class StatefulSetController:
             raise error
 
     def _report(self, verb: str, owner: StatefulSet, pod: Pod, error: ApiError | None) -> None:
-        what = f"{verb} Pod {pod.name} in StatefulSet {owner.name}"
+        action = f"{verb} Pod {pod.name} in StatefulSet {owner.name}"
         if error is None:
-            self._events.record(COMPONENT, owner, f"Successful{verb}", f"{what} successful")
+            self._events.record(COMPONENT, owner, f"Successful{verb}", f"{action} successful")
         else:
-            self._events.record(COMPONENT, owner, f"Failed{verb}", f"{what} failed error: {error.message}", WARNING)
+            self._events.record(COMPONENT, owner, f"Failed{verb}", f"{action} failed error: {error.message}", WARNING)
 
     def _available_in(self, owner: StatefulSet, pod: Pod) -> int | None:
         return available_in(pod, owner.spec.min_ready_seconds or 0, self._clock)

@@ -1,4 +1,4 @@
-"""The objects a controller owns: whose they are, which it adopts or releases, and what it has to wait for.
+"""Controller ownership: lookup, adoption, release and expectations.
 
 The rules are upstream's, common to its controllers: addPod, updatePod, deletePod and slowStartBatch in
 pkg/controller/replicaset/replica_set.go, and pkg/controller/controller_ref_manager.go.
@@ -95,7 +95,7 @@ class Written:
             context.informer(cls).add_handler(self._show, lambda old, new: self._show(new), self._show)
 
     def _show(self, obj: KubeObject) -> None:
-        # A list does not come in the order of revisions.
+        # List results are not ordered by revision.
         self._shown[obj.KIND] = max(self._shown[obj.KIND], int(obj.metadata.resource_version or 0))
 
     def note(self, key: str, obj: KubeObject) -> None:
@@ -117,8 +117,8 @@ class Written:
 class Owned:
     """Objects of the kind ``cls`` that belong to objects of the kind ``owner``, which select them by ``spec.selector``.
 
-    ``changed(key)`` is called with the key of each owner that an event concerns; ``written`` learns what was created.
-    Methods that give ``Any`` are steps of a sync, to be ``yield from``-ed.
+    ``changed(key)`` is called with the key of each owner that an event concerns; ``written`` records creations. Methods
+    that return ``Any`` are steps of a sync, to be ``yield from``-ed.
     """
 
     def __init__(
@@ -207,15 +207,15 @@ class Owned:
         """Adopt and release objects that satisfy ``only``, and return those that ``owner`` controls."""
         selector, meta = _selector(owner), owner.metadata
         deleting = meta.deletion_timestamp is not None
-        mine = []
+        owned = []
         for obj in filter(only, self.of(owner)):
             if selector.matches(obj.metadata.labels):
-                mine.append(obj)
+                owned.append(obj)
             elif not deleting:
                 _, error = yield self._patch_owners(obj, lambda refs: tuple(r for r in refs if r.uid != meta.uid))
                 raise_unless_gone(error)
         if deleting:
-            return mine
+            return owned
         reference = None
         for obj in filter(only, self._objects.orphans(owner.namespace)):
             if obj.metadata.deletion_timestamp is not None or not selector.matches(obj.metadata.labels):
@@ -228,8 +228,8 @@ class Owned:
             adopted, error = yield self._patch_owners(obj, lambda refs, ref=reference: (*refs, ref))
             raise_unless_gone(error)
             if error is None:
-                mine.append(adopted)
-        return mine
+                owned.append(adopted)
+        return owned
 
     def _patch_owners(self, obj: KubeObject, change: Any) -> Call:
         def apply(current: Any) -> Any:

@@ -9,7 +9,7 @@ from ksched.objects.core.pod import Pod
 
 Selects = Callable[[Mapping[str, str]], bool]
 OnChange = Callable[[Pod | None, Pod | None, Sequence[str], Sequence[str]], object]
-"""Called with the pod before and after (None: not there), and the names of what selected it before and after."""
+"""Called with the pod before and after (None: absent), and the names of the objects selecting it before and after."""
 
 
 class SelectedPods:
@@ -28,8 +28,8 @@ class SelectedPods:
             self._context.informer(Pod).add_handler(
                 lambda pod: self._changed(None, pod), self._changed, lambda pod: self._changed(pod, None)
             )
-        there = [pod for pod in self._context.informer(Pod).store.values() if pod.namespace == namespace]
-        found = {pod.metadata.uid or "": pod for pod in there if selects(pod.metadata.labels)}
+        pods = [pod for pod in self._context.informer(Pod).store.values() if pod.namespace == namespace]
+        found = {pod.metadata.uid or "": pod for pod in pods if selects(pod.metadata.labels)}
         self._selectors.setdefault(namespace, {})[name] = (selects, found)
 
     def forget(self, namespace: str, name: str) -> None:

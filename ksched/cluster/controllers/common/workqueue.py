@@ -1,7 +1,7 @@
 """The queue between a controller's event handlers and its syncs (client-go util/workqueue).
 
 A key is never synced twice at the same time, a key added while it is being synced is synced again afterwards, and
-failures come back after a delay that doubles per key and is held to a common rate.
+failures are retried after a delay that doubles per key and has a shared rate limit.
 """
 
 from __future__ import annotations
@@ -221,7 +221,7 @@ class Backoff:
         """Time of the last failure and delay, by key."""
 
     def wait(self, key: Hashable) -> int:
-        """Return how long ``key`` waits after its last failure, 0 when that time is over."""
+        """Return how long ``key`` waits after its last failure, 0 once expired."""
         since, wait = self._failed.get(key, (0, 0))
         return wait if self._kernel.now - since < wait else 0
 

@@ -256,7 +256,7 @@ class CronJobController:
     # -- the next Job -----------------------------------------------------------------------------------------
 
     def _start_due(self, sync: _Sync) -> Any:
-        """Make the Job that was due last, unless that is too late, done, or forbidden by one that runs."""
+        """Create the most recently due Job, unless it is too late, already created, or forbidden by a running Job."""
         cron_job = sync.cron_job
         if cron_job.metadata.deletion_timestamp is not None or cron_job.spec.suspend:
             return

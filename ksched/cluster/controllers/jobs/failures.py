@@ -29,10 +29,10 @@ def is_failed(job: Job, pod: Pod) -> bool:
 def verdict(job: Job, pod: Pod) -> tuple[str, str]:
     """Return the failure policy's action for a pod, and the message if it fails the Job."""
     for index, rule in enumerate((job.spec.pod_failure_policy or {}).get("rules", ())):
-        why = _matched(rule, pod)
-        if why:
+        reason = _matched(rule, pod)
+        if reason:
             action = rule["action"]
-            return action, f"{why} matching {action} rule at index {index}"
+            return action, f"{reason} matching {action} rule at index {index}"
     return _COUNT, ""
 
 

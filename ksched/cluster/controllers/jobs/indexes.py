@@ -1,4 +1,4 @@
-"""The completion indexes of an Indexed Job: which are done, which have failed, which are next.
+"""The succeeded, failed and pending completion indexes of an Indexed Job.
 
 From indexed_job_utils.go and success_policy.go in pkg/controller/job.
 """
@@ -17,7 +17,7 @@ from ksched.objects.wellknown import COMPLETION_INDEX
 
 
 def parse_indexes(text: str | None, completions: int) -> set[int]:
-    """Return the indexes below ``completions`` that ``text`` names; what cannot be read is left out."""
+    """Return the indexes below ``completions`` in ``text``, skipping malformed entries."""
     found: set[int] = set()
     for part in (text or "").split(","):
         first, _, last = part.partition("-")
@@ -95,7 +95,7 @@ def matched_success_rule(job: Job, succeeded: set[int]) -> int | None:
 
 
 def last_failures(job: Job, pods: Iterable[Pod], settled: set[int]) -> dict[int, Pod]:
-    """Return the pod that failed last, by index, for those that are to be tried again.
+    """Return the pod that failed last, by index, for indexes that will be retried.
 
     Such a pod keeps its finalizer until the next one has taken over its count of failures.
     """
@@ -119,7 +119,7 @@ def wait_for_index(failed: Pod | None, clock: Clock, first: int, longest: int) -
 
 
 def failure_counts(job: Job, failed: Pod | None) -> dict[str, str]:
-    """Return the annotations by which the next pod of an index knows of the failures before it."""
+    """Return the annotations that pass an index's failure counts to its next pod."""
     if failed is None:
         return {_FAILURES: "0"}
     counted, ignored = _count(failed, _FAILURES), _count(failed, _IGNORED_FAILURES)

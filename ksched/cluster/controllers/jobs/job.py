@@ -1,7 +1,7 @@
 """The Job controller: runs pods until enough of them have succeeded (pkg/controller/job/job_controller.go).
 
-Pods of an Indexed Job get the index as annotation and label. Only where a cluster is modelled as a whole do they get
-an environment variable and a hostname for it, too: without those they share one spec, which saves time and memory.
+Pods of an Indexed Job get the index as annotation and label. Only with the full control plane do they get an
+environment variable and a hostname for it, too: without those they share one spec, which saves time and memory.
 """
 
 from __future__ import annotations
@@ -346,7 +346,7 @@ class JobController:
         return new_pods
 
     def _next_indexes(self, sync: JobSync, count: int) -> list[int]:
-        """Return the first free indexes; of those that failed only the ones that have waited long enough."""
+        """Return the first free indexes, skipping those still in back-off."""
         job = sync.job
         taken = indexes.valid_indexes(job, sync.active_pods) | sync.succeeded_indexes | (sync.failed_indexes or set())
         if job.spec.pod_replacement_policy == "Failed":

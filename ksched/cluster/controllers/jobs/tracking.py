@@ -33,7 +33,7 @@ _NONE = UncountedTerminatedPods()
 
 
 def finished_condition(job: Job) -> Condition | None:
-    """Return the condition that says the job has ended, if it has."""
+    """Return the job's terminal condition, if any."""
     for condition in job.status.conditions:
         if condition.type in (COMPLETE, JOB_FAILED) and condition.status == "True":
             return condition
@@ -48,8 +48,8 @@ def is_tracked(pod: Pod) -> bool:
 class JobSync:
     """One sync's own copy of a Job's status, and its counters as they will be when it has done its work.
 
-    ``finished``: why the Job is over. ``failed_indexes``: None unless each index has its own limit of failures;
-    ``last_failures``: the pod that failed last, by index, where another is to follow.
+    ``finished``: the reason the Job ended. ``failed_indexes``: None unless each index has its own back-off limit;
+    ``last_failures``: the pod that failed last, by index, if it will be replaced.
     """
 
     __slots__ = (
@@ -236,7 +236,7 @@ def _can_go(sync: JobSync, pod: Pod, has_failed: bool) -> bool:
 
 
 def _counted(status: JobStatus, held: set[str | None]) -> JobStatus:
-    """Move the noted pods that no longer have their finalizer into the counters."""
+    """Move the recorded pods that no longer have their finalizer into the counters."""
     uncounted = status.uncounted_terminated_pods
     if uncounted is None:
         return status

@@ -1,4 +1,4 @@
-"""Keeps the status of PodDisruptionBudgets: how many pods may be evicted now (pkg/controller/disruption)."""
+"""Maintains the allowed disruptions in PodDisruptionBudget status (pkg/controller/disruption)."""
 
 from __future__ import annotations
 
@@ -115,11 +115,11 @@ class DisruptionController:
         try:
             expected, desired = self._expected(budget, pods)
         except LookupError as error:
-            why = str(error)
-            message = f"Failed to calculate the number of expected pods: {why}"
+            cause = str(error)
+            message = f"Failed to calculate the number of expected pods: {cause}"
             self._record(budget, "CalculateExpectedPodCountFailed", message, WARNING)
             status = budget.status.replaced(disruptions_allowed=0)
-            yield from self._write(budget, _concluded(status, "SyncFailed", why, self._clock.timestamp()))
+            yield from self._write(budget, _concluded(status, "SyncFailed", cause, self._clock.timestamp()))
             return
         disrupted = self._disrupted(budget, pods)
         healthy = sum(

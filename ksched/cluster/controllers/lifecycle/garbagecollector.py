@@ -22,7 +22,7 @@ _ORPHAN = PROPAGATION_FINALIZERS[ORPHAN]
 
 
 class GarbageCollector:
-    """Keys are (model, namespace, name, uid) of dependents and owners to look at."""
+    """Keys are (model, namespace, name, uid) of dependents and owners to check."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -56,7 +56,7 @@ class GarbageCollector:
         for reference in meta.owner_references:
             self._dependents.setdefault(reference.uid or "", {})[meta.uid] = obj
             if reference.uid not in self._known:
-                self.queue.add(_key(obj))  # its owner may have gone before it came
+                self.queue.add(_key(obj))  # its owner may already be deleted
         if meta.finalizers:
             self._check_deletion(obj)
 
@@ -129,15 +129,15 @@ class GarbageCollector:
             owner = yield from self._owner(model, obj.namespace, reference)
             if owner is None:
                 continue
-            going = owner.metadata.deletion_timestamp is not None and _FOREGROUND in owner.metadata.finalizers
-            (waiting if going else solid).append(reference)
+            terminating = owner.metadata.deletion_timestamp is not None and _FOREGROUND in owner.metadata.finalizers
+            (waiting if terminating else solid).append(reference)
         if solid:
             if len(solid) < len(meta.owner_references):
                 kept = {reference.uid for reference in solid}
                 _, error = yield _without_owners(self._client, obj, lambda r: r.uid in kept)
                 raise_unless_gone(error)
             return
-        # With a foreground owner waiting, dependents of its dependents go first too.
+        # With a foreground owner waiting, dependents of its dependents are deleted first too.
         has_dependents = bool(self._dependents.get(meta.uid))
         if waiting and has_dependents:
             propagation = FOREGROUND
@@ -153,7 +153,7 @@ class GarbageCollector:
         raise_unless_gone(error)
 
     def _owner(self, model: type[KubeObject], namespace: str, reference: OwnerReference) -> Any:
-        """Return the owner as the api-server has it now, None when it is gone."""
+        """Fetch the owner from the api-server; return None if it was deleted."""
         owner, error = yield call(self._client.get, model, namespace, reference.name or "")
         if error is not None and not error.is_not_found:
             raise error

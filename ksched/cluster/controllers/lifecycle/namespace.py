@@ -97,12 +97,12 @@ class NamespaceController:
 
     def _delete_all(self, kind: Kind[Any], namespace: Namespace) -> Any:
         """Delete every object of a kind and return the remainder."""
-        there = yield from self._list(kind, namespace.name)
-        if not there:
+        existing = yield from self._list(kind, namespace.name)
+        if not existing:
             return _Left(0, Counter(), 0)
-        seconds = self._grace(there, namespace) if kind.model is Pod else 0
+        seconds = self._grace(existing, namespace) if kind.model is Pod else 0
         answers = yield [
-            call(self._client.delete, kind.model, namespace.name, obj.name, propagation=BACKGROUND) for obj in there
+            call(self._client.delete, kind.model, namespace.name, obj.name, propagation=BACKGROUND) for obj in existing
         ]
         for _, error in answers:
             if error is not None and not error.is_not_found:

@@ -22,7 +22,7 @@ from ksched.sim.kernel import SECOND, Timer
 
 PERIOD = 20 * SECOND
 QUARANTINE = 40 * SECOND
-"""How long a node has to be missing before its pods are given up."""
+"""The time a node must be missing before its pods are collected."""
 _NODE_IS_GONE = Condition(
     type=DISRUPTION_TARGET, status="True", reason="DeletionByPodGC", message="PodGC: node no longer exists"
 )
@@ -32,8 +32,8 @@ _NO_NODE = ""
 class PodGarbageCollector:
     """Keys are names of nodes that are gone or out of service, "" for pods without a node.
 
-    Of the pods that have ended it keeps as many as the configuration says, the latest created. Those with a controller
-    are left to it: they go with their Job.
+    Keeps the configured number of terminated pods, newest first. Pods with a controller are skipped: they are deleted
+    with their Job.
     """
 
     def __init__(self, context: Context) -> None:
@@ -47,7 +47,7 @@ class PodGarbageCollector:
         self._checks: dict[str, int] = {}
         """Time of the next check (ns), by key."""
         self._quarantined: set[str] = set()
-        """Names of nodes that are gone, and may yet come back."""
+        """Names of missing nodes that may still return."""
         self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._nodes.add_handler(on_update=self._node_changed, on_delete=lambda node: self.queue.add(node.name))
         context.informer(Pod).add_handler(self._check_at, self._updated, self._gone)
@@ -89,7 +89,7 @@ class PodGarbageCollector:
             self.queue.add(new.name)
 
     def sync(self, name: str) -> Steps:
-        """Remove the pods of a node that no kubelet will remove, when upstream would come round to it."""
+        """Remove the pods of a node that no kubelet will remove, with upstream's timing."""
         now = self._kernel.now
         node = self._nodes.get(None, name)
         pods = yield from self._context.pods_on(name)
@@ -127,14 +127,14 @@ class PodGarbageCollector:
         """Mark unfinished pods as failed and force-delete all. Return the last error."""
         failure = None
         for pod in pods:
-            where = (Pod, pod.namespace, pod.name)
+            target = (Pod, pod.namespace, pod.name)
             if not is_finished(pod):
                 change = _failed(why, self._context.clock.timestamp())
-                _, error = yield call(self._client.patch, *where, change, subresource="status", uid=pod.metadata.uid)
+                _, error = yield call(self._client.patch, *target, change, subresource="status", uid=pod.metadata.uid)
                 if error is not None:
                     failure = failure if error.is_not_found else error
                     continue
-            _, error = yield call(self._client.delete, *where, grace_seconds=0, uid=pod.metadata.uid)
+            _, error = yield call(self._client.delete, *target, grace_seconds=0, uid=pod.metadata.uid)
             if error is not None and not error.is_not_found:
                 failure = error
         return failure

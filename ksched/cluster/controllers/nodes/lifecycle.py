@@ -56,7 +56,7 @@ def zone_of(node: Node) -> Zone:
 
 
 class EvictionQueue:
-    """Nodes of one zone that wait to be tainted, as often as ``per_second`` allows: one at once, then evenly."""
+    """Nodes of one zone that wait to be tainted, limited to ``per_second``: the first immediately, then evenly."""
 
     def __init__(self, per_second: float) -> None:
         self.state = ZoneState.INITIAL
@@ -66,10 +66,10 @@ class EvictionQueue:
 
     def set_rate(self, per_second: float, now: int) -> None:
         """Set the rate in nodes per second, restarting any wait."""
-        every = _interval(per_second)
+        interval = _interval(per_second)
         is_waiting = self._every is None or now < self._next_free
-        self._next_free = now + (every or 0) if is_waiting else now
-        self._every = every
+        self._next_free = now + (interval or 0) if is_waiting else now
+        self._every = interval
 
     def next_time(self, now: int) -> int | None:
         """Return when the next node may be taken (ns); None while none waits or evictions are stopped."""
@@ -242,16 +242,16 @@ class NodeLifecycleController:
 
     def _track_nodes(self, nodes: list[Node]) -> Any:
         """Register new nodes and drop deleted ones."""
-        there = {node.name: node for node in nodes}
-        for name, node in there.items():
+        current = {node.name: node for node in nodes}
+        for name, node in current.items():
             if name not in self._known:
                 self._record(node, "RegisteredNode", f"Registered Node {name} in Controller")
                 self._zone(node)
                 yield from self._cancel_eviction(node)
         for name, node in self._known.items():
-            if name not in there:
+            if name not in current:
                 self._record(node, "RemovingNode", f"Removing Node {name} from Controller")
-        self._known = there
+        self._known = current
 
     def _health(self, node: Node) -> Any:
         """Return the node's Ready status, first setting it to Unknown if its heartbeat is overdue."""
@@ -385,16 +385,16 @@ class NodeLifecycleController:
             known = condition_of(current.status.conditions, "Ready") or ready
             return set_pod_condition(current, known.replaced(status="False"), now)
 
-        where = (Pod, pod.namespace, pod.name)
-        _, error = yield call(self._client.patch, *where, change, subresource="status", uid=pod.metadata.uid)
+        target = (Pod, pod.namespace, pod.name)
+        _, error = yield call(self._client.patch, *target, change, subresource="status", uid=pod.metadata.uid)
         if error is None:
             self._context.events.record(COMPONENT, pod, "NodeNotReady", "Node is not ready", WARNING)
         elif not error.is_not_found and self._bound_pods is not None:
             self._bound_pods.add_rate_limited((pod.namespace, pod.name))
 
     def _record(self, node: Node, reason: str, message: str) -> None:
-        about = ObjectReference(kind="Node", name=node.name, uid=node.metadata.uid, api_version="v1")
-        self._context.events.record(COMPONENT, about, reason, message, NORMAL)
+        reference = ObjectReference(kind="Node", name=node.name, uid=node.metadata.uid, api_version="v1")
+        self._context.events.record(COMPONENT, reference, reason, message, NORMAL)
 
 
 def _no_execute_keys(status: str | None) -> tuple[str, str]:

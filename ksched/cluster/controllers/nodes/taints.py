@@ -57,8 +57,8 @@ def no_schedule_changes(node: Node) -> tuple[list[str], list[str]]:
     ]
     if node.spec.unschedulable:
         wanted.append(UNSCHEDULABLE)
-    there = [taint.key or "" for taint in node.spec.taints if taint.effect == NO_SCHEDULE and taint.key in _MANAGED]
-    return [key for key in wanted if key not in there], [key for key in there if key not in wanted]
+    existing = [taint.key or "" for taint in node.spec.taints if taint.effect == NO_SCHEDULE and taint.key in _MANAGED]
+    return [key for key in wanted if key not in existing], [key for key in existing if key not in wanted]
 
 
 def swap_taints(client: Client, node: Node, effect: str, add: Iterable[str], remove: Collection[str], now: str) -> Any:
@@ -106,7 +106,7 @@ class _Eviction(NamedTuple):
 
 
 class TaintEvictionController:
-    """``queue`` holds the keys of pods that have to go now, ``nodes`` the names of nodes whose taints changed.
+    """``queue`` holds the keys of pods due for eviction, ``nodes`` the names of nodes whose taints changed.
 
     Pods are watched from the first such taint on.
     """
@@ -130,7 +130,7 @@ class TaintEvictionController:
     def _node_changed(self, node: Node) -> None:
         taints = no_execute_taints(node)
         if not self._context.manages(node):
-            # A trace that says when its nodes fail also says what becomes of their pods.
+            # A trace that records node failures also records their effect on pods.
             taints = tuple(taint for taint in taints if taint.key not in (NOT_READY, UNREACHABLE))
         before = self._taints.get(node.name, ())
         if taints == before:
@@ -157,7 +157,7 @@ class TaintEvictionController:
     def _pod_gone(self, pod: Pod) -> None:
         self._cancel((pod.namespace, pod.name, pod.metadata.uid))
 
-    # -- who has to go, and when ------------------------------------------------------------------------------
+    # -- eviction deadlines ----- ------------------------------------------------------------------------------
 
     def sync_node(self, name: str) -> Steps:
         """Check the node's pods against its current taints."""
@@ -225,7 +225,7 @@ class TaintEvictionController:
 def tolerated_for(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> int | None:
     """Return how many seconds a pod may stay under these taints; None: for ever.
 
-    Of the tolerations that cover a taint the first counts, and of all taints the shortest time.
+    Each taint uses its first matching toleration; the shortest time wins.
     """
     seconds = []
     for taint in taints:

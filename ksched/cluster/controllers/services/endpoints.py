@@ -100,11 +100,11 @@ def _subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...
         addresses[uid] = address
         for port in _ports(service, pod):
             behind.setdefault(port, {})[uid] = also_unready or ready_since(pod) is not None
-    together: dict[tuple[tuple[str, bool], ...], list[_Port]] = {}
+    grouped: dict[tuple[tuple[str, bool], ...], list[_Port]] = {}
     for port, members in behind.items():
-        together.setdefault(tuple(sorted(members.items())), []).append(port)
+        grouped.setdefault(tuple(sorted(members.items())), []).append(port)
     built = []
-    for key, ports in together.items():
+    for key, ports in grouped.items():
         found = sorted(((addresses[uid], is_ready) for uid, is_ready in key), key=_place)
         ready = tuple(address for address, is_ready in found if is_ready)
         others = tuple(address for address, is_ready in found if not is_ready)

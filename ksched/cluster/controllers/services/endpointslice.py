@@ -112,7 +112,7 @@ class EndpointSliceController:
         """Return the slices to write and to delete for one address family, grouping endpoints by ports."""
         labels = _labels(service)
         desired: dict[str, tuple[tuple[EndpointPort, ...], _Desired]] = {}
-        # What is divided by zone keeps its hints here; TopologyHints has the last word.
+        # Zone-distributed endpoints keep their hints here; TopologyHints may override them.
         divided = {_identity(end): end.hints for one in existing for end in one.endpoints} if is_auto(service) else {}
         of_service = self._offers.setdefault((service.namespace, service.name), {})
         known = of_service.get(family, {})
@@ -134,8 +134,8 @@ class EndpointSliceController:
         surplus = [one for one in existing if _group(one.ports) not in desired]
         new: list[EndpointSlice] = []
         for group, (ports, endpoints) in desired.items():
-            alike = [one for one in existing if _group(one.ports) == group]
-            updated, emptied, left = _fill(alike, endpoints, labels)
+            matching = [one for one in existing if _group(one.ports) == group]
+            updated, emptied, left = _fill(matching, endpoints, labels)
             changed += updated
             surplus += emptied
             new += [
@@ -146,7 +146,7 @@ class EndpointSliceController:
             if len(surplus) == 1 and not surplus[0].endpoints and surplus[0].metadata.labels == labels:
                 return changed, []  # a service without endpoints keeps one empty slice
             new.append(empty)
-        # A slice that would go is written anew instead.
+        # Reuse a slice that would be deleted.
         while new and surplus:
             old = surplus.pop(0)
             built = new.pop()

@@ -48,8 +48,8 @@ class EndpointSliceMirroringController:
             copied = [built for subset in endpoints.subsets for built in _copies(endpoints, subset)]
         wanted = []
         for built in copied:
-            alike = [one for one in slices if (one.address_type, one.ports) == (built.address_type, built.ports)]
-            old = next(iter(alike or slices), None)
+            matching = [one for one in slices if (one.address_type, one.ports) == (built.address_type, built.ports)]
+            old = next(iter(matching or slices), None)
             if old is None:
                 wanted.append(built)
                 continue

@@ -29,7 +29,7 @@ class ServicePods:
         self._changed = changed
         self._pods = SelectedPods(context, self._pod_changed)
         self._seen: dict[Key, dict[str, str]] = {}
-        """By service, when each of its pods last became ready or unready, as of the last look."""
+        """By service, when each of its pods last became ready or unready, as of the last sync."""
         self.services.add_handler(
             self._service_changed, lambda old, new: self._service_changed(new), self._service_gone
         )

@@ -1,6 +1,6 @@
 """Hints of Services with ``topology-mode: Auto``: each zone gets endpoints in proportion to its processors.
 
-Rules: k8s.io/endpointslice/topologycache. Of zones that have an equal claim the first by name comes first.
+Rules: k8s.io/endpointslice/topologycache. Ties between zones are broken by name.
 """
 
 from __future__ import annotations
@@ -157,7 +157,7 @@ def _hinted(one: EndpointSlice, moves: dict[str, list[str]]) -> Iterator[Endpoin
 def _hints_of(
     one: EndpointSlice, held: Mapping[str, int], allocations: Mapping[str, Allocation]
 ) -> Counter[str] | None:
-    """Return how many endpoints of a slice are for each zone; None if it has to be written anew."""
+    """Count a slice's endpoints per zone; return None if it must be rewritten."""
     found: Counter[str] = Counter()
     for end in _ready(one):
         zones = [zone.name or "" for zone in end.hints.for_zones] if end.hints is not None else []

@@ -118,7 +118,7 @@ class PersistentVolumeController:
         self._nodes = context.informer(Node)
         self._csi_nodes = context.informer(CSINode)
         self._provisioning: dict[str, int] = {}
-        """By uid of the claim, when the volume being made for it will be there (ns)."""
+        """Provisioning completion time (ns) by claim uid."""
         self._is_requeued = False
         self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._claims.add_handler(self._claim_changed, lambda old, new: self._claim_changed(new), self._claim_deleted)

@@ -3,7 +3,7 @@
     annotations:
       ksched.dev/containers: "{main: {run: 30s, exit: [1, 0], memory: 200Mi}}"
 
-Without it a container runs until it is stopped, an init container ends at once, both with exit code 0.
+Without it a container runs until it is stopped, an init container exits immediately, both with exit code 0.
 """
 
 from __future__ import annotations
@@ -137,9 +137,9 @@ def behavior_of(pod: Pod, container: Container) -> Behavior | None:
 
 @lru_cache(1024)
 def _read(text: str) -> Mapping[str, Behavior]:
-    where = f"annotation {CONTAINERS}"
-    documents = load_documents(text, where)
+    location = f"annotation {CONTAINERS}"
+    documents = load_documents(text, location)
     if len(documents) != 1 or not isinstance(documents[0].data, dict):
-        raise InputError("must map names of containers to what they do", where=where, hint="{main: {run: 30s}}")
+        raise InputError("must map names of containers to what they do", where=location, hint="{main: {run: 30s}}")
     (whole,) = documents
     return {name: validated(Behavior, whole.part(given, (name,), name)) for name, given in whole.data.items()}

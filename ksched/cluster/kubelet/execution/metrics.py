@@ -166,7 +166,7 @@ class MetricsServer:
         return {key: readonly(found) for key, found in statistics.items()}
 
     def _scrape(self) -> None:
-        """Do the scrapes that have come due since anything changed."""
+        """Run the scrapes due since the last change."""
         due = self._kernel.now // self._interval
         if due == self._last:
             return

@@ -44,11 +44,11 @@ class Progress(Protocol):
 
 
 class Processes:
-    """The table. All containers of a workload's pod run equally long; its init containers end at once.
+    """The process table. All containers of a workload's pod run equally long; its init containers exit immediately.
 
     A pod's index within its workload is its Job completion index (annotation or label), else its ordinal: pods are
-    counted from 0 in the order the runtime first meets them. An index past the end of the list starts over at its
-    beginning, so that a replacement does its predecessor's work.
+    counted from 0 in the order the runtime first sees them. An index past the end of the list wraps around, so that a
+    replacement does its predecessor's work.
     """
 
     def __init__(self) -> None:

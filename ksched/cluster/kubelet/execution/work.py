@@ -300,7 +300,7 @@ class Work:
         return round(self._asked(pod, node, neighbours) * UNIT)
 
     def _asked(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> float:
-        model, about = self._model, f"for pod {pod.key} on {node.name}"
+        model, context = self._model, f"for pod {pod.key} on {node.name}"
         try:
             speed: Any = model.speed(pod, node, neighbours)
             is_good = 1e-9 <= speed <= 1e9
@@ -308,12 +308,12 @@ class Work:
             raise
         except Exception as error:
             raise InputError(
-                f"{type(model).__name__}.speed raised {type(error).__name__}: {error}, {about}",
+                f"{type(model).__name__}.speed raised {type(error).__name__}: {error}, {context}",
                 where="run_time",
             ) from error
         if not is_good:
             raise InputError(
-                f"{type(model).__name__}.speed gave {speed!r} {about}",
+                f"{type(model).__name__}.speed gave {speed!r} {context}",
                 where="run_time",
                 hint="expected a number above 0: 1 is as fast as the trace says, 0.5 takes twice as long",
             )

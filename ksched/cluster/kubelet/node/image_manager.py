@@ -115,8 +115,8 @@ class ImageManager:
             self._is_pulling = True
             if self.kubelet.on_event:
                 self.kubelet.record_event(wanted.pod, "Normal", "Pulling", f'Pulling image "{wanted.image}"')
-            begun = partial(self._pulled, wanted, self.kubelet.kernel.now)
-            self.kubelet.runtime.pull_image(with_tag(wanted.image), begun)
+            on_pulled = partial(self._pulled, wanted, self.kubelet.kernel.now)
+            self.kubelet.runtime.pull_image(with_tag(wanted.image), on_pulled)
         self._is_choosing = False
 
     @deferred_while_stalled

@@ -93,16 +93,16 @@ class NodeStatusManager:
 
     def set_pressures(self, pressures: Collection[str]) -> None:
         """Replace the set of active pressure conditions."""
-        there = frozenset(pressures)
-        if there == self._pressures:
+        current = frozenset(pressures)
+        if current == self._pressures:
             return
-        self._pressures = there
+        self._pressures = current
         now = self.kubelet.clock.timestamp()
 
         def change(node: Node) -> Node:
             conditions = {condition.type: condition for condition in node.status.conditions}
             for kind, status, reason, message in _HEALTHY:
-                if kind in there:
+                if kind in current:
                     status, (reason, message) = "True", _PRESSED[kind]
                 old = conditions.get(kind)
                 if old is None or old.status != status:

@@ -59,7 +59,7 @@ class ContainerRun:
         return self.is_running and (self.prober is None or (self.prober.started and self.prober.ready))
 
     def should_restart(self, policy: str | None) -> bool:
-        """Return whether it is to be started again after it has ended (ShouldContainerBeRestarted)."""
+        """Return whether the container restarts after terminating (ShouldContainerBeRestarted)."""
         assert self.now is not None
         if self.role == SIDECAR:
             return True

@@ -39,7 +39,7 @@ def next_result(
         alike = alike if answer is last else 0
         last = answer
         missing = max(thresholds[answer] - alike, 1)
-        asked = None if until is None else -((at - until) // period)  # how often before the answer changes
+        asked = None if until is None else -((at - until) // period)  # probes until the result changes
         if answer is not result and (asked is None or missing <= asked):
             at += (missing - 1) * period
             return at, answer, Answers(at + period, answer, alike + missing)
@@ -61,7 +61,7 @@ def _answer_at(fails: tuple[Span, ...], at: int) -> tuple[bool, int | None]:
 class Prober:
     """The probes of one started container. ``changed`` is called when :attr:`started`, ``ready`` or ``failed`` has.
 
-    ``failed``: the probe for which the container is to be killed.
+    ``failed``: the probe whose failure kills the container.
     """
 
     def __init__(

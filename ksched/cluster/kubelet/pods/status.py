@@ -176,7 +176,7 @@ _LOST = ContainerState(
         message="The container could not be located when the pod was terminated",
     )
 )
-"""Of a container that was never started, once its pod has ended."""
+"""The state of a never-started container in a terminated pod."""
 
 
 def _statuses(

@@ -82,9 +82,9 @@ class StatusManager:
                 worker.dirty = False
                 self.kubelet.kernel.call_later(_SYNC_PERIOD, self.report, worker, priority=KUBELET)
             elif not error.is_not_found and error.code != 409:
-                where = f"kubelet {self.kubelet.node_name}"
-                raise RuntimeError(f"{where}: status of {worker.pod.key} was refused: {error}")
-            return  # deleted, or there is another by its name: the watch event follows
+                context = f"kubelet {self.kubelet.node_name}"
+                raise RuntimeError(f"{context}: status of {worker.pod.key} was refused: {error}")
+            return  # deleted, or replaced under the same name: the watch event follows
         assert pod is not None
         worker.written = int(pod.metadata.resource_version or 0)
         if worker.dirty:

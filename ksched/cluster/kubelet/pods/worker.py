@@ -103,13 +103,13 @@ class PodWorker:
         """The mirror of a static pod."""
         self.stopping: Stopping | None = None
         self.busy = self.sync_again = False
-        """A round is under way, and another is to follow."""
+        """A sync is in progress; another is pending."""
         self.round: StartRound | None = None
         self.wake: Timer | None = None
         """Timer of the next sync."""
         self.deadline: Timer | None = None
         """activeDeadlineSeconds."""
-        # The status manager's: there is something to write, and a write is under way.
+        # Status manager flags: a write is pending; a write is in flight.
         self.dirty = self.in_flight = False
         self.written = 0
         """The revision of the last status that was written."""
@@ -334,8 +334,8 @@ class StartRound:
     def _back_off(self, run: ContainerRun, wait: int) -> None:
         meta = self.worker.pod.metadata
         pod = f"{meta.name}_{meta.namespace}({meta.uid})"
-        why = f"back-off {go_duration(run.backoff)} restarting failed container={run.spec.name} pod={pod}"
-        run.waiting = ("CrashLoopBackOff", why)
+        message = f"back-off {go_duration(run.backoff)} restarting failed container={run.spec.name} pod={pod}"
+        run.waiting = ("CrashLoopBackOff", message)
         if self.kubelet.on_event:
             text = f"Back-off restarting failed container {run.spec.name} in pod {pod}"
             self.kubelet.record_event(self.worker.pod, "Warning", "BackOff", text)

@@ -1,11 +1,11 @@
-"""The Container Runtime Interface (CRI): all that a kubelet can ask of what is below it (cri-api, runtime/v1).
+"""The Container Runtime Interface (CRI) between the kubelet and its runtime (cri-api, runtime/v1).
 
     kubelet  --CRI-->  containerd or CRI-O  --OCI-->  runc  -->  processes
                        (high-level runtime)          (low-level runtime)
 
 A container engine, such as Docker or Podman, is another program above these runtimes, for people; a kubelet needs none.
 
-Calls are answered through ``then``: at once if they take no time, else after their latency.
+Calls complete through ``then``: immediately if they take no time, else after their latency.
 """
 
 from __future__ import annotations

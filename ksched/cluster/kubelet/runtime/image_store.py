@@ -102,7 +102,7 @@ class _Pull:
             self._download()
 
     def _download(self) -> None:
-        """Begin with the next layer, if there is one."""
+        """Start downloading the next layer, if any."""
         if self._waiting and self._then is not None:
             self._store.download(self._waiting.popleft(), self._arrived, self._failed)
 

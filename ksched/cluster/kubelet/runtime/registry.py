@@ -119,7 +119,7 @@ class Registry:
 
     @property
     def is_out(self) -> bool:
-        """Whether the registry is down: pulls under way fail, and so do new ones."""
+        """Whether the registry is down: pulls in progress fail, and so do new ones."""
         return self._is_out
 
     @is_out.setter

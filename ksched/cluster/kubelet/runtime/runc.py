@@ -105,7 +105,7 @@ class Runc:
         container.reason = reason
         if container.use is not None:
             _cancel(container)
-            self._now_uses(container, Used(0, 0, container.disk))  # what it has written stays
+            self._now_uses(container, Used(0, 0, container.disk))  # its disk usage remains
         self._exited(container)
 
     def _use(self, container: RuntimeContainer) -> None:

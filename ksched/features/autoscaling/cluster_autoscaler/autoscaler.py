@@ -85,8 +85,8 @@ class ClusterAutoscaler:
     def _scale_up(self, pods: list[PodView]) -> bool:
         """Order nodes of the group that the expander chooses; False where none would help."""
         cloud, options = self._cloud, self._options
-        there = self._snapshot.table.n
-        most = min(_UNLIMITED, options.max_nodes_total - there) if options.max_nodes_total else _UNLIMITED
+        node_count = self._snapshot.table.n
+        most = min(_UNLIMITED, options.max_nodes_total - node_count) if options.max_nodes_total else _UNLIMITED
         now = self._kernel.now
         groups = [name for name in cloud.groups if cloud.headroom(name) and self._backoff.get(name, (0, 0))[0] <= now]
         found = list(self._estimator.options(groups, pods, most)) if most > 0 else []
@@ -94,7 +94,7 @@ class ClusterAutoscaler:
             return False
         shapes = {option.group: cloud.node(option.group, "") for option in found}
         prices = {option.group: cloud.price(option.group) for option in found}
-        market = Market(shapes, prices, options.priorities, there)
+        market = Market(shapes, prices, options.priorities, node_count)
         chosen = best(options.expander, found, market, self._draw)
         cloud.order(chosen.group, chosen.nodes)
         return True

@@ -98,10 +98,10 @@ class ScaleDown:
         """Time of the next check for each node whose pods could not be moved."""
 
     def look(self) -> int | None:
-        """Find unneeded nodes and begin to remove what is due; returns when there may be more to do.
+        """Find unneeded nodes and start removing those that are due; return the next deadline.
 
-        To be called inside ``snapshot.trying()``: the pods of an unneeded node are put elsewhere before the next node
-        is looked at, as they would be.
+        Call inside ``snapshot.trying()``: the pods of an unneeded node are relocated before the next node is evaluated,
+        as they would be.
         """
         now, before = self._kernel.now, self.unneeded
         self._recheck = {name: until for name, until in self._recheck.items() if until > now}
@@ -191,7 +191,7 @@ class ScaleDown:
     # -- removal ----------------------------------------------------------------------------------------------
 
     def _remove_due(self) -> None:
-        """Taint what was unneeded long enough: empty nodes in bulk, one at a time of those with pods."""
+        """Taint nodes unneeded long enough: empty nodes in bulk, others one at a time."""
         options, now = self._options, self._kernel.now
         leaving = Counter(self._cloud.group_of(name) for name in self.going)
         due = [name for name, one in self.unneeded.items() if one.since + self._patience(name) < now]
@@ -214,7 +214,7 @@ class ScaleDown:
         """Evict the node's pods once its taint has propagated."""
         pods = list(self._movable(name))
         if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods) or (pods and not self.going[name]):
-            self._emptied(name, False)  # a pod came in the meantime
+            self._emptied(name, False)  # a pod arrived meanwhile
             return
         Drain(
             self._kernel,

@@ -90,7 +90,7 @@ def _price(options: Sequence[Option], market: Market) -> list[Option]:
         unfitness = max(preferred / cpu, cpu / preferred)
         suppressed = (unfitness - 1) * (1 - math.tanh((option.nodes - 1) / 15)) + 1
         if any("gpu" in resource for resource in amounts):
-            suppressed = 1000.0  # dear nodes are for pods that nothing else can run
+            suppressed = 1000.0  # expensive nodes are a last resort
         return suppressed * (nodes + stabilizing) / (pods + stabilizing)
 
     return _least(options, score)
@@ -156,7 +156,7 @@ class Estimator:
         kinds = [(kind, self._samples.groups_for(kind[0])) for kind in alike(pods)]
         for group in groups:
             fitting = [(kind, helped_by) for kind, helped_by in kinds if helped_by is None or group in helped_by]
-            # Where no pod minds what runs elsewhere, a table without the rest of the cluster is enough.
+            # If no pod depends on other nodes, a table without the rest of the cluster is enough.
             trials = self._snapshot if any(helped_by is None for _, helped_by in fitting) else self._apart
             estimate = _Estimate(self._snapshot, trials, self._cloud, group, min(self._cloud.headroom(group), most))
             option = estimate.of([kind for kind, _ in fitting])

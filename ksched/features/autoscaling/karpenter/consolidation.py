@@ -82,7 +82,7 @@ class Consolidation:
     ) -> Command | None:
         """Find the best command, if any.
 
-        ``allowed``: how many nodes each pool can lose now; ``places``: nodes that pods may move to.
+        ``allowed``: the removable node count per pool; ``places``: nodes that pods may move to.
         """
         by_worth = sorted(candidates, key=lambda one: -one.price / one.cost)
         empty = _within([one for one in by_worth if one.is_empty], allowed)
@@ -98,12 +98,12 @@ class Consolidation:
         self, command: Command, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
     ) -> Command | None:
         """Revalidate a command; keep all of it, only its still empty nodes, or nothing."""
-        there = _within([one for one in candidates if one.name in command.nodes], allowed)
-        if command.replacement is None and there and all(one.is_empty for one in there):
-            return Command(tuple(one.name for one in there))
-        if len(there) < len(command.nodes):
+        current = _within([one for one in candidates if one.name in command.nodes], allowed)
+        if command.replacement is None and current and all(one.is_empty for one in current):
+            return Command(tuple(one.name for one in current))
+        if len(current) < len(command.nodes):
             return None
-        found = self._without(there, places)
+        found = self._without(current, places)
         return command if found is not None and found.replacement == command.replacement else None
 
     def _may_move(self, one: Candidate) -> bool:
@@ -141,8 +141,8 @@ class Consolidation:
         """Test whether a replacement saves money and is not of a type that could simply be kept."""
         most = sum(one.price for one in candidates)
         if len(candidates) > 1:
-            alike = [one.price for one in candidates if one.group in claim.groups and self._could_be(claim, one.group)]
-            most = min([most, *alike])
+            prices = [one.price for one in candidates if one.group in claim.groups and self._could_be(claim, one.group)]
+            most = min([most, *prices])
         return self._cloud.price(claim.groups[0]) < most
 
     def _could_be(self, claim: Claim, group: str) -> bool:
@@ -157,7 +157,7 @@ class Consolidation:
 def eviction_cost(pod: PodView) -> float:
     """Compute a pod's eviction cost: 1, adjusted by its deletion cost and priority."""
     cost = 1.0 + pod.priority / 2**25
-    with suppress(ValueError):  # an annotation that is no number says nothing
+    with suppress(ValueError):  # ignore a non-numeric annotation
         cost += float(pod.annotations.get(DELETION_COST, "0")) / 2**27
     return min(max(cost, -10.0), 10.0)
 

@@ -99,7 +99,7 @@ class Karpenter:
 
     def _look(self) -> int | None:
         if self._snapshot.waiting():
-            self._provision()  # as long as a pod waits, Karpenter comes back to it
+            self._provision()  # Karpenter retries while a pod is pending
         again = self._expire()
         if self._proposed is None and not self._replacing:
             self._proposed = self._consolidation.find(*self._state())
@@ -127,8 +127,8 @@ class Karpenter:
         nodes, now = self._nodes(), self._kernel.now
         allowed = {}
         for name, pool in self._options.node_pools.items():
-            going = sum(self._pool(node) == name for node in self._going)
-            allowed[name] = max(pool.may_go(going + sum(self._pool(node) == name for node in nodes)) - going, 0)
+            leaving = sum(self._pool(node) == name for node in self._going)
+            allowed[name] = max(pool.may_go(leaving + sum(self._pool(node) == name for node in nodes)) - leaving, 0)
         asked = nodes if among is None else [name for name in nodes if name in among]
         quiet = [name for name in asked if (until := self._quiet_until(name)) is not None and until <= now]
         candidates = [found for name in quiet if (found := self._consolidation.candidate(name)) is not None]
@@ -150,7 +150,7 @@ class Karpenter:
         self._rounds.changed()
 
     def _expire(self) -> int | None:
-        """Remove nodes that are too old, whatever runs there; returns when the next one will be."""
+        """Remove expired nodes regardless of their pods; return the next expiry time."""
         due = []
         for machine in tuple(self._cloud.present.values()):
             pool = self._options.pool_of(machine.group)
@@ -161,7 +161,7 @@ class Karpenter:
                 elif machine.name not in self._going:
                     self._mark(machine.name)
                     self._remove([machine.name])
-                    self._pod_waits()  # those of this node soon will
+                    self._pod_waits()  # this node's pods will soon be pending
         return min(due, default=None)
 
     def _mark(self, name: str) -> None:

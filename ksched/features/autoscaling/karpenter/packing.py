@@ -32,8 +32,8 @@ class Claim:
 class Packing:
     """A placement of pods in the snapshot: on existing nodes, on claimed machines, then on new claims.
 
-    To be used inside ``snapshot.trying()``. ``claims`` are the machines to be bought, no more than ``most``; ``left``
-    are the pods without a place.
+    Use inside ``snapshot.trying()``. ``claims`` are the machines to provision, up to ``most``; ``left`` are the
+    unplaced pods.
     """
 
     def __init__(
@@ -138,7 +138,7 @@ class Packing:
             keep()
         self.claims.append(claim)
         for name in headroom:
-            # Which of the groups it will be is open until all pods are placed: the largest counts.
+            # The group is undecided until all pods are placed, so assume the largest.
             headroom[name] -= max(offers[group].get(name, 0) for group in claim.groups)
         return True
 

@@ -23,11 +23,11 @@ To add one, write ``ksched/report/page/sections/users.py`` with a function ``sec
             data={"users": waits},                     # also written as tables/users.parquet and .csv
         )
 
-It is called once for each workload (runs that share trace, cluster and all else but the policy and the seed), and what
-it returns stands on the page, or in that workload's part of it where there are several. ``metric_table`` has the
-policies' means and their differences to the baseline, and is empty where no run has the metrics; a section with nothing
-in it vanishes. ``runs_of(comparison, workload)`` gives policy -> its runs, ``RunTables(run).optional("groups")`` one of
-their tables, or None. The name of a figure is unique in the page and names its files.
+It is called once for each workload (runs that share trace, cluster and all else but the policy and the seed), and its
+result appears on the page, or in that workload's part of it where there are several. ``metric_table`` has the policies'
+means and their differences to the baseline, and is empty where no run has the metrics; empty sections are omitted.
+``runs_of(comparison, workload)`` gives policy -> its runs, ``RunTables(run).optional("groups")`` one of their tables,
+or None. The name of a figure is unique in the page and names its files.
 
 Sections start collapsed. The whole page is limited to 1,500 words: state the result in a sentence or two, and leave
 definitions to the metrics' docstrings, which the page shows when a reader points at a name.
