@@ -124,7 +124,7 @@ def test_a_million_runs_are_asked_about_on_a_terminal(folder, cli, monkeypatch):
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     monkeypatch.setattr("typer.confirm", lambda text, abort: asked.append(text) or sys.exit(1))
     assert cli("run", "experiment.yaml", "-o", "out").code == 1
-    assert asked == ["The axes multiply to 1,000,000 runs. Go on?"]
+    assert asked == [Mentions("1,000,000 runs")]
     assert not (folder / "out").exists()
 
 

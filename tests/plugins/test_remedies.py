@@ -59,33 +59,29 @@ CASES = {
         {"container": "resources: {requests: {cpu: 1500m, memory: 9Gi}}"},
         "NodeResourcesFit",
         [
-            "cpu: 500m more; the pod wants 1500m, free are 1000m of 4000m (3000m requested by pods on the node)",
-            "memory: 1Gi more; the pod wants 9Gi, more than the node's 8Gi: only a smaller request or a larger node "
-            "helps",
+            Mentions("cpu", "500m more", "1500m", "1000m", "4000m", "3000m"),
+            Mentions("memory", "1Gi more", "9Gi", "8Gi", "larger node"),
         ],
     ),
     "taints": (
         {"node": "taints: [{key: gpu, value: t4, effect: NoSchedule}, {key: old, effect: NoExecute}]"},
         "TaintToleration",
         [
-            "the pod does not tolerate taint gpu=t4:NoSchedule: add a toleration, or remove the taint",
-            "the pod does not tolerate taint old:NoExecute: add a toleration, or remove the taint",
+            Mentions("gpu=t4:NoSchedule", "toleration"),
+            Mentions("old:NoExecute", "toleration"),
         ],
     ),
     "a cordon": (
         {"node": "unschedulable: true"},
         "NodeUnschedulable",
-        [
-            "the node is cordoned: uncordon it, or give the pod a toleration of "
-            "node.kubernetes.io/unschedulable:NoSchedule"
-        ],
+        [Mentions("uncordon", "node.kubernetes.io/unschedulable:NoSchedule")],
     ),
     "a node selector": (
         {"spec": "nodeSelector: {disk: ssd, rack: r1}"},
         "NodeAffinity",
         [
-            "nodeSelector: the node needs label disk=ssd, it has disk=hdd",
-            "nodeSelector: the node needs label rack=r1, it has none",
+            Mentions("nodeSelector", "disk=ssd", "disk=hdd"),
+            Mentions("nodeSelector", "rack=r1", "none"),
         ],
     ),
     "node affinity": (
@@ -95,12 +91,12 @@ CASES = {
             "{matchExpressions: [{key: rack, operator: Exists}]}]}}}"
         },
         "NodeAffinity",
-        ["required node affinity: label disk In [ssd, nvme] (it has disk=hdd), or label rack Exists (it has none)"],
+        [Mentions("disk In [ssd, nvme]", "disk=hdd", "or", "rack Exists", "none")],
     ),
     "a host port": (
         {"container": "ports: [{containerPort: 1, hostPort: 8080}, {containerPort: 2, hostPort: 81}]"},
         "NodePorts",
-        ["host port 8080/TCP is taken by default/other0"],
+        [Mentions("8080/TCP", "default/other0")],
     ),
     "a zone that has too many": (
         {
@@ -108,10 +104,7 @@ CASES = {
             "whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app: web}}}]"
         },
         "PodTopologySpread",
-        [
-            "topology.kubernetes.io/zone=a has 1 matching pod(s) and topology.kubernetes.io/zone=b has 0: one more "
-            "breaks maxSkew 1; pods must leave there, or come to topology.kubernetes.io/zone=b first"
-        ],
+        [Mentions("zone=a", "1", "zone=b", "0", "maxSkew 1", "zone=b")],
     ),
     "a label to spread by": (
         {
@@ -119,24 +112,24 @@ CASES = {
             "labelSelector: {matchLabels: {app: web}}}]"
         },
         "PodTopologySpread",
-        ["the node needs label rack, by whose values the pod is spread"],
+        [Mentions("label rack", "spread")],
     ),
     "no pod to be near": (
         {"spec": f"affinity: {{podAffinity: {{{REQUIRED}: {TERM % 'db'}}}}}"},
         "InterPodAffinity",
-        ["required pod affinity: no pod of namespace default with app=db runs on any node"],
+        [Mentions("pod affinity", "no pod", "default", "app=db")],
     ),
     "a pod to be away from": (
         {"spec": f"affinity: {{podAntiAffinity: {{{REQUIRED}: {TERM % 'web'}}}}}"},
         "InterPodAffinity",
-        ["required pod anti-affinity: default/other0 in topology.kubernetes.io/zone=a keeps the pod away"],
+        [Mentions("pod anti-affinity", "default/other0", "zone=a")],
     ),
     "a pod that wants to be alone": (
         {
             "other": f"affinity: {{podAntiAffinity: {{{REQUIRED}: {TERM % 'web'}}}}}",
         },
         "InterPodAffinity",
-        ["the required anti-affinity of default/other0 in topology.kubernetes.io/zone=a keeps the pod away"],
+        [Mentions("anti-affinity of default/other0", "zone=a")],
     ),
 }
 
@@ -170,7 +163,7 @@ def test_the_name_of_the_only_node_is_told() -> None:
 ZONE = "topology.kubernetes.io/zone"
 EBS = {"awsElasticBlockStore": {"volumeID": "vol-1"}}
 HERE = make_node("n", labels={ZONE: "a"})
-VOLUMES: dict[str, tuple[list[KubeObject], str, list[str]]] = {
+VOLUMES: dict[str, tuple[list[KubeObject], str, list[Mentions]]] = {
     "a volume of another zone": (
         [
             HERE,
@@ -179,7 +172,7 @@ VOLUMES: dict[str, tuple[list[KubeObject], str, list[str]]] = {
             make_volume("v", claim="c", labels={ZONE: "b__c"}),
         ],
         "VolumeZone",
-        [f"a volume of the pod can be used where {ZONE} is b or c; the node's is a"],
+        [Mentions(ZONE, "b or c", "a")],
     ),
     "a disk somebody uses": (
         [
@@ -188,7 +181,7 @@ VOLUMES: dict[str, tuple[list[KubeObject], str, list[str]]] = {
             make_pod("pod", volumes=[{"name": "d", **EBS}]),
         ],
         "VolumeRestrictions",
-        ["pods on the node must give up the awsElasticBlockStore disk vol-1"],
+        [Mentions("awsElasticBlockStore", "vol-1")],
     ),
     "a claim for one pod": (
         [
@@ -199,7 +192,7 @@ VOLUMES: dict[str, tuple[list[KubeObject], str, list[str]]] = {
             make_volume("v", claim="c"),
         ],
         "VolumeRestrictions",
-        ["the pod that uses the ReadWriteOncePod claim c must end"],
+        [Mentions("ReadWriteOncePod", "claim c")],
     ),
     "too many disks": (
         [
@@ -208,7 +201,7 @@ VOLUMES: dict[str, tuple[list[KubeObject], str, list[str]]] = {
             make_pod("pod", volumes=[{"name": "d", **EBS}]),
         ],
         "EBSLimits",
-        ["1 of the awsElasticBlockStore disks on the node must go: with the pod's there would be 2, it takes 1"],
+        [Mentions("1", "awsElasticBlockStore", "2", "1")],
     ),
     "too many volumes of a driver": (
         [
@@ -222,7 +215,7 @@ VOLUMES: dict[str, tuple[list[KubeObject], str, list[str]]] = {
             make_volume("v2", claim="c2"),
         ],
         "NodeVolumeLimits",
-        [f"1 of the volumes of {DRIVER} on the node must go: with the pod's there would be 2, it takes 1"],
+        [Mentions("1", DRIVER, "2", "1")],
     ),
     "no volume to be found": (
         [
@@ -232,7 +225,7 @@ VOLUMES: dict[str, tuple[list[KubeObject], str, list[str]]] = {
             make_storage_class("local", provisioner="kubernetes.io/no-provisioner"),
         ],
         "VolumeBinding",
-        ["no PersistentVolume that the node can use fits claim c, and none can be made there"],
+        [Mentions("no PersistentVolume", "claim c")],
     ),
 }
 

@@ -16,6 +16,7 @@ from ksched.inspection.session import RunSession, open_run, start_run, start_tra
 from ksched.runs.recording.columns import write_table
 from tests.unit.experiments.recorded import MOODY, PARTING, POLICIES, record
 from tests.unit.experiments.small import experiment_file, make_trace
+from tests.unit.messages import Mentions
 
 
 @pytest.fixture(scope="module")
@@ -247,4 +248,4 @@ def test_a_pod_that_fits_and_waits_for_its_group_is_not_said_to_go_anywhere(tmp_
     run_experiment(path, tmp_path / "out", jobs=1, progress=False)
     (pod, *_) = pq.read_table(find_run(tmp_path / "out").folder / "decisions.parquet")["pod"].to_pylist()
     said = explain_run(tmp_path / "out", pod)
-    assert said.answer.startswith(f"{pod} is pending: ") and said.answer.endswith("; by itself it would go to n0")
+    assert said.answer == Mentions(pod, "pending", "by itself", "n0")

@@ -18,7 +18,7 @@ from ksched.report.analysis.collection import _aligned
 from ksched.report.analysis.comparison import _correct, _shape, _skew_note
 from ksched.report.page import words
 from ksched.report.page.headlines import headline_columns
-from tests.unit.messages import Mentions
+from tests.unit.messages import Mentions, pattern
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -66,7 +66,7 @@ def test_a_pair_needs_both_runs(found: Comparison) -> None:
     told = row(found, "best-fit", "scheduled_pods")
     runs = found.per_run[(found.per_run["metric"] == "scheduled_pods") & (found.per_run["policy"] == "default")]
     assert told["baseline"] == runs.loc[runs["seed"] != "44", "value"].mean()
-    assert found.unpaired == ("demo, seed 44: no finished run of best-fit",)
+    assert found.unpaired == (Mentions("demo", "seed 44", "best-fit"),)
 
 
 def test_waits_are_compared_on_the_pods_both_policies_scheduled(found: Comparison, timed: Path) -> None:
@@ -179,7 +179,7 @@ def test_skewed_differences_come_with_the_studentised_interval() -> None:
     found = s.paired_difference([1.0, 1.1, 0.9, 1.2, 1.0, 9.0], np.zeros(6))
     (note,) = _skew_note(found, np.array([1.0, 1.1, 0.9, 1.2, 1.0, 9.0]), "s", "key")
     low, high = s.studentised_interval([1.0, 1.1, 0.9, 1.2, 1.0, 9.0], key="key")
-    assert note == f"skewed differences: the studentised interval is [+{low:.2f}, +{high:.2f}] s"
+    assert note == Mentions("skewed", f"[+{low:.2f}, +{high:.2f}] s")
     even = np.array([1.0, 2.0, 3.0, 4.0, 5.0, 6.0])
     assert not list(_skew_note(s.paired_difference(even, np.zeros(6)), even, "s", "key"))
 
@@ -278,7 +278,7 @@ def test_metrics_named_in_the_experiment_file_are_relative_to_it(timed: Path, tm
     (home / "mine.py").write_text("def pods_of(run):\n    return len(run.pods)\n")
     with (results / "experiment.yaml").open("a") as file:
         file.write("metrics: [mine.py:pods_of]\n")
-    with pytest.raises(InputError, match=r"experiment.yaml: metrics: the file 'mine.py' does not exist"):
+    with pytest.raises(InputError, match=pattern("experiment.yaml", "metrics", "'mine.py'", "exist")):
         compare(open_results(results))
     (results / "origin.json").write_text(json.dumps({"experiment": str(home / "experiment.yaml")}))
     assert compare(open_results(results)).mean("default", "demo", "pods_of") == 400

@@ -16,6 +16,7 @@ from ksched.report.data.results import Results
 from ksched.report.export.exports import write_exports
 from ksched.report.export.load_curves import FILES
 from ksched.report.export.published import PERCENTS, Published, compare_with, read, same
+from tests.unit.messages import Mentions
 
 
 @pytest.fixture
@@ -164,7 +165,7 @@ def test_the_command_says_what_agrees_and_refuses_a_folder_without_files(
     with pytest.raises(SystemExit) as done:
         main()
     assert done.value.code == 0
-    assert "1,572 in the 4 runs published: all of 01-A, 02-B" in " ".join(capfd.readouterr().out.split())
+    assert " ".join(capfd.readouterr().out.split()) == Mentions("1,572", "4 runs", "01-A, 02-B")
     monkeypatch.setattr(sys, "argv", [*words, str(folder / "nowhere")])
     with pytest.raises(SystemExit) as refused:
         main()

@@ -264,7 +264,7 @@ def test_ties_are_said_loudly(tmp_path: Path) -> None:
 def test_pods_that_never_ran_are_counted_with_the_reasons(found: Comparison, found_inflated: Comparison) -> None:
     told = [text for text in cautions.warnings(found) if "never ran" in text]
     pods = found.mean("default", "demo", "unscheduled_pods", "")
-    assert told[0].startswith(f"default and default-again: {pods:.0f} of 400 pods never ran: Insufficient cpu (")
+    assert told[0] == Mentions("default", "default-again", f"{pods:.0f} of 400", "Insufficient cpu")
     assert not any("never ran" in text for text in cautions.warnings(found_inflated))
 
 

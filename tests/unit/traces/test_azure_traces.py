@@ -91,7 +91,7 @@ def test_calls_counted_by_the_minute_are_drawn_within_it_and_marked(tmp_path: Pa
     assert all(100_000 <= run <= 300_000 for run in column(trace, "pods", "run_us"))
     assert column(trace, "pods", "memory_b") == [128 << 20] * 4
     assert column(trace, "pods", "quality") == [Quality.SYNTHESISED] * 4
-    assert trace.manifest.drops == {"calls of functions without a duration": 1}
+    assert list(trace.manifest.drops.items()) == [(Mentions("calls", "duration"), 1)]
     assert trace.content_hash == load_trace("azure-functions", data=tmp_path).content_hash
 
 

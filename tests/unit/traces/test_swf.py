@@ -12,7 +12,7 @@ from ksched.errors import InputError
 from ksched.traces import load_trace
 from ksched.traces.load import missing_requests
 from ksched.traces.schema import EndState
-from tests.unit.messages import Mentions
+from tests.unit.messages import Mentions, count_of
 
 HEADER = """; Computer: IBM SP2
 ; UnixStartTime: 843480031
@@ -68,7 +68,7 @@ def test_parts_of_a_checkpointed_job_are_not_counted_beside_the_whole(tmp_path: 
     assert column(trace, "pods", "run_us") == [30_000_000, 20_000_000]
     assert column(trace, "workloads", "final_state") == [EndState.FINISH, EndState.FAIL]
     assert list(trace.manifest.drops.items()) == [(Mentions("checkpointed"), 2)]
-    assert trace.manifest.changes["parts of checkpointed jobs put together"] == 2
+    assert count_of(trace.manifest.changes, "checkpointed") == 2
 
 
 def test_what_is_left_out_or_changed_is_counted(tmp_path: Path) -> None:

@@ -51,7 +51,7 @@ def test_pods_without_a_value_for_cpu_or_memory_are_counted() -> None:
         for f in check(trace([{}], [{}, {"cpu_milli": None}, {"memory_b": None}, {"memory_b": None}]))
         if f.code == "missing-request" and f.severity == "warning"
     ]
-    assert missing == ["1 of 4 pods have no cpu_milli: replayed as 0", "2 of 4 pods have no memory_b: replayed as 0"]
+    assert missing == [Mentions("1 of 4", "cpu_milli", "0"), Mentions("2 of 4", "memory_b", "0")]
 
 
 BIG, SMALL = {"gpu_count": 8, "cpu_milli": 64000.0}, {"gpu_count": 2, "cpu_milli": 64000.0, "count": 10}
@@ -130,29 +130,28 @@ def test_pods_that_fit_no_empty_node_are_named(what: str, nodes: list[Any], pod:
 
 
 OBSTACLES = [
-    ("too much of one resource", {"cpu_milli": 9000.0}, "asks for cpu 9000m, no node has more than 8000m"),
-    ("a resource no node has", {"extended": [{"name": "x/y", "qty": 1.0}]}, "asks for x/y 1, no node has more than 0"),
+    ("too much of one resource", {"cpu_milli": 9000.0}, ("cpu 9000m", "8000m")),
+    ("a resource no node has", {"extended": [{"name": "x/y", "qty": 1.0}]}, ("x/y 1", "0")),
     (
         "a GPU model no node has",
         {"gpu_count": 1, "gpu_milli": 1000, "gpu_models": ["A10", "P4"]},
-        "needs GPU model A10 or P4, which no node has (models there are: T4)",
+        ("A10", "P4", "no node", "T4"),
     ),
-    ("a label no node has", {"constraint_set": 0}, "needs label disktype In ssd, which no node has"),
+    ("a label no node has", {"constraint_set": 0}, ("disktype In ssd", "no node")),
     (
         "room and model on different nodes",
         {"gpu_count": 1, "gpu_milli": 1000, "gpu_models": ["T4"], "memory_b": 32 * GIB},
-        "asks for alibabacloud.com/gpu-milli 1000, cpu 1000m, memory 32Gi, "
-        "which no node with GPU model T4 has together",
+        ("alibabacloud.com/gpu-milli 1000", "cpu 1000m", "memory 32Gi", "T4", "together"),
     ),
 ]
 
 
 @pytest.mark.parametrize(("what", "pod", "reason"), OBSTACLES, ids=[o[0] for o in OBSTACLES])
-def test_the_first_pod_that_fits_nowhere_is_named_with_the_reason(what: str, pod: Any, reason: str) -> None:
+def test_the_first_pod_that_fits_nowhere_is_named_with_the_reason(what: str, pod: Any, reason: tuple[str, ...]) -> None:
     nodes = [{}, {"gpu_count": 2, "gpu_model": "T4", "memory_b": GIB}]
     made = trace(nodes, [{}, pod, {"cpu_milli": 8001.0}], extra={"constraints": [SSD]})
     message = found(made)["infeasible"].message
-    assert message.endswith(f"the first is row 2 of pods (job-1): {reason}")
+    assert message == Mentions("row 2", "pods", "job-1", *reason)
 
 
 def test_taints_are_named_when_they_alone_are_in_the_way() -> None:

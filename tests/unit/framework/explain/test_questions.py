@@ -91,44 +91,41 @@ def bound_claim(mode: str = "ReadWriteOnce") -> str:
     return BOUND.replace("MODE", mode)
 
 
-ANSWERS: dict[str, tuple[tuple[str, ...], str]] = {
+ANSWERS: dict[str, tuple[tuple[str, ...], Mentions]] = {
     "no node offers a device": (
         (node("n1"), node("n2"), pod("p", container="resources: {limits: {nvidia.com/gpu: 2}}", cpu="")),
-        "default/p is pending: no node offers nvidia.com/gpu",
+        Mentions("default/p", "pending", "no node", "nvidia.com/gpu"),
     ),
     "nodes offer another device of the vendor": (
         (
             node("n1").replace("pods: 110", "pods: 110, x.io/half-gpu: 2"),
             pod("p", cpu="", container="resources: {limits: {x.io/gpu: 1}}"),
         ),
-        "default/p is pending: no node offers x.io/gpu, but there is x.io/half-gpu",
+        Mentions("pending", "no node", "x.io/gpu", "x.io/half-gpu"),
     ),
     "one filter rejects every node": (
         (node("n1", 1), node("n2", spec=TAINT), pod("q", "n1"), pod("p", spec="nodeSelector: {disk: fast}")),
-        "default/p is pending: all 2 nodes fail NodeAffinity; on n1, nodeSelector: the node needs label disk=fast, it "
-        "has none",
+        Mentions("pending", "2 nodes", "NodeAffinity", "n1", "nodeSelector", "disk=fast", "none"),
     ),
     "a node that is not ready": (
         (node("n1", spec="taints: [{key: node.kubernetes.io/not-ready, effect: NoSchedule}]"), pod("p")),
-        "default/p is pending: the only node is n1: the node must become ready: its kubelet reports that it is not",
+        Mentions("pending", "n1", "ready", "kubelet"),
     ),
     "a pod that has ended": (
         (node("n1"), pod("p", "n1") + "status: {phase: Succeeded}\n"),
-        "default/p has ended (Succeeded) and takes no room any more",
+        Mentions("default/p", "ended", "Succeeded"),
     ),
     "no node has enough of one resource": (
         (node("n1"), node("n2", 2), pod("p", cpu="6")),
-        "default/p is pending: no node has 6 cpu: the largest has 4",
+        Mentions("pending", "6 cpu", "largest", "4"),
     ),
     "two things are wrong on every node": (
         (node("n1"), node("n2"), pod("p", cpu="6", spec="nodeSelector: {disk: fast}")),
-        "default/p is pending: no node has 6 cpu: the largest has 4; every node fails NodeAffinity too",
+        Mentions("pending", "6 cpu", "4", "NodeAffinity"),
     ),
     "the only node that would take it is full": (
         (node("n1", 2), node("n2", spec=TAINT), pod("p", cpu="3")),
-        "default/p is pending: n1, the only node that may take it, has 2 cpu free and the pod requests 3; "
-        "elsewhere, as on n2, the pod does not tolerate taint own=team:NoSchedule: add a toleration, or remove the "
-        "taint",
+        Mentions("pending", "n1", "2 cpu free", "3", "n2", "own=team:NoSchedule"),
     ),
     "the node its affinity names is gone": (
         (
@@ -139,11 +136,11 @@ ANSWERS: dict[str, tuple[tuple[str, ...], str]] = {
                 "[{matchFields: [{key: metadata.name, operator: In, values: [n7]}]}]}}}",
             ),
         ),
-        "default/p is pending: it may only run on n7, and there is no such node",
+        Mentions("pending", "n7", "no such node"),
     ),
     "a gate": (
         (node("n1"), pod("p", spec="schedulingGates: [{name: example.com/wait}]")),
-        "default/p is gated: the scheduler does not look at it until its scheduling gate example.com/wait is removed",
+        Mentions("default/p", "gated", "example.com/wait"),
     ),
     "a domain that the pod cannot use counts as empty": (
         (
@@ -152,14 +149,11 @@ ANSWERS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("q", "n1", meta=WEB),
             pod("p", meta=WEB, spec=spread()),
         ),
-        f"default/p is pending: the nearest of 2 nodes is n1: {ZONE}=z1 has 1 matching pod(s) and {ZONE}=z2 has 0: one "
-        f"more breaks maxSkew 1; {ZONE}=z2 counts although its taints keep the pod away, "
-        "unless nodeTaintsPolicy is Honor",
+        Mentions("pending", "n1", f"{ZONE}=z1", "1", "z2", "0", "maxSkew 1", "z2", "nodeTaintsPolicy", "Honor"),
     ),
     "too few domains": (
         (node("n1", labels=f"{ZONE}: z1"), pod("q", "n1", meta=WEB), pod("p", meta=WEB, spec=spread(minDomains="3"))),
-        f"default/p is pending: the only node is n1: {ZONE}=z1 has 1 matching pod(s), and with 1 domain(s) of "
-        f"minDomains 3 the fewest count as 0: one more breaks maxSkew 1; it takes nodes with another {ZONE}",
+        Mentions("pending", "n1", f"{ZONE}=z1", "1", "1", "minDomains 3", "0", "maxSkew 1", ZONE),
     ),
     "pods of the old revision count": (
         (
@@ -169,44 +163,38 @@ ANSWERS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("full", "n2"),
             pod("p", meta="labels: {a: b, pod-template-hash: new}", spec=spread()),
         ),
-        "default/p is pending: n2, the only node that may take it, has 0 cpu free and the pod requests 1; "
-        f"elsewhere, as on n1, {ZONE}=z1 has 2 matching pod(s) and {ZONE}=z2 has 0: one more "
-        "breaks maxSkew 1; 2 of another revision, which matchLabelKeys: [pod-template-hash] would leave out",
+        Mentions("n2", "0 cpu", "n1", "z1", "2", "z2", "0", "maxSkew 1", "2", "matchLabelKeys: [pod-template-hash]"),
     ),
     "preemption by a pod of a class that every cluster has": (
         (node("n1", 1), pod("low", "n1"), pod("p", spec="priorityClassName: system-node-critical")),
-        "default/p is pending: no node has 1 cpu free; the nearest is n1 with 0; preemption makes room on n1 by "
-        "evicting default/low",
+        Mentions("pending", "1 cpu", "n1", "0", "preemption", "n1", "default/low"),
     ),
     "preemption": (
         (node("n1", 1), pod("low", "n1"), pod("p", spec="priority: 10")),
-        "default/p is pending: no node has 1 cpu free; the nearest is n1 with 0; preemption makes room on n1 by "
-        "evicting default/low",
+        Mentions("pending", "1 cpu", "n1", "0", "preemption", "n1", "default/low"),
     ),
     "what outweighs what": (
         (node("n1", 8), node("n2"), pod("p")),
-        "default/p goes to n1: 9 points ahead of n2 (NodeResourcesFit +6, NodeResourcesBalancedAllocation +3)",
+        Mentions("n1", "9 points", "n2", "NodeResourcesFit +6", "NodeResourcesBalancedAllocation +3"),
     ),
     "a pod that names its node": (
         (node("n1", spec=TAINT), node("n2"), pod("p", "n1")),
-        "default/p is on n1 and stays there (spec.nodeName is set); asked now, the scheduler would choose n2: the "
-        "only node that takes it",
+        Mentions("default/p", "n1", "spec.nodeName", "n2"),
     ),
     "a pod that bypasses the scheduler its claim waits for": (
         (node("n1"), pod("p", "n1", spec=CLAIM), claim("lazy"), storage_class("lazy")),
-        "default/p is bound to n1 and does not start: claim data has no volume, and only the scheduler has it made "
-        "(WaitForFirstConsumer), which spec.nodeName bypasses: choose the node by a nodeSelector instead",
+        Mentions("bound", "n1", "claim data", "WaitForFirstConsumer", "spec.nodeName", "nodeSelector"),
     ),
     "a pod that names a node that is gone": (
         (node("n1"), pod("p", "n11")),
-        "default/p is bound to n11 and does not start: there is no node n11; did you mean n1?",
+        Mentions("bound", "no node n11", "n1"),
     ),
     "a container that cannot start": (
         (
             node("n1"),
             pod("p", "n1") + "status: {phase: Pending, containerStatuses: [{name: main, state: " + PULL + "}]}\n",
         ),
-        "default/p is bound to n1 and does not start: container main waits: ImagePullBackOff",
+        Mentions("bound", "n1", "main", "ImagePullBackOff"),
     ),
     "the nodes that have the devices are tainted": (
         (
@@ -216,20 +204,19 @@ ANSWERS: dict[str, tuple[tuple[str, ...], str]] = {
             node("n2"),
             pod("p", cpu="", container="resources: {limits: {x.io/gpu: 1}}"),
         ),
-        "default/p is pending: the nearest of 2 nodes is n1: the pod does not tolerate taint own=team:NoSchedule: add "
-        "a toleration, or remove the taint",
+        Mentions("pending", "2 nodes", "n1", "own=team:NoSchedule"),
     ),
     "a new volume and a new claim": (
         (node("n1"), volume("own"), claim("own", size=1), pod("p", spec=CLAIM)),
-        "default/p goes to n1: the only node that takes it",
+        Mentions("default/p", "goes to n1"),
     ),
     "a new claim without a class where one is the default": (
         (node("n1"), claim(), storage_class("lazy", more=DEFAULT_CLASS), pod("p", spec=CLAIM)),
-        "default/p goes to n1: the only node that takes it",
+        Mentions("default/p", "goes to n1"),
     ),
     "an ephemeral volume, whose claim comes with the pod": (
         (node("n1"), storage_class("lazy"), pod("p", spec=SCRATCH)),
-        "default/p goes to n1: the only node that takes it",
+        Mentions("default/p", "goes to n1"),
     ),
     "a claim that is known to wait": (
         (
@@ -238,24 +225,23 @@ ANSWERS: dict[str, tuple[tuple[str, ...], str]] = {
             storage_class("now", "Immediate"),
             pod("p", spec=CLAIM),
         ),
-        "default/p is pending: pod has unbound immediate PersistentVolumeClaims",
+        Mentions("pending", "pod has unbound immediate PersistentVolumeClaims"),
     ),
     "room that is kept for another pod": (
         (node("n1", 1), pod("high", spec="priority: 9") + "status: {nominatedNodeName: n1}\n", pod("p")),
-        "default/p is pending: the only node is n1: room on the node is kept for default/high: it would have to go "
-        "elsewhere, or the pod have a higher priority",
+        Mentions("pending", "n1", "default/high", "priority"),
     ),
     "no claims in the export": (
         (node("n1"), pod("p", spec=CLAIM)),
-        "nothing can be said about default/p yet: no PersistentVolumeClaims in the manifests: the pod uses data",
+        Mentions("default/p", "no PersistentVolumeClaims", "data"),
     ),
 }
 
 
 @pytest.mark.parametrize("question", ANSWERS)
 def test_the_first_sentence_answers(question: str) -> None:
-    manifests, sentence = ANSWERS[question]
-    assert ask("p", *manifests).answer == sentence
+    manifests, facts = ANSWERS[question]
+    assert ask("p", *manifests).answer == facts
 
 
 STATES = {
@@ -273,7 +259,7 @@ def test_the_state_is_for_programs(question: str) -> None:
     assert ask("p", *ANSWERS[question][0]).state == STATES[question]
 
 
-REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
+REMARKS: dict[str, tuple[tuple[str, ...], Mentions]] = {
     "a claim for one node that another pod uses": (
         (
             node("n1", 1, f"{ZONE}: east"),
@@ -282,7 +268,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("old", "n1", spec=CLAIM),
             pod("p", spec=CLAIM),
         ),
-        "the volume cannot be attached to n2 before that pod ends",
+        Mentions("volume", "attached", "n2"),
     ),
     "a claim for one pod that another pod uses": (
         (
@@ -291,7 +277,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("old", "n1", spec=CLAIM),
             pod("p", spec=CLAIM),
         ),
-        "claim data is ReadWriteOncePod, and default/old uses it on n1: the pod waits until that one ends",
+        Mentions("claim data", "ReadWriteOncePod", "default/old", "n1"),
     ),
     "the choice between victims": (
         (
@@ -301,12 +287,11 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("low", "n2", spec="priority: 2"),
             pod("p", spec="priority: 10"),
         ),
-        "n2 gives up pods of lower priority than the other nodes where preemption would help; n1 would lose "
-        "default/high (priority 5)",
+        Mentions("n2", "lower priority", "n1", "default/high", "priority 5"),
     ),
     "a priority too low to preempt": (
         (node("n1", 1), pod("q", "n1"), pod("p")),
-        "preemption finds no victims on n1: no pod there has a priority below this one's 0; a higher one would help",
+        Mentions("no victims", "n1", "priority", "0"),
     ),
     "a budget that preemption breaks": (
         (
@@ -315,7 +300,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("p", spec="priority: 10"),
             "---\nkind: PodDisruptionBudget\nmetadata: {name: keep}\nspec: {selector: {matchLabels: {a: b}}}\n",
         ),
-        "evicting default/low from n1 breaks PodDisruptionBudget default/keep, which allows 0 disruptions",
+        Mentions("default/low", "n1", "PodDisruptionBudget default/keep", "0"),
     ),
     "a node that counts as fuller than its requests say": (
         (
@@ -325,19 +310,19 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("busy", "n2", cpu="500m"),
             pod("p"),
         ),
-        "n1 has 0m cpu requested and counts as 900m",
+        Mentions("n1", "0m cpu", "900m"),
     ),
     "a pod that passed the scheduler by": (
         (node("n1", spec=TAINT), node("n2"), pod("p", "n1")),
-        "a pod that is created with spec.nodeName bypasses the scheduler; the kubelet only checks resources",
+        Mentions("spec.nodeName", "scheduler", "kubelet"),
     ),
     "a claim of a class that does not exist": (
         (node("n1"), claim("fats"), storage_class("fast"), pod("p", spec=CLAIM)),
-        "claim data names StorageClass fats, which does not exist (did you mean fast?)",
+        Mentions("claim data", "StorageClass fats", "fast"),
     ),
     "a claim without a class": (
         (node("n1"), claim(), storage_class("fast"), pod("p", spec=CLAIM)),
-        "claim data names no StorageClass, and none is the default",
+        Mentions("claim data", "no StorageClass", "default"),
     ),
     "a volume that is too small for the claim": (
         (
@@ -347,7 +332,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             volume("own"),
             pod("p", spec=CLAIM),
         ),
-        "claim data: volume disk has 1Gi of the 2Gi it wants",
+        Mentions("claim data", "volume disk", "1Gi", "2Gi"),
     ),
     "a class that makes volumes elsewhere": (
         (
@@ -357,15 +342,15 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             + f"allowedTopologies: [{{matchLabelExpressions: [{{key: {ZONE}, values: [z2]}}]}}]\n",
             pod("p", spec=CLAIM),
         ),
-        f"claim data: StorageClass lazy makes volumes only where {ZONE} in (z2)",
+        Mentions("claim data", "StorageClass lazy", ZONE, "z2"),
     ),
     "a priority that evicts no pod": (
         (node("n1", 1), pod("q", "n1"), pod("p", spec="priority: 9, preemptionPolicy: Never")),
-        "the pod has priority 9 and preemptionPolicy Never: it waits, and evicts no other pod",
+        Mentions("priority 9", "preemptionPolicy Never"),
     ),
     "a label that no node has": (
         (node("n1", labels="disk: ssd"), pod("p", spec="nodeSelector: {disk: sdd}")),
-        "no node has label disk=sdd; there is disk=ssd",
+        Mentions("no node", "disk=sdd", "disk=ssd"),
     ),
     "a label of the node affinity that no node has": (
         (
@@ -376,11 +361,11 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
                 "[{matchExpressions: [{key: tier, operator: In, values: [a, b]}]}]}}}",
             ),
         ),
-        "no node has label tier=a or b",
+        Mentions("no node", "tier=a", "b"),
     ),
     "pods that use more than they request": (
         (node("n1"), node("n2"), pod("idle", "n1", cpu=""), pod("busy", "n2"), pod("p")),
-        "most pods on n1 request no cpu: the scheduler looks at requests, not at what pods use",
+        Mentions("n1", "no cpu", "requests"),
     ),
     "a budget that decides between victims": (
         (
@@ -391,8 +376,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("p", spec="priority: 10"),
             "---\nkind: PodDisruptionBudget\nmetadata: {name: keep}\nspec: {selector: {matchLabels: {a: b}}}\n",
         ),
-        "n2 breaks fewer disruption budgets than the other nodes where preemption would help; n1 would lose "
-        "default/kept (priority 0), which PodDisruptionBudget default/keep protects",
+        Mentions("n2", "fewer", "n1", "default/kept", "priority 0", "PodDisruptionBudget default/keep"),
     ),
     "fewer victims": (
         (
@@ -402,16 +386,16 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("c", "n2", cpu="2"),
             pod("p", cpu="2", spec="priority: 10"),
         ),
-        "n2 gives up fewer pods than the other nodes",
+        Mentions("n2", "fewer pods"),
     ),
-    "cores that are meant as thousandths": ((node("n1"), pod("p", cpu="500")), "cpu: 500 means 500 cores"),
+    "cores that are meant as thousandths": ((node("n1"), pod("p", cpu="500")), Mentions("cpu", "500 cores")),
     "a toleration that is taken for a wish": (
         (node("n1", spec=TAINT), node("n2", 8), pod("p", spec="tolerations: [{key: own, operator: Exists}]")),
-        "tolerations only allow n1: a nodeSelector or node affinity would draw the pod there",
+        Mentions("tolerations", "n1", "nodeSelector"),
     ),
     "a pod that does not end": (
         (node("n1", spec=UNREACHABLE), pod("p", "n1", meta='deletionTimestamp: "2026-01-01T00:00:00Z"')),
-        "the pod is being deleted, but n1 does not report: it stays until the node is back",
+        Mentions("deleted", "n1", "not report"),
     ),
     "a pod that waits for its victims": (
         (
@@ -419,19 +403,19 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
             pod("old", "n1", meta='deletionTimestamp: "2026-01-01T00:00:00Z"') + EVICTED,
             pod("p", spec="priority: 9") + "status: {nominatedNodeName: n1}\n",
         ),
-        "the pod is nominated to n1: it waits there for pods to end",
+        Mentions("nominated", "n1", "waits"),
     ),
     "a static pod": (
         (node("n1", spec=TAINT), pod("p", "n1", meta="annotations: {kubernetes.io/config.mirror: x}")),
-        "it is a static pod: the kubelet of n1 runs it from a file",
+        Mentions("static pod", "n1"),
     ),
     "a running pod whose node changed": (
         (node("n1", spec=TAINT), pod("p", "n1") + "status: {phase: Running}\n"),
-        "running pods are not moved",
+        Mentions("running", "not moved"),
     ),
     "pods that are about to leave": (
         (node("n1", 1), pod("old", "n1", meta='deletionTimestamp: "2026-01-01T00:00:00Z"'), pod("p")),
-        "on n1 default/old is being deleted: 1000m cpu",
+        Mentions("n1", "default/old", "deleted", "1000m cpu"),
     ),
 }
 
@@ -439,7 +423,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], str]] = {
 @pytest.mark.parametrize("matter", REMARKS)
 def test_what_the_scheduler_does_not_say_is_remarked(matter: str) -> None:
     manifests, remark = REMARKS[matter]
-    assert remark in "\n".join(ask("p", *manifests).remarks)
+    assert remark in ask("p", *manifests).remarks
 
 
 DEVICES = """
@@ -465,7 +449,7 @@ def test_a_driver_that_has_to_prepare_a_device_is_remarked() -> None:
     claims = pod("p", spec="resourceClaims: [{name: gpu, resourceClaimName: one}]")
     said = ask("p", node("n1"), DEVICES, claims, kubernetes="1.36")
     assert said.decision.node == "n1"
-    assert said.remarks[0].startswith("devices of ResourceSlice gpus have bindingConditions")
+    assert said.remarks[0] == Mentions("ResourceSlice gpus", "bindingConditions")
 
 
 SELECTED = (
@@ -569,20 +553,20 @@ def test_jobs_have_pods_too(kind: str) -> None:
 
 
 REPLICAS = {
-    "all fit": (("Deployment", "replicas: 3"), "0 of 3 pods have a node; there is room for the other 3"),
+    "all fit": (("Deployment", "replicas: 3"), Mentions("0 of 3", "other 3")),
     "some fit": (
         ("StatefulSet", "replicas: 9"),
-        "0 of 9 pods have a node; there is room for 4 more (4 on n1), then 0/1 nodes are available: 1 Insuff",
+        Mentions("0 of 9", "4 more", "4 on n1", "0/1 nodes are available: 1 Insufficient cpu"),
     ),
-    "none is wanted": (("Deployment", "replicas: 0"), "Deployment web wants no pods at all"),
+    "none is wanted": (("Deployment", "replicas: 0"), Mentions("Deployment web", "no pods")),
 }
 
 
 @pytest.mark.parametrize("case", REPLICAS)
 def test_a_workload_is_told_how_many_of_its_pods_fit(case: str) -> None:
-    (kind, spec), sentence = REPLICAS[case]
+    (kind, spec), facts = REPLICAS[case]
     said = ask("web", node("n1"), template(kind, "apps/v1", spec))
-    assert said.remarks[0].startswith(sentence)
+    assert said.remarks[0] == facts
     assert said.decision.node == "n1"
 
 

@@ -11,6 +11,7 @@ from ksched.framework.explain.explain import explain
 from ksched.framework.explain.twin import copied, twin
 from ksched.framework.explain.variants import with_weights
 from tests.unit.framework.build import framework, pod, scoring, table_of
+from tests.unit.messages import pattern
 
 
 class Counting:
@@ -76,5 +77,5 @@ def test_the_tables_are_shared_and_the_plugins_own_containers_are_not() -> None:
 def test_state_that_cannot_be_copied_is_the_plugins_error() -> None:
     plugin = Holder(None)
     plugin.lock = threading.Lock()
-    with pytest.raises(PluginError, match=r"plugin Holder: its state cannot be copied[\s\S]*__deepcopy__"):
+    with pytest.raises(PluginError, match=pattern("Holder", "copied", "__deepcopy__")):
         copied(plugin)

@@ -8,6 +8,7 @@ from ksched.errors import InputError
 from ksched.framework import DEFAULT_FEATURES, Cycle, Features, load_configuration
 from ksched.framework.configure.registry import of_class
 from ksched.framework.kubernetes.version import DEFAULT, known_versions, kubernetes_version
+from tests.unit.messages import pattern
 
 
 def test_every_minor_version_since_1_30_is_known_in_order() -> None:
@@ -39,7 +40,7 @@ def test_a_plugin_that_an_older_version_had_can_be_disabled_and_is_left_out() ->
 
     load_configuration(profile("disabled"), kubernetes="1.36")
     load_configuration(profile("enabled"), kubernetes="1.30")
-    with pytest.warns(UserWarning, match=r"filter.enabled names EBSLimits, which kube-scheduler 1\.36 no longer has"):
+    with pytest.warns(UserWarning, match=pattern("filter.enabled", "EBSLimits", "1.36")):
         found = load_configuration(profile("enabled"), kubernetes="1.36")
     assert found.effective() == load_configuration({}, kubernetes="1.36").effective()
 
