@@ -33,6 +33,11 @@ def test_a_combination_satisfies_every_invariant(seed):
 
 
 REGRESSIONS = {
+    "a retried status write does not undo a later one": (
+        1318,
+        "gangs partial_gangs kueue reclaim etcd_latency cluster_autoscaler checkpoints component_partition "
+        "slow_network",
+    ),
     "nodes join after an api-server outage": (632, "replicas karpenter apiserver_restart"),
     "no scale-up from zero for pods without quota": (
         786,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any, TypeAlias, TypeVar
+from weakref import WeakValueDictionary
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import ApiError
@@ -63,12 +64,34 @@ class PluginApi:
         return answer
 
 
+class _StatusWrites:
+    """Orders the status writes of one pod. A write that is delayed or retried must not undo a later one."""
+
+    def __init__(self) -> None:
+        self.issued = 0
+        self._last_condition = 0
+        self._last_nomination = 0
+
+    def apply(self, number: int, condition: Condition | None, nominated: str | None, pod: Pod) -> Pod:
+        """Apply what write ``number`` sets, unless a later write has set it. ``nominated``: "" clears, None keeps."""
+        if condition is not None and pod.spec.node_name:
+            return pod
+        fields: dict[str, Any] = {}
+        if condition is not None and number >= self._last_condition:
+            self._last_condition, fields["conditions"] = number, with_condition(pod.status.conditions, condition)
+        if nominated is not None and number >= self._last_nomination:
+            self._last_nomination, fields["nominated_node_name"] = number, nominated or None
+        return pod.replaced(status=pod.status.replaced(**fields)) if fields else pod
+
+
 class ApiServerPort(ClusterPort):
     """A :class:`ClusterPort` that subscribes with informers and writes with API requests."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
         self._informers: list[Informer[Any]] = []
+        self._writes: WeakValueDictionary[str, _StatusWrites] = WeakValueDictionary()
+        """By uid, while a write is in flight."""
 
     def watch_nodes(self, handlers: Handlers) -> Subscription:
         return self._watch(Node, handlers)
@@ -109,12 +132,15 @@ class ApiServerPort(ClusterPort):
         self._patch_status(victim.pod, partial(_set_condition, condition), delete)
 
     def nominate(self, pod: PodView, node: str | None) -> None:
-        self._patch_status(pod.pod, lambda old: old.replaced(status=old.status.replaced(nominated_node_name=node)))
+        self._write_status(pod, None, node or "")
 
     def report_unschedulable(self, pod: PodView, reason: str, message: str, nominated: str | None) -> None:
-        condition = _NOT_SCHEDULED.replaced(reason=reason, message=message)
-        fields = {} if nominated is None else {"nominated_node_name": nominated or None}
-        self._patch_status(pod.pod, lambda old: old if old.spec.node_name else _set_condition(condition, old, **fields))
+        self._write_status(pod, _NOT_SCHEDULED.replaced(reason=reason, message=message), nominated)
+
+    def _write_status(self, pod: PodView, condition: Condition | None, nominated: str | None) -> None:
+        writes = self._writes.setdefault(pod.uid, _StatusWrites())
+        writes.issued += 1
+        self._patch_status(pod.pod, partial(writes.apply, writes.issued, condition, nominated))
 
     def report_group(self, group: PodGroup, condition: Condition) -> None:
         self._patch_status(group, partial(_set_condition, condition))
@@ -132,9 +158,9 @@ class ApiServerPort(ClusterPort):
         vars(self._client).clear()
 
 
-def _set_condition(condition: Condition, obj: Any, **status: Any) -> Any:
+def _set_condition(condition: Condition, obj: Any) -> Any:
     conditions = with_condition(obj.status.conditions, condition)
-    return obj.replaced(status=obj.status.replaced(conditions=conditions, **status))
+    return obj.replaced(status=obj.status.replaced(conditions=conditions))
 
 
 def as_port(connection: PortOrClient) -> ClusterPort:
