@@ -300,6 +300,11 @@ MOVED_MODULES = {
     "report.grid": "report.analysis.collection",
     "report.group_table": "features.gangs.report",
     "report.headlines": "report.page.headlines",
+    "report.charts.control_plane": "features.control_plane.report",
+    "report.charts.groups": "features.gangs.report",
+    "report.jobs": "report.data.job_classes",
+    "report.page.sections.effects": "features.run_time.report",
+    "report.page.sections.groups": "features.gangs.report",
     "report.html": "report.page.html",
     "report.leaders": "report.page.leaders",
     "report.load_curves": "report.export.load_curves",
@@ -483,6 +488,7 @@ MOVED_NAMES = {
         "UncountedTerminatedPods"
     },
     "objects.yaml_text": {"documents.document": "Document load_documents", "documents.text": "read_text"},
+    "report.jobs": {"report.data.job_classes": "job_table=classify_jobs"},
     "report.metrics": {
         "report.metrics.registry": "BETTER Better ENTRY_POINT_GROUP Function Metric Outcome all_metrics "
         "find_metric metric"
