@@ -102,6 +102,7 @@ def test_every_recorded_table_is_described(results: Path) -> None:
     assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED)
 
 
+@pytest.mark.slow
 def test_every_column_of_the_lists_of_runs_is_described(results: Path) -> None:
     assert pq.read_schema(results / "tables" / "runs.parquet").names == expanded(RUNS)
     assert list(ksched.results(results).columns) == expanded(LISTING)

@@ -42,5 +42,6 @@ def test_there_is_a_mistake_for_every_invariant() -> None:
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.mistake)
+@pytest.mark.slow
 def test_a_mistake_is_noticed(mutation: Mutation) -> None:
     assert hunt(mutation) is not None
