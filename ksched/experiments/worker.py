@@ -129,9 +129,18 @@ def _timing(output: RunOutput, wall: float, cpu: float) -> dict[str, Any]:
         "cpu_s": round(cpu, 4),
         "decisions_per_s": round(decisions / wall, 1) if wall > 0 else None,
         # High-water mark of the process, which may have done other runs before.
-        "max_rss_kib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss if resource else None,
+        "max_rss_kib": _peak_memory_kib(),
         **output.timing,
     }
+
+
+def _peak_memory_kib() -> int | None:
+    """Read the peak memory of this process. On Linux, ``ru_maxrss`` would include that of its parent at the fork."""
+    try:
+        with open("/proc/self/status", "rb") as status:
+            return next(int(line.split()[1]) for line in status if line.startswith(b"VmHWM:"))
+    except (OSError, StopIteration):
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss if resource else None
 
 
 def describe(error: BaseException) -> str:

@@ -23,8 +23,9 @@ distributed = pytest.importorskip("distributed", reason="needs the extra ksched[
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("default")]  # Dask's own warnings are not ours to fix
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def cluster() -> Iterator[distributed.LocalCluster]:
+    """Start a cluster for each test, because some tests kill its workers."""
     with distributed.LocalCluster(n_workers=2, threads_per_worker=1, processes=True, dashboard_address=":0") as local:
         yield local
 
