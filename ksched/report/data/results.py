@@ -42,7 +42,7 @@ _RESOURCE_COLUMN = "allocated_"
 REPLICA_KEY = ["workload", "replica"]
 """Columns that identify a replica in every run of a trace."""
 _ACCOUNTS = ("jobs", "replicas")
-T = TypeVar("Made")
+T = TypeVar("T")
 _REQUIRED = {
     "pods": [
         "pod",
