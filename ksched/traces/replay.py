@@ -16,6 +16,7 @@ from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
+from ksched.accounting.arrays import Groups
 from ksched.common.randomness import spawned_generator
 from ksched.errors import InputError
 from ksched.objects import Deployment, Job, KubeObject, Pod, PodSpec
@@ -399,7 +400,7 @@ class _Submissions:
         self._members = order
         self._slices = (starts[by_time], ends[by_time])
         owner = keys[1][order[starts]][by_time]
-        self._part = _running_count(owner)
+        self._part = Groups(owner, trace.workloads.num_rows).ranks()
 
     def __len__(self) -> int:
         return len(self._slices[0])
@@ -477,17 +478,6 @@ class _Submissions:
         if len(rows) > 1:
             job["completionMode"] = "Indexed"
         return name, Job.model_validate({"metadata": metadata, "spec": job})
-
-
-def _running_count(values: Array) -> Array:
-    """How many equal values come before each one."""
-    order = np.argsort(values, kind="stable")
-    new = np.ones(len(order), dtype=bool)
-    new[1:] = values[order][1:] != values[order][:-1]
-    starts = np.maximum.accumulate(np.where(new, np.arange(len(order)), 0))
-    count = np.empty(len(order), dtype=np.int64)
-    count[order] = np.arange(len(order)) - starts
-    return count
 
 
 __all__ = ["Arrival", "InflateProblem", "Order", "OrderFunction", "Replay", "cluster_nodes", "inflate",

@@ -5,10 +5,12 @@ Concurrent schedulers or a stale cache can overcommit a node. The kubelet then f
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from ksched.accounting.states import REJECTIONS
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated
@@ -106,7 +108,7 @@ def _broken(rule: str) -> Refusal:
 
 def is_refusal(reason: str | None) -> bool:
     """Return whether a failure reason comes from kubelet admission."""
-    return reason is not None and (reason.startswith(_OUT_OF) or reason in _RULES)
+    return reason is not None and re.match(REJECTIONS, reason) is not None
 
 
 def selects(spec: PodSpec, node: Node) -> bool:
