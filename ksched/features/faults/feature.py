@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any
 
 import pyarrow as pa
@@ -36,7 +36,7 @@ class FaultsFeature(Feature[FaultsOptions]):
 
     def check(self, replay: Mapping[str, Any]) -> None:
         self.require_timed_replay(replay)
-        _check_targets(self.setup, self.setup.possible_nodes())
+        _check_targets(self.setup)
         _check_checkpoints(self.setup, replay["expand"])
 
     def attach(self, cluster: Cluster) -> None:
@@ -97,9 +97,9 @@ def fault_table(records: Sequence[FaultRecord]) -> pa.Table:
     )
 
 
-def _check_targets(setup: Setup, nodes: Sequence[Node]) -> None:
+def _check_targets(setup: Setup) -> None:
     """Raise InputError for a fault that has no target: a typo would silently give a run without it."""
-    options = setup.options
+    options, nodes = setup.options, cache(setup.possible_nodes)  # loads the trace
     members = options.etcd.members
     dead = {entry.etcd_crash.member for entry in options.faults.schedule if entry.etcd_crash and entry.lasts is None}
     if 2 * len(dead) > members:
@@ -124,7 +124,7 @@ def _check_targets(setup: Setup, nodes: Sequence[Node]) -> None:
                 hint="'cluster: {etcd: {members: 3}}' makes it three",
             )
         if isinstance(fault, OfNodes):
-            present = [_named_as(node, fault.node) for node in nodes]
+            present = [_named_as(node, fault.node) for node in nodes()]
             if fault.node or fault.zone or fault.labels:
                 _check_nodes(fault, present, setup, path)
             label = spec.together if isinstance(spec, Rate) else None
