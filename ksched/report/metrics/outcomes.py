@@ -33,7 +33,7 @@ def was_placed(run: RunTables) -> npt.NDArray[np.bool_]:
 
 @metric("scheduled_pods", title="Scheduled pods", unit="pods", better="higher")
 def scheduled_pods(run: RunTables) -> float:
-    """Replicas that were bound to a node that accepted them, except those lost for good with their node. A pod and
+    """Replicas that were bound to a node that accepted them, except those permanently lost with their node. A pod and
     its replacements are one replica."""
     lost_with_node = (run.replicas["state"] == states.FAILED) & (run.replicas["reason"] == states.NODE_LOST)
     return float((was_placed(run) & ~lost_with_node).sum())
