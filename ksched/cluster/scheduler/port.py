@@ -44,6 +44,9 @@ class Subscription(Protocol):
 class ClusterPort(Protocol):
     """All reads and writes of a scheduler. A write has no effect on an object that reuses the name with another uid."""
 
+    stores_conditions: bool = True
+    """Whether :meth:`report_unschedulable` stores the message. If not, it is needed only to change a nomination."""
+
     def watch_nodes(self, handlers: Handlers) -> Subscription:
         """Subscribe to nodes."""
 
