@@ -15,7 +15,7 @@ from ksched.inspection.reopen import RecordedRun, find_run
 from ksched.inspection.session import RunSession
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
 from ksched.inspection.stored import TableRow, candidates, decision_row, stored_explanation
-from ksched.runs.recording.decision_log import TOP
+from ksched.runs.recording.decision_details import TOP
 
 if TYPE_CHECKING:
     import pandas as pd

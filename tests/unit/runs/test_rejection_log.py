@@ -7,7 +7,7 @@ import random
 from ksched.framework import Code, Decision, Outcome, Rejection
 from ksched.framework.decide.verdicts import Verdict, Verdicts
 from ksched.framework.decisions import Tally
-from ksched.runs.recording.decision_log import RejectionLog
+from ksched.runs.recording.decision_details import RejectionLog
 from ksched.tables import PodView
 from ksched.tables.factories import make_pod
 
