@@ -43,12 +43,13 @@ def _index(text: str, completions: int) -> int:
 
 def first_common(one: str, other: str, completions: int) -> int | None:
     """Return the first index in both texts, ignoring malformed parts."""
-    found = [_readable(text, completions) for text in (one, other)]
+    found = [valid_intervals(text, completions) for text in (one, other)]
     common = [max(a, c) for a, b in found[0] for c, d in found[1] if a <= d and c <= b]
     return min(common, default=None)
 
 
-def _readable(text: str, completions: int) -> list[tuple[int, int]]:
+def valid_intervals(text: str, completions: int) -> list[tuple[int, int]]:
+    """Parse inclusive intervals, skipping those that are malformed or reach ``completions``."""
     intervals = []
     for part in text.split(",") if text else ():
         try:

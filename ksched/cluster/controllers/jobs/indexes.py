@@ -5,6 +5,7 @@ From indexed_job_utils.go and success_policy.go in pkg/controller/job.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable
 
 from ksched.cluster.clock import Clock
@@ -13,17 +14,15 @@ from ksched.cluster.controllers.jobs.failures import FAIL_INDEX, IGNORE, Failure
 from ksched.objects.apis.batch import Job
 from ksched.objects.core.pod import Container, EnvVar, Pod, PodSpec
 from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.validation.indexes import valid_intervals
 from ksched.objects.wellknown import COMPLETION_INDEX
 
 
 def parse_indexes(text: str | None, completions: int) -> set[int]:
     """Return the indexes below ``completions`` in ``text``, skipping malformed entries."""
-    found: set[int] = set()
-    for part in (text or "").split(","):
-        first, _, last = part.partition("-")
-        if first.isdecimal() and (last or first).isdecimal():
-            found.update(range(int(first), min(int(last or first), completions - 1) + 1))
-    return found
+    # An elastic Job may have shrunk: intervals beyond ``completions`` are clipped, not dropped.
+    intervals = valid_intervals(text or "", sys.maxsize)
+    return {index for first, last in intervals for index in range(first, min(last + 1, completions))}
 
 
 def format_indexes(indexes: Iterable[int]) -> str:
