@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from functools import partial
+from itertools import count
 from pathlib import Path
 
 from ksched.cluster.apiserver.config import ApiServerConfig
@@ -105,6 +107,18 @@ def _as_reported(node: Node, number: int) -> Node:
     return node.replaced(status=node.status.replaced(addresses=[address], node_info=system))
 
 
+def _report_system_info(cluster: Cluster) -> None:
+    """Complete the status of a trace's nodes as they join."""
+    numbers = count()
+
+    def added(node: Node) -> None:
+        if node.status.node_info is None:
+            change = partial(_as_reported, number=next(numbers))
+            cluster.client.patch(Node, None, node.name, change, subresource="status")
+
+    cluster.client.informer(Node, on_add=added)
+
+
 def api_server_alone() -> Cluster:
     """Build an API server without controllers, scheduler or kubelets."""
     options = ClusterOptions(
@@ -126,6 +140,7 @@ def from_trace(trace: str, profile: Path | None, data: Path | None) -> Simulatio
     spec = spec_of_fragments(fragments, DEFAULT_SEED, Path.cwd() / "--trace", data)
     simulation = Simulation(spec, lambda done, total: None)
     _connect_clients(simulation.cluster)
+    _report_system_info(simulation.cluster)
     return simulation
 
 

@@ -10,7 +10,7 @@ import pytest
 from ksched.serve.backend import Backend
 from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request
-from ksched.serve.start import MACHINE, from_trace
+from ksched.serve.start import MACHINE, SERVED_VERSION, from_trace
 
 
 @pytest.fixture
@@ -42,3 +42,9 @@ def test_the_annotation_switches_a_machine_off_and_on(handler: RequestHandler) -
         assert asyncio.run(handler.answer(Request("PATCH", f"/api/v1/{path}", {}, headers, body))).status == 200
         conditions = get(handler, path, after=70)["status"]["conditions"]
         assert [condition["status"] for condition in conditions if condition["type"] == "Ready"] == [ready]
+
+
+def test_nodes_report_a_version_and_distinct_addresses(handler: RequestHandler) -> None:
+    statuses = [node["status"] for node in get(handler, "nodes", after=1)["items"]]
+    assert {status["nodeInfo"]["kubeletVersion"] for status in statuses} == {SERVED_VERSION}
+    assert len({status["addresses"][0]["address"] for status in statuses}) == len(statuses)
