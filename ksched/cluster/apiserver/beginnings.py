@@ -11,7 +11,7 @@ from ksched.objects.machinery.meta import ObjectMeta
 if TYPE_CHECKING:
     from ksched.cluster.apiserver.server import ApiServer
 
-_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease", "default")
+SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease", "default")
 _PRIORITY_CLASSES = {
     "system-node-critical": "Used for system critical pods that must not be moved from their current node.",
     "system-cluster-critical": (
@@ -27,7 +27,7 @@ def begin(api: ApiServer) -> None:
 
     for kind in UNSIMULATED:
         api.serve(kind)
-    for name in _NAMESPACES:
+    for name in SYSTEM_NAMESPACES:
         api.create(Namespace(metadata=ObjectMeta(name=name)), _made)
     for name, description in _PRIORITY_CLASSES.items():
         meta = ObjectMeta(name=name)

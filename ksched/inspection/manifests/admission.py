@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from ksched.cluster.apiserver.admission.admission import PLUGINS
+from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLifecycle
 from ksched.cluster.apiserver.admission.plugin import Plugin, Surroundings
 from ksched.cluster.apiserver.admission.priority import Priority
 from ksched.cluster.apiserver.admission.resource_quota import check_quotas
@@ -15,8 +16,9 @@ from ksched.cluster.apiserver.names import Names
 from ksched.cluster.clock import EPOCH, Clock
 from ksched.cluster.quota import total_usage
 from ksched.errors import nearest
+from ksched.inspection.manifests.missing import find_namespace
 from ksched.inspection.manifests.objects import Manifests
-from ksched.objects import Pod, PriorityClass, pod_requests, shown
+from ksched.objects import Namespace, Pod, PriorityClass, pod_requests, shown
 from ksched.objects.core.limits import ResourceQuota, RuntimeClass
 from ksched.objects.kinds import violations
 from ksched.objects.validation.quantities import overcommit_allowed
@@ -31,6 +33,8 @@ class _ManifestLookup:
         self._given = given
 
     def find(self, resource_name: str, namespace: str | None, name: str) -> Any | None:
+        if resource_name == Namespace.PLURAL:
+            return find_namespace(self._given, name)
         return next((obj for obj in self.every(resource_name, namespace) if obj.name == name), None)
 
     def every(self, resource_name: str, namespace: str | None = None) -> list[Any]:
@@ -59,6 +63,8 @@ def admit(given: Manifests, pod: Pod) -> tuple[Pod, str | None]:
 def _plugins(lookup: _ManifestLookup) -> Iterator[Plugin]:
     """Yield the plugins whose input is in the manifests. A kind that is absent may still exist in the cluster."""
     clock, names = Clock(Kernel(), EPOCH), Names(Streams(0))
+    if lookup.every(Namespace.PLURAL):
+        yield NamespaceLifecycle(Surroundings(lookup, clock, names, None, is_strict=True))
     for plugin in PLUGINS:
         if "pods" in plugin.resources and not plugin.only_strict and any(map(lookup.every, plugin.reads)):
             # Manifests, like traces, may give a priority without a class.

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from ksched.cluster.apiserver.beginnings import SYSTEM_NAMESPACES
 from ksched.framework.decisions import Decision
 from ksched.framework.explain.explanation import Missing
 from ksched.inspection.manifests.objects import Manifests
-from ksched.objects import KubeObject, Namespace, Pod, PodAffinityTerm
+from ksched.inspection.manifests.target import WORKLOADS
+from ksched.objects import KubeObject, Namespace, ObjectMeta, Pod, PodAffinityTerm
 from ksched.objects.apis.apps import ReplicaSet, ReplicationController, StatefulSet
 from ksched.objects.apis.devices import ResourceClaim
 from ksched.objects.apis.policy import PodDisruptionBudget
@@ -18,6 +20,7 @@ from ksched.objects.core.volume_claims import NO_PROVISIONER, class_of
 from ksched.tables import PodView
 from ksched.tables.volumes import claim_name
 
+_REJECTED = "the api-server rejects the pod if the cluster lacks it too"
 _SPREADING = {"ReplicaSet": ReplicaSet, "StatefulSet": StatefulSet, "ReplicationController": ReplicationController}
 
 
@@ -42,10 +45,12 @@ def find_missing(
     yield from _namespaces(given, pod)
     yield from _others(given)
     named = spec.priority_class_name
-    if spec.priority is None and named and not given.every(PriorityClass) and priority_class(named, ()) is None:
-        why = f"the pod's priority is that of {spec.priority_class_name}; it counts as 0 here"
+    is_new = not pod.pod.metadata.uid
+    if named and (is_new or spec.priority is None) and not given.every(PriorityClass) and not priority_class(named, ()):
+        why = f"the pod's priority is that of {named}; it counts as {spec.priority or 0} here"
+        why += f", and {_REJECTED}" if is_new else ""
         yield Missing(f"PriorityClass {spec.priority_class_name}", why, "priorityclasses")
-    if spec.runtime_class_name and not spec.overhead and not pod.pod.metadata.uid and not given.every(RuntimeClass):
+    if spec.runtime_class_name and not spec.overhead and is_new and not given.every(RuntimeClass):
         why = f"{spec.runtime_class_name} may add an overhead to what the pod requests, and choose its nodes"
         yield Missing("RuntimeClasses", why, "runtimeclasses")
     if decision.victims and not given.every(PodDisruptionBudget):
@@ -95,6 +100,18 @@ def _namespaces(given: Manifests, pod: PodView) -> Iterator[Missing]:
     if own or any(term.namespace_selector for other in given.every(Pod) for term in _terms(other)):
         why = f"a namespaceSelector of {'the pod' if own else 'other pods'} chooses them by their labels"
         yield Missing("Namespaces", why, "namespaces")
+    elif find_namespace(given, pod.namespace) is None:
+        yield Missing(f"Namespace {pod.namespace}", _REJECTED, "namespaces")
+
+
+def find_namespace(given: Manifests, name: str) -> Namespace | None:
+    """Return a namespace that is listed, built in, or implied by a bound pod or an exported workload in it."""
+    if (listed := given.get(Namespace, name)) is not None:
+        return listed
+    kinds: tuple[type[KubeObject], ...] = (Pod, *WORKLOADS)
+    members = (obj for kind in kinds for obj in given.every(kind) if obj.namespace == name)
+    is_implied = any(_is_exported(obj) or (isinstance(obj, Pod) and obj.spec.node_name) for obj in members)
+    return Namespace(metadata=ObjectMeta(name=name)) if is_implied or name in SYSTEM_NAMESPACES else None
 
 
 def _terms(pod: Pod) -> Iterator[PodAffinityTerm]:

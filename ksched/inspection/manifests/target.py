@@ -5,28 +5,29 @@ Upstream: pkg/controller/{deployment,statefulset,daemon,job}.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
 from ksched.cluster.apiserver.admission.defaults import default_storage_class
+from ksched.cluster.controllers.apps import daemon_pods, stateful_pods
+from ksched.cluster.controllers.apps.deployment import new_replica_set
+from ksched.cluster.controllers.apps.revisions import template_hash
+from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
 from ksched.errors import InputError, nearest
 from ksched.inspection.manifests.objects import Manifests
-from ksched.objects import KubeObject, ObjectMeta, OwnerReference, Pod, PodTemplateSpec, Toleration, default
+from ksched.objects import KubeObject, ObjectMeta, Pod, default
 from ksched.objects.apis.apps import (
     DaemonSet,
     Deployment,
     ReplicaSet,
     ReplicationController,
     StatefulSet,
-    with_claims,
 )
-from ksched.objects.apis.batch import JOB_NAME_LABEL, CronJob, Job
+from ksched.objects.apis.batch import CronJob, Job, generate_selector
 from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import WAIT_FOR_FIRST_CONSUMER
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, REVISION_ANNOTATION, TEMPLATE_HASH_LABEL
-
-_NEW_HASH: Final = "new"
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, REVISION_ANNOTATION
 
 WORKLOADS: Final[tuple[type[KubeObject], ...]] = (
     Deployment,
@@ -37,7 +38,6 @@ WORKLOADS: Final[tuple[type[KubeObject], ...]] = (
     CronJob,
     Job,
 )
-_NODE_PROBLEMS: Final = ("disk-pressure", "memory-pressure", "pid-pressure", "unschedulable")
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,49 +108,35 @@ def _of_pod(pod: Pod) -> Target:
 
 
 def next_pod(given: Manifests, workload: KubeObject) -> Target:
-    """Return the next pod that ``workload`` would make."""
+    """Return the next pod that the controller of ``workload`` would create."""
     if isinstance(workload, Deployment):
-        replica_set = _newest(given, workload) or _new_set(workload)
-        pod = _new_pod(replica_set.spec.template, workload, replica_set)
-        return Target(pod, workload, (replica_set,))
+        replica_set = _newest(given, workload) or new_replica_set(workload, [])
+        return Target(_named(_from_template(replica_set), workload), workload, (replica_set,))
     if isinstance(workload, StatefulSet):
         return _of_stateful_set(given, workload)
     if isinstance(workload, DaemonSet):
-        pod = _new_pod(workload.spec.template, workload, workload)
-        pod = pod.replaced(spec=pod.spec.replaced(tolerations=(*pod.spec.tolerations, *_daemon_tolerations(pod))))
+        pod = daemon_pods.unpinned_pod(workload, template_hash(workload.spec.template, workload.status.collision_count))
         own = (other for other in given.every(Pod) if _is_owned(other, workload))
-        return Target(pod, workload, instead_of=frozenset(other.key for other in own))
+        return Target(_named(pod, workload), workload, instead_of=frozenset(other.key for other in own))
+    owner = workload
     if isinstance(workload, CronJob):
-        return Target(_new_pod(workload.spec.job_template.spec.template, workload, None), workload)
-    if isinstance(workload, Job):
-        names = {JOB_NAME_LABEL: workload.name, "job-name": workload.name}
-        return Target(_new_pod(workload.spec.template, workload, workload, names), workload)
-    assert isinstance(workload, ReplicaSet | ReplicationController)
-    if workload.spec.template is None:
-        raise InputError(f"{workload.KIND} {workload.key} has no pod template")
-    return Target(_new_pod(workload.spec.template, workload, workload), workload)
+        meta = ObjectMeta(name=workload.name, namespace=workload.namespace)
+        owner = Job(metadata=meta, spec=workload.spec.job_template.spec)
+    if isinstance(owner, Job):
+        owner = generate_selector(owner.replaced(metadata=owner.metadata.replaced(uid=owner.metadata.uid or "new")))
+    assert isinstance(owner, Job | ReplicaSet | ReplicationController)
+    return Target(_named(_from_template(owner), workload), workload)
 
 
-def _new_pod(
-    template: PodTemplateSpec,
-    workload: KubeObject,
-    owner: KubeObject | None,
-    labels: Mapping[str, str] | None = None,
-    name: str | None = None,
-) -> Pod:
-    meta = ObjectMeta(
-        name=name or workload.name,
-        namespace=workload.namespace,
-        labels={**template.metadata.labels, **(labels or {})},
-        annotations=template.metadata.annotations,
-        owner_references=() if owner is None else (_reference(owner),),
-    )
-    return default(Pod(metadata=meta, spec=template.spec))
+def _from_template(owner: Job | ReplicaSet | ReplicationController) -> Pod:
+    if owner.spec.template is None:
+        raise InputError(f"{owner.KIND} {owner.key} has no pod template")
+    return pod_from_template(owner.spec.template, owner, controller_reference(owner))
 
 
-def _reference(owner: KubeObject) -> OwnerReference:
-    uid = owner.metadata.uid
-    return OwnerReference(api_version=owner.API_VERSION, kind=owner.KIND, name=owner.name, uid=uid, controller=True)
+def _named(pod: Pod, workload: KubeObject) -> Pod:
+    """Apply defaults, and use the workload's name in place of a generated one."""
+    return default(pod.replaced(metadata=pod.metadata.replaced(name=workload.name)))
 
 
 def _is_owned(obj: KubeObject, owner: KubeObject) -> bool:
@@ -169,51 +155,39 @@ def _newest(given: Manifests, deployment: Deployment) -> ReplicaSet | None:
     return max(sets, key=lambda one: int(one.metadata.annotations.get(REVISION_ANNOTATION, "0")), default=None)
 
 
-def _new_set(deployment: Deployment) -> ReplicaSet:
-    """Build the ReplicaSet of a new template."""
-    template, selector = deployment.spec.template, deployment.spec.selector
-    hashed = {TEMPLATE_HASH_LABEL: _NEW_HASH}
-    labels = template.metadata.labels | hashed
-    template = template.replaced(metadata=template.metadata.replaced(labels=labels))
-    if selector is not None:
-        selector = selector.replaced(match_labels=selector.match_labels | hashed)
-    created = ReplicaSet(
-        metadata=ObjectMeta(name=f"{deployment.name}-{_NEW_HASH}", namespace=deployment.namespace, labels=labels)
-    )
-    return created.replaced(spec=created.spec.replaced(template=template, selector=selector))
-
-
 def _of_stateful_set(given: Manifests, workload: StatefulSet) -> Target:
     """Return the pod with the first ordinal that runs nowhere, and its claims."""
-    spec = workload.spec
-    number = (spec.ordinals.start if spec.ordinals else None) or 0
+    number = stateful_pods.ordinals(workload).start
     while (pod := given.get(Pod, f"{workload.key}-{number}")) is not None and pod.spec.node_name:
         number += 1
     if pod is not None:
         return _of_pod(pod)
-    name = f"{workload.name}-{number}"
-    labels = {"statefulset.kubernetes.io/pod-name": name, "apps.kubernetes.io/pod-index": str(number)}
-    pod = _new_pod(spec.template, workload, workload, labels, name)
-    claims = list(_claims(given, workload, name))
-    pod = pod.replaced(spec=with_claims(pod.spec, {template: claim.name for template, claim in claims}))
+    template = workload.spec.template
+    digest = template_hash(template, workload.status.collision_count)
+    revision = workload.status.update_revision or f"{workload.name}-{digest}"
+    pod = stateful_pods.new_pod(workload, template, revision, number)
+    claims = list(_claims(given, workload, number))
+    provisioned = {claim.name for claim in workload.spec.volume_claim_templates} - {name for name, _ in claims}
+    volumes = tuple(volume for volume in pod.spec.volumes if volume.name not in provisioned)
+    pod = default(pod.replaced(spec=pod.spec.replaced(volumes=volumes)))
     new = tuple(claim for _, claim in claims if given.get(PersistentVolumeClaim, claim.key) is None)
     return Target(pod, workload, new)
 
 
-def _claims(given: Manifests, workload: StatefulSet, pod: str) -> Iterator[tuple[str, PersistentVolumeClaim]]:
+def _claims(given: Manifests, workload: StatefulSet, number: int) -> Iterator[tuple[str, PersistentVolumeClaim]]:
     """Yield the claims that a pod waits for, by the names of their templates.
 
     A new claim whose class does not wait for the pod has its volume before the pod is scheduled, anywhere.
     """
     for template in workload.spec.volume_claim_templates:
-        meta = template.metadata.replaced(name=f"{template.name}-{pod}", namespace=workload.namespace)
-        claim = given.get(PersistentVolumeClaim, f"{workload.namespace}/{meta.name}")
+        new = stateful_pods.new_claim(workload, template, number)
+        claim = given.get(PersistentVolumeClaim, new.key)
         if claim is None:
             storage_class = _class(given, template)
             if storage_class is None or storage_class.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER:
                 continue
             spec = template.spec.replaced(storage_class_name=storage_class.name)
-            claim = default(template.replaced(metadata=meta, spec=spec))
+            claim = default(new.replaced(spec=spec))
         yield template.name, claim
 
 
@@ -222,15 +196,3 @@ def _class(given: Manifests, claim: PersistentVolumeClaim) -> StorageClass | Non
     if claim.spec.storage_class_name is not None:
         return given.get(StorageClass, claim.spec.storage_class_name)
     return default_storage_class(given.every(StorageClass))
-
-
-def _daemon_tolerations(pod: Pod) -> Iterator[Toleration]:
-    """Return the tolerations of DaemonSet pods (util.AddOrUpdateDaemonPodTolerations)."""
-
-    def of(problem: str, effect: str) -> Any:
-        return Toleration(key=f"node.kubernetes.io/{problem}", operator="Exists", effect=effect)
-
-    yield from (of(problem, "NoExecute") for problem in ("not-ready", "unreachable"))
-    yield from (of(problem, "NoSchedule") for problem in _NODE_PROBLEMS)
-    if pod.spec.host_network:
-        yield of("network-unavailable", "NoSchedule")

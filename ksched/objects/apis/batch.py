@@ -109,7 +109,7 @@ def _labels(job: Job) -> dict[str, str | None]:
     }
 
 
-def _generate_selector(job: Job) -> Job:
+def generate_selector(job: Job) -> Job:
     """Generate a selector from the Job's UID unless it has a manual one.
 
     A Job without labels inherits its pods' labels. User-set pod labels are kept and may fail validation.
@@ -130,7 +130,7 @@ def _generate_selector(job: Job) -> Job:
 
 def _job_rules(errors: FieldErrors, job: Job) -> None:
     if job.metadata.uid:
-        job = _generate_selector(job)
+        job = generate_selector(job)
         if not job.spec.manual_selector:
             check_generated(errors, job, _labels(job))
     elif job.spec.selector is None:
@@ -145,7 +145,7 @@ JOB = Kind(
     rules=_job_rules,
     update_rules=check_job_update,
     status_rules=check_job_status,
-    prepare=lambda job: without_status(_generate_selector(job)),
+    prepare=lambda job: without_status(generate_selector(job)),
     generation=("spec",),
     orphans_dependents=True,
     fields={"status.successful": lambda job: str(job.status.succeeded or 0)},

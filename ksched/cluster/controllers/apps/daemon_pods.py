@@ -79,14 +79,18 @@ class Placement:
 
 def new_pod(daemon_set: DaemonSet, digest: str, node: str) -> Pod:
     """Build a pod pinned to ``node``."""
+    pod = unpinned_pod(daemon_set, digest)
+    return pod.replaced(spec=pod.spec.replaced(affinity=_bound_to(node, pod.spec.affinity or Affinity())))
+
+
+def unpinned_pod(daemon_set: DaemonSet, digest: str) -> Pod:
+    """Build a pod of revision ``digest`` that any eligible node could run."""
     template = daemon_set.spec.template
     labels = template.metadata.labels | {REVISION_LABEL: digest}
     generation = _generation(daemon_set)
     if generation is not None:
         labels[_GENERATION_LABEL] = generation
-    spec = template.spec.replaced(
-        tolerations=tolerations(template.spec), affinity=_bound_to(node, template.spec.affinity or Affinity())
-    )
+    spec = template.spec.replaced(tolerations=tolerations(template.spec))
     pod = pod_from_template(template, daemon_set, controller_reference(daemon_set), labels=labels)
     return pod.replaced(spec=spec)
 

@@ -246,7 +246,7 @@ class DeploymentController:
         """Create the ReplicaSet of the Deployment's template, unless there is one."""
         if sync.newest is not None:
             return
-        wanted = self._replica_set(sync)
+        wanted = new_replica_set(sync.deployment, sync.old)
         created, error = yield call(self._client.create, wanted)
         if error is not None and error.is_already_exists:
             sync.newest = yield from self._resolve_collision(sync, wanted, error)
@@ -293,30 +293,6 @@ class DeploymentController:
         if statuses.has_deadline(sync.deployment):
             sync.note(statuses.condition(self._clock, statuses.PROGRESSING, "False", "ReplicaSetCreateError", message))
             yield call(self._client.update_status, sync.deployment)
-
-    def _replica_set(self, sync: _Sync) -> ReplicaSet:
-        deployment = sync.deployment
-        template = deployment.spec.template
-        name_hash = template_hash(template, deployment.status.collision_count)
-        labels = template.metadata.labels | {TEMPLATE_HASH_LABEL: name_hash}
-        selector = deployment.spec.selector or LabelSelector()
-        matched = selector.match_labels | {TEMPLATE_HASH_LABEL: name_hash}
-        spec = ReplicaSetSpec(
-            replicas=rollout.new_set_size(deployment, sync.old, 0),
-            min_ready_seconds=deployment.spec.min_ready_seconds or 0,
-            selector=selector.replaced(match_labels=matched),
-            template=template.replaced(metadata=template.metadata.replaced(labels=labels)),
-        )
-        number = max(map(rollout.revision, sync.old), default=0) + 1
-        annotations = rollout.new_set_annotations(deployment, {}, number) | rollout.size_annotations(deployment)
-        meta = ObjectMeta(
-            name=f"{deployment.name[: _LONGEST_NAME - 1 - len(name_hash)]}-{name_hash}",
-            namespace=deployment.namespace,
-            labels=labels,
-            annotations=annotations,
-            owner_references=(controller_reference(deployment),),
-        )
-        return ReplicaSet(metadata=meta, spec=spec)
 
     def _resize(self, deployment: Deployment, replica_set: ReplicaSet, size: int) -> Any:
         """Scale a ReplicaSet and annotate it with the Deployment's size."""
@@ -391,3 +367,28 @@ def _is_scaled(sync: _Sync) -> bool:
     wanted = sync.deployment.spec.replicas or 0
     sized_for = (rollout.desired_replicas(s) for s in sync.sets if s.spec.replicas)
     return any(size is not None and size != wanted for size in sized_for)
+
+
+def new_replica_set(deployment: Deployment, old: list[ReplicaSet]) -> ReplicaSet:
+    """Build the ReplicaSet of the current template, given those of earlier templates."""
+    template = deployment.spec.template
+    name_hash = template_hash(template, deployment.status.collision_count)
+    labels = template.metadata.labels | {TEMPLATE_HASH_LABEL: name_hash}
+    selector = deployment.spec.selector or LabelSelector()
+    matched = selector.match_labels | {TEMPLATE_HASH_LABEL: name_hash}
+    spec = ReplicaSetSpec(
+        replicas=rollout.new_set_size(deployment, old, 0),
+        min_ready_seconds=deployment.spec.min_ready_seconds or 0,
+        selector=selector.replaced(match_labels=matched),
+        template=template.replaced(metadata=template.metadata.replaced(labels=labels)),
+    )
+    number = max(map(rollout.revision, old), default=0) + 1
+    annotations = rollout.new_set_annotations(deployment, {}, number) | rollout.size_annotations(deployment)
+    meta = ObjectMeta(
+        name=f"{deployment.name[: _LONGEST_NAME - 1 - len(name_hash)]}-{name_hash}",
+        namespace=deployment.namespace,
+        labels=labels,
+        annotations=annotations,
+        owner_references=(controller_reference(deployment),),
+    )
+    return ReplicaSet(metadata=meta, spec=spec)

@@ -112,7 +112,7 @@ class Claims:
         """Create the pod's missing claims; fail if one is terminating."""
         failure = None
         for template in stateful_set.spec.volume_claim_templates:
-            claim = _claim(stateful_set, template, ordinal(pod))
+            claim = new_claim(stateful_set, template, ordinal(pod))
             known = self._claims.get(claim.namespace, claim.name)
             if known is None:
                 created, error = yield call(self._client.create, claim)
@@ -157,7 +157,8 @@ class Claims:
                 yield claim
 
 
-def _claim(stateful_set: StatefulSet, template: PersistentVolumeClaim, number: int) -> PersistentVolumeClaim:
+def new_claim(stateful_set: StatefulSet, template: PersistentVolumeClaim, number: int) -> PersistentVolumeClaim:
+    """Build the claim of a template for the pod of this ordinal."""
     selector = stateful_set.spec.selector or LabelSelector()
     meta = template.metadata.replaced(
         name=claim_name(stateful_set, template, number),

@@ -111,3 +111,27 @@ def test_devices_need_a_limit_in_a_cluster_but_are_placed_without() -> None:
 def test_the_quota_explains_a_deployment_without_pods() -> None:
     said = ask(node("n1"), quota("pods: 0"), template("Deployment", "apps/v1"), name="web")
     assert said.answer == Mentions("refuses", "Deployment default/web", "exceeded quota: q")
+
+
+@pytest.mark.parametrize(
+    ("other", "refusal", "warns"),
+    [
+        ("{kind: Node, metadata: {name: n2}}", None, True),
+        ("{kind: Namespace, metadata: {name: shop}}", None, False),
+        ("{kind: Namespace, metadata: {name: web}}", 'namespaces "shop" not found', False),
+        ("{kind: Namespace, metadata: {name: shop}, status: {phase: Terminating}}", Mentions("terminated"), False),
+        ("{kind: Pod, metadata: {name: o, namespace: shop, uid: u}, spec: {containers: [{name: c}]}}", None, False),
+    ],
+)
+def test_a_new_pod_needs_its_namespace(other: str, refusal: object, warns: bool) -> None:
+    new = "{kind: Pod, metadata: {name: p, namespace: shop}, spec: {containers: [{name: c, image: i}]}}"
+    answer = ask(node("n1"), f"---\n{other}\n---\n{new}\n")
+    assert answer.refused == refusal
+    assert any(missing.resources == "namespaces" for missing in answer.missing) == warns
+
+
+@pytest.mark.parametrize("more", ["", ", priority: 5"])
+def test_an_unlisted_priority_class_is_a_warning(more: str) -> None:
+    spec = f"{{containers: [{{name: c, image: i}}], priorityClassName: high{more}}}"
+    answer = ask(node("n1"), f"---\n{{kind: Pod, metadata: {{name: p}}, spec: {spec}}}\n")
+    assert (answer.decision.node, [missing.resources for missing in answer.missing]) == ("n1", ["priorityclasses"])
