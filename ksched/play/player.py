@@ -10,13 +10,11 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
-from ksched.features.traffic.options import TrafficOptions
 from ksched.objects import ManifestWarning
 from ksched.play.file import Play, Step
 from ksched.play.observer import Observer
-from ksched.play.record import Record
+from ksched.play.record import Record, Request
 from ksched.play.remarks import never_ending, without_effect
-from ksched.play.requests import Requests
 from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 
@@ -37,13 +35,19 @@ def _play(file: Play, cell: Cell) -> Record:
     source = scheduler_source(policy, folder, where=cell.policy.where(), kubernetes=options.kubernetes)
     # As strict as a real api-server: Services, autoscalers and the like are only served there.
     strict = options.apiserver.model_copy(update={"admission": "strict"})
-    # Requests are sent one by one below, not modelled as rates.
-    given = options.model_copy(update={"apiserver": strict, "traffic": TrafficOptions()})
+    options = options.model_copy(update={"apiserver": strict})
     begin, *others = file.steps
-    cluster = build_cluster(given, source.load(), begin.apply, seed=cell.seed, folder=folder, where=cell.cluster.where)
     record = Record(file.title(cell), file.span_ns, {}, {})
+    cluster = build_cluster(
+        options,
+        source.load(),
+        begin.apply,
+        seed=cell.seed,
+        folder=folder,
+        where=cell.cluster.where,
+        on_request=lambda *request: record.requests.append(Request(*request)),
+    )
     Observer(cluster, record)
-    Requests(cluster, options.traffic, record)
     for step in others:
         cluster.run(step.at_ns)
         _take(cluster, step)
@@ -52,7 +56,8 @@ def _play(file: Play, cell: Cell) -> Record:
     cluster.run(file.span_ns)
     if (faults := cluster.feature(FaultsFeature)) is not None:
         record.faults = faults.injector.records
-    for remark in (*without_effect(options, record), *never_ending(cluster)):
+    of_features = (text for feature in cluster.features for text in feature.scenario_warnings())
+    for remark in (*without_effect(options, record), *of_features, *never_ending(cluster)):
         warnings.warn(f"{file.path}: {remark}", ManifestWarning, stacklevel=3)
     return record
 
@@ -63,5 +68,4 @@ def _take(cluster: AssembledCluster, step: Step) -> None:
     for cls, key in step.delete:
         namespace, _, name = key.rpartition("/")
         client.delete(cls, namespace or None, name)
-    for obj in step.apply:
-        cluster.submit(obj)
+    cluster.submit_all(step.apply)

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
 from ksched.objects.wellknown import RUNNING
 from ksched.play.record import Record
-from ksched.play.requests import call_name
 from ksched.play.words import clock
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
@@ -19,10 +18,6 @@ def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
     for entry in options.faults.schedule:
         if entry.at <= record.span_ns and (entry.at, entry.fault.target) not in met:
             yield f"faults: nothing to fail at {clock(entry.at)}: {entry.fault.target}"
-    callers = {request.name for request in record.requests}
-    for call in options.traffic.listed:
-        if call_name(call) not in callers:
-            yield f"traffic: no request to {call.called}, as no pod runs that is called {call.caller}"
 
 
 def never_ending(cluster: AssembledCluster) -> Iterator[str]:

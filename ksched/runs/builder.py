@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property, partial
 from typing import Any, TypeVar
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
@@ -13,10 +14,11 @@ from ksched.cluster.kubelet.runtime.high_level import runtime_source
 from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration
 from ksched.objects import KubeObject, Pod, default
+from ksched.objects.core.limits import ResourceQuota
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
-from ksched.sim.kernel import Kernel
+from ksched.sim.kernel import SECOND, Kernel
 from ksched.traces.pod_templates import with_images
 
 FeatureT = TypeVar("FeatureT", bound=Feature[Any])
@@ -42,6 +44,40 @@ def build_cluster(
     cluster = AssembledCluster(Setup(options, scheduler, nodes=source.nodes, **setup))
     cluster.populate(source)
     return cluster
+
+
+class _QuotaWaiter:
+    """Waits for the controller to write a quota's status, without which admission ignores the quota."""
+
+    _TIMEOUT = 10 * SECOND
+    """The status never arrives if the quota is replaced or deleted first."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._kernel = cluster.kernel
+        self._checks: list[Callable[[], None]] = []
+        self._quotas = cluster.client.informer(ResourceQuota, on_add=self._changed, on_update=self._changed)
+
+    def wait(self, quota: KubeObject, then: Callable[[KubeObject], object]) -> None:
+        """Call ``then`` once the quota's limits are enforced."""
+        assert isinstance(quota, ResourceQuota)
+
+        def finish() -> None:
+            self._checks.remove(check)
+            self._kernel.post(then, quota)
+
+        def check() -> None:
+            stored = self._quotas.get(default(quota).namespace, quota.name)
+            if stored is not None and stored.status.hard == default(quota).spec.hard:
+                timer.cancel()
+                finish()
+
+        timer = self._kernel.call_later(self._TIMEOUT, finish)
+        self._checks.append(check)
+        check()
+
+    def _changed(self, *versions: ResourceQuota) -> None:
+        for check in list(self._checks):
+            check()
 
 
 class AssembledCluster(Cluster):
@@ -74,10 +110,33 @@ class AssembledCluster(Cluster):
     def store(self, objects: Sequence[KubeObject], client: Client | None = None) -> None:
         """Apply objects, and advance time until the api-server has answered for all of them."""
         answered: list[KubeObject] = []
-        for obj in objects:
-            self.submit(obj, answered.append, client)
+        self.submit_all(objects, answered.append, client)
         while len(answered) < len(objects) and self.kernel.step():
             pass
+
+    def submit_all(
+        self,
+        objects: Iterable[KubeObject],
+        done: Callable[[KubeObject], object] = lambda obj: None,
+        client: Client | None = None,
+    ) -> None:
+        """Submit objects in order. Those after a ResourceQuota wait until it is enforced."""
+        remaining = iter(objects)
+        enforces_quotas = self.config.apiserver.admission == "strict" and self.config.controllers.enabled
+
+        def resume(quota: KubeObject) -> None:
+            done(quota)
+            self.submit_all(remaining, done, client)
+
+        for obj in remaining:
+            if enforces_quotas and isinstance(obj, ResourceQuota):
+                self.submit(obj, partial(self._quota_waiter.wait, then=resume), client)
+                return
+            self.submit(obj, done, client)
+
+    @cached_property
+    def _quota_waiter(self) -> _QuotaWaiter:
+        return _QuotaWaiter(self)
 
     def submit(
         self, obj: KubeObject, done: Callable[[KubeObject], object] = lambda obj: None, client: Client | None = None

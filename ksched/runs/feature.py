@@ -52,6 +52,8 @@ class Setup:
         nodes: Returns all nodes that the trace or the manifests provide.
         replay: The resolved replay options; None unless a trace is replayed.
         trace: Loads that trace. Planning avoids this where it can.
+        on_request: Set in a scenario (``ksched play``). Receives each request to a Service: its time in ns, its
+            label, and the pod that answered or None.
     """
 
     options: ClusterOptions
@@ -63,6 +65,7 @@ class Setup:
     nodes: Callable[[], Sequence[Node]] = tuple
     replay: Mapping[str, Any] | None = None
     trace: Callable[[], Trace] = _no_trace
+    on_request: Callable[[int, str, str | None], object] | None = None
 
     @property
     def is_timed(self) -> bool:
@@ -139,6 +142,10 @@ class Feature(Generic[OptionsT]):
 
     def start(self, cluster: Cluster) -> None:
         """Begin to act, now that the initial objects are stored."""
+
+    def scenario_warnings(self) -> Sequence[str]:
+        """Return warnings at the end of a scenario, which has no recorder."""
+        return ()
 
     # -- recorded runs --------------------------------------------------------------------------------------
 

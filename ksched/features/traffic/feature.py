@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 import pyarrow as pa
 
@@ -11,8 +11,12 @@ from ksched.cluster.cluster import Cluster
 from ksched.errors import InputError
 from ksched.features.traffic.flows import Traffic
 from ksched.features.traffic.options import TrafficOptions
+from ksched.features.traffic.requests import Requests
 from ksched.runs.feature import Feature
 from ksched.runs.source import Source
+
+if TYPE_CHECKING:
+    from ksched.runs.builder import AssembledCluster
 
 
 class TrafficFeature(Feature[TrafficOptions]):
@@ -29,6 +33,8 @@ class TrafficFeature(Feature[TrafficOptions]):
         self.require_timed_replay(replay)
 
     def attach(self, cluster: Cluster) -> None:
+        if self.setup.on_request is not None:
+            return
         if self.setup.replay is None:
             raise InputError(
                 "traffic is modelled between the workloads of a trace, and this cluster replays none",
@@ -38,9 +44,17 @@ class TrafficFeature(Feature[TrafficOptions]):
         self._traffic = Traffic(cluster, self.options, self.setup.trace())
 
     def transform(self, source: Source) -> Source:
-        assert source.replay is not None
+        if source.replay is None:
+            return source
         objects = (*source.objects, *self._traffic.services.values())
         return source._replace(objects=objects, replay=self._traffic.members.marked(source.replay))
+
+    def start(self, cluster: Cluster) -> None:
+        if self.setup.on_request is not None:  # a scenario sends individual requests instead of modelling rates
+            self._requests = Requests(cast("AssembledCluster", cluster), self.options, self.setup.on_request)
+
+    def scenario_warnings(self) -> Sequence[str]:
+        return self._requests.warnings()
 
     def warnings(self, end_ns: int) -> Sequence[str]:
         return self._traffic.members.warnings()

@@ -156,3 +156,21 @@ def test_parts_of_ones_own_are_found_beside_the_file(tmp_path):
     read = read_play(path)
     pods = play(read, read.cells[0]).pods.values()
     assert sorted(pod.created_ns for pod in pods) == [0] * 3 + [5 * MINUTE] * 3
+
+
+def quota(cpu):
+    return f"{{apiVersion: v1, kind: ResourceQuota, metadata: {{name: q}}, spec: {{hard: {{cpu: {cpu}}}}}}}"
+
+
+@pytest.mark.parametrize("before", [[], ["at: 10s"], [quota(9), "at: 10s"]])
+def test_a_quota_applies_to_the_next_manifest(before, tmp_path):
+    def run(cpu):
+        spec = "{containers: [{name: c, image: i, resources: {requests: {cpu: 2}}}]}"
+        pod = f"{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {spec}}}"
+        (tmp_path / "q.yaml").write_text("\n---\n".join(["nodes: 1\nfor: 1m", *before, quota(cpu), pod]))
+        file = read_play(tmp_path / "q.yaml")
+        return play(file, file.cells[0])
+
+    assert [pod.bound_ns for pod in run(2).pods.values()] == [MINUTE // 6 if before else 0]
+    with pytest.raises(InputError, match="exceeded quota"):
+        run(1)

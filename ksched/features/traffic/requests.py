@@ -1,29 +1,44 @@
-"""The requests that ``traffic`` asks for, one by one, to the Services of a file that is played."""
+"""Individual requests to the Services of a scenario."""
 
 from __future__ import annotations
 
-from ksched.cluster.proxy.connections import Connection
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.objects.wellknown import APP_LABEL, RUNNING
-from ksched.play.record import Record, Request
-from ksched.runs.builder import AssembledCluster
 from ksched.sim.kernel import SECOND
+
+if TYPE_CHECKING:
+    from ksched.cluster.proxy.connections import Connection
+    from ksched.runs.builder import AssembledCluster
 
 
 def call_name(call: Call) -> str:
-    """What the requests of a call are known by."""
+    """Return the label of a call's requests."""
     return f"{call.caller or 'clients'} \N{RIGHTWARDS ARROW} {call.called}"
 
 
 class Requests:
     """Sends requests while time passes. The pods of a caller take turns, and so do the nodes for clients outside."""
 
-    def __init__(self, cluster: AssembledCluster, options: TrafficOptions, record: Record) -> None:
+    def __init__(
+        self, cluster: AssembledCluster, options: TrafficOptions, record: Callable[[int, str, str | None], object]
+    ) -> None:
         self._cluster = cluster
         self._options = options
         self._record = record
+        self._sent: set[str] = set()
         for call in options.listed:
             cluster.kernel.call_at(call.begin, self._next, call, 0)
+
+    def warnings(self) -> list[str]:
+        """Report calls that never found a caller."""
+        return [
+            f"traffic: no request to {call.called}, as no pod runs that is called {call.caller}"
+            for call in self._options.listed
+            if call_name(call) not in self._sent
+        ]
 
     def _next(self, call: Call, number: int) -> None:
         kernel = self._cluster.kernel
@@ -40,10 +55,11 @@ class Requests:
         if not connection and retries:
             kernel.call_later(self._options.timeout, self._send, call, number, retries - 1)
             return
-        self._record.requests.append(Request(kernel.now, call_name(call), connection.pod if connection else None))
+        self._sent.add(call_name(call))
+        self._record(kernel.now, call_name(call), connection.pod if connection else None)
 
     def _connect(self, call: Call, number: int) -> Connection | None:
-        """A connection from the caller whose turn it is; None while there is none."""
+        """Connect from the next caller in turn; return None if no caller runs."""
         cluster = self._cluster
         if call.caller is None:
             nodes = sorted(cluster.kubelets.by_node)
