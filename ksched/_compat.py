@@ -1,6 +1,7 @@
 """Keep the import paths of earlier releases working. To move a module or a name, add a line to a table below.
 
-Paths are relative to ``ksched``. A target is imported on first use, and may itself have moved again.
+Paths are relative to ``ksched``, except those in ``ksched_plugins``.
+A target is imported on first use, and may itself have moved again.
 """
 
 from __future__ import annotations
@@ -297,6 +298,7 @@ MOVED_MODULES = {
     "report.exports": "report.export.exports",
     "report.fault_tables": "features.faults.report",
     "report.fragmentation": "report.metrics.fragmentation",
+    "play.requests": "features.traffic.requests",
     "report.grid": "report.analysis.collection",
     "report.group_table": "features.gangs.report",
     "report.headlines": "report.page.headlines",
@@ -467,6 +469,13 @@ MOVED_MODULES = {
     "traces.edit.rate": "traces.edit.edits",
     "traces.formats.plain_csv": "common.csv_files",
     "traces.openb": "traces.formats.openb",
+    "ksched_plugins.batches.room": "ksched_plugins.capacity",
+    "ksched_plugins.groups.room": "ksched_plugins.capacity",
+    "ksched_plugins.kubernetes.affinity_hints": "ksched_plugins.kubernetes.inter_pod_affinity",
+    "ksched_plugins.kubernetes.owner_selector": "ksched_plugins.kubernetes.spread_constraints",
+    "ksched_plugins.kubernetes.pod_claims": "ksched_plugins.kubernetes.dynamic_resources",
+    "ksched_plugins.kubernetes.storage_score": "ksched_plugins.kubernetes.volume_binding",
+    "ksched_plugins.queues.making_room": "ksched_plugins.queues.job_preemption",
 }
 """Module or package that no longer exists -> its successor. Each module of a moved package needs its own line."""
 
@@ -505,6 +514,10 @@ MOVED_NAMES = {
     "traces.nodes": {"objects.node_labels": "RACK_LABEL PARTITION_LABEL PLATFORM_LABEL GPU_MEMORY_LABEL"},
     "traces.replay": {"traces.released": "replay"},
     "traces.specs": {"traces.released": "initial_nodes"},
+    "ksched_plugins.batches.room": {"ksched_plugins.capacity": "Room=FreeCapacity"},
+    "ksched_plugins.groups.room": {"ksched_plugins.capacity": "too_little_room=capacity_shortfall"},
+    "ksched_plugins.kubernetes.shared_devices": {"ksched_plugins.kubernetes.shared_devices": "has_room=has_capacity"},
+    "ksched_plugins.queues.making_room": {"ksched_plugins.queues.job_preemption": "make_room=select_victims"},
 }
 """Module, existing or moved -> new module -> the names that went there, with ``old=new`` for a renamed one."""
 
@@ -524,6 +537,11 @@ def renamed_argument(old: str, new: str) -> Callable[[_Function], _Function]:
     return decorate
 
 
+def absolute(path: str) -> str:
+    """Return the full module name of a path in the tables."""
+    return path if path.startswith("ksched_plugins.") else f"ksched.{path}"
+
+
 def _forward_missing_names(module: ModuleType) -> None:
     """Give ``module`` a ``__getattr__`` that looks names up where they are now."""
     path = module.__name__.removeprefix("ksched.")
@@ -537,11 +555,11 @@ def _forward_missing_names(module: ModuleType) -> None:
     def lookup(name: str) -> Any:
         if name in moved:
             target, new_name = moved[name]
-            return getattr(import_module(f"ksched.{target}"), new_name)
+            return getattr(import_module(absolute(target)), new_name)
         if f"{path}.{name}" in MOVED_MODULES:
             return import_module(f"{module.__name__}.{name}")
         if path in MOVED_MODULES and (name == "__all__" or not name.startswith("__")):
-            successor = import_module(f"ksched.{MOVED_MODULES[path]}")
+            successor = import_module(absolute(MOVED_MODULES[path]))
             if name == "__all__":
                 return [*getattr(successor, name, [n for n in vars(successor) if not n.startswith("_")]), *moved]
             return getattr(successor, name)
@@ -564,8 +582,8 @@ class _MovedModuleImporter:
     """Finds the modules in the tables, and loads those that no longer exist as proxies."""
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        package, _, old = name.partition(".")
-        if package != "ksched":
+        old = name.removeprefix("ksched.")
+        if absolute(old) != name:
             return None
         is_parent = old in _PARENTS
         if old in MOVED_MODULES:
@@ -583,7 +601,7 @@ class _MovedModuleImporter:
 
     def get_code(self, name: str) -> CodeType:
         """Return the successor's code, for ``python -m``."""
-        spec: Any = find_spec(f"ksched.{MOVED_MODULES[name.removeprefix('ksched.')]}")
+        spec: Any = find_spec(absolute(MOVED_MODULES[name.removeprefix("ksched.")]))
         code: CodeType = spec.loader.get_code(spec.name)
         return code
 

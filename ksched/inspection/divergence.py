@@ -87,6 +87,16 @@ class Pair:
         return {a: v for a, v in self.run.axes.items() if a not in self.policy_axes and a != SEED}
 
 
+def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
+    """Explain the first decision that differs between two recorded runs; return None if all are equal."""
+    choices = RecordedChoices.read(run.folder), RecordedChoices.read(baseline.folder)
+    number = first_difference(*choices)
+    if number is None:
+        return None
+    with closing(RunExplainer(baseline, choices[1])) as explainer:
+        return _divergence(run, explainer, choices, number)
+
+
 def divergences(
     results: Path | str | ResultDirectory, baseline: Mapping[str, str] | None = None, *, jobs: int = 1
 ) -> list[dict[str, Any]]:

@@ -17,6 +17,8 @@ from ksched.errors import InputError, nearest
 from ksched.result_directory.layout import TABLES
 
 PREFIX = "axis_"
+ADDED_COLUMNS = {"pods": ("job", "replica", "t_end_us", "t_stopped_us", "useful_s", "wasted_s")}
+"""Columns added to released tables. An axis of the same name keeps its name, and the column gives way."""
 _LISTED = 20
 
 
@@ -74,6 +76,11 @@ def axis_columns(axes: Iterable[str], taken: Collection[str]) -> dict[str, str]:
     return names
 
 
+def displaced_columns(table: str, axes: Collection[str]) -> dict[str, str]:
+    """Map each added column of a table that collides with an axis column to ``<table>_<column>``."""
+    return {column: f"{table}_{column}" for column in ADDED_COLUMNS.get(table, ()) if column in axes}
+
+
 def result_columns(run: Path) -> set[str]:
     """Every column of the result tables of a finished run, given by its folder. Tables that are not there, or cannot
     be read, have none."""
@@ -81,7 +88,7 @@ def result_columns(run: Path) -> set[str]:
     # Programs refer to axes such as ``replicas`` by these names, so tables that were added later rename none.
     for table in set(TABLES) - {"jobs", "replicas"}:
         try:
-            found.update(pq.read_schema(run / f"{table}.parquet").names)
+            found |= set(pq.read_schema(run / f"{table}.parquet").names).difference(ADDED_COLUMNS.get(table, ()))
         except (OSError, ArrowInvalid):
             continue
     return found

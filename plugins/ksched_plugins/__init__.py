@@ -1,0 +1,5 @@
+"""The shipped scheduling policies."""
+
+from ksched import _compat
+
+_compat.install()

@@ -3,27 +3,30 @@
 from __future__ import annotations
 
 import runpy
+import subprocess
 import sys
 from importlib import import_module
 from pathlib import Path
 
 import numpy as np
+import pyarrow.parquet as pq
 import pytest
 
 import ksched
 from ksched import _compat
 from ksched.framework import MinMaxNormalizer, default_configuration
 from ksched.framework.explain.explain import explain
-from ksched.tables import PodView
+from ksched.report import Results
+from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table
 
 
 def test_moved_modules_give_the_objects_of_their_successors() -> None:
-    root = Path(ksched.__file__).parent
     for old, new in _compat.MOVED_MODULES.items():
-        path = root.joinpath(*old.split("."))
+        package, *parts = _compat.absolute(old).split(".")
+        path = Path(import_module(package).__path__[0], *parts)
         assert not path.with_suffix(".py").exists() and not (path / "__init__.py").exists(), f"{old} is shadowed"
-        proxy, successor = import_module(f"ksched.{old}"), import_module(f"ksched.{new}")
+        proxy, successor = import_module(_compat.absolute(old)), import_module(_compat.absolute(new))
         names = [name for name in proxy.__all__ if hasattr(successor, name)]
         assert names or hasattr(successor, "__path__"), old
         for name in names:  # the modules of a moved package are proxies themselves
@@ -34,7 +37,7 @@ def test_moved_modules_give_the_objects_of_their_successors() -> None:
 def test_moved_names_resolve() -> None:
     for old, targets in _compat.MOVED_NAMES.items():
         for new, entries in targets.items():
-            before, after = import_module(f"ksched.{old}"), import_module(f"ksched.{new}")
+            before, after = import_module(_compat.absolute(old)), import_module(_compat.absolute(new))
             for names in (entry.split("=") for entry in entries.split()):
                 assert getattr(before, names[0]) is getattr(after, names[-1])
 
@@ -103,3 +106,56 @@ def test_preemption_helper() -> None:
     assert (verdicts.tolist(), evicted.sum()) == ([0], 1)
     assert rejected.remember("key") is rejected.remember("key") and not rejected.extenders
     assert framework.post_filter(cycle=cycle, pod=pod, decision=decision).nominated_node == "a"
+
+
+def test_a_moved_plugin_module_can_be_the_first_import() -> None:
+    program = "from ksched_plugins.queues.making_room import RunningJob, make_room"
+    assert subprocess.run([sys.executable, "-c", program], check=False, timeout=60).returncode == 0
+
+
+def test_capacity_helpers() -> None:
+    from ksched_plugins.batches.room import Room
+    from ksched_plugins.groups.room import too_little_room
+
+    pod, nodes = PodView(make_pod(cpu=2)), NodeView(make_table([make_node("a", cpu=4), make_node("b", cpu=1)]))
+    room = Room([pod], nodes)
+    assert (room.wanted_by(pod).tolist(), room.takes(pod).tolist()) == ([2000, 1], [True, False])
+    assert [bool(too_little_room(pod, count, nodes)) for count in (2, 3)] == [False, True]
+
+
+def test_members_that_ksched_itself_does_not_use() -> None:
+    from ksched.objects import Quantity
+    from ksched.testing import Cluster
+    from ksched.traces.load import Curve
+
+    assert Quantity.parse("1E").fits_int64() and not Quantity.parse("-1E").fits_int64(milli=True)
+    assert Curve(np.array([0, 5, 9]), np.array([1, 3, 3])).peak_time == 5
+    assert "scheduler" in Cluster().scheduler.client.user
+
+
+@pytest.fixture(scope="module")
+def results_by_job(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("axes")
+    (folder / "e.yaml").write_text(
+        f"name: e\ntrace: {{path: {Path(__file__).parent / '4043fc3' / 'trace'}}}\n"
+        "policy: {score: {'${job}': '${replica}'}}\naxes: {job: [BestFit, NodeResourcesFit], replica: [1]}\n"
+    )
+    ksched.run_experiment(folder / "e.yaml", folder / "results", jobs=1)
+    return folder / "results"
+
+
+def test_axes_keep_the_names_of_newer_columns(results_by_job: Path) -> None:
+    pods = Results.open(results_by_job).table("pods")
+    assert set(pods["job"]) == {"BestFit", "NodeResourcesFit"} and set(pods["replica"]) == {"1"}
+    assert pods["pods_job"].nunique() > 2
+    assert {"job", "replica"} <= set(pq.read_schema(results_by_job / "tables" / "runs.parquet").names)
+
+
+def test_first_divergence(results_by_job: Path) -> None:
+    from ksched.inspection.divergence import first_divergence
+    from ksched.inspection.reopen import find_run
+
+    a, b = map(find_run, sorted((results_by_job / "runs").iterdir()))
+    found = first_divergence(a, b)
+    assert a.rows("decisions")[found.decision]["node"] == found.node != found.baseline_node
+    assert first_divergence(a, a) is None

@@ -173,6 +173,7 @@ class Scheduler:
         self.cycle_began = 0
         """When the current pod was popped (ns); set only if decisions have a latency."""
         self._kernel = kernel
+        self.client = client  # released attribute; the scheduler itself uses only the port
         self.cluster = cluster = as_port(client)
         self._candidates = self.config.candidates
         self._decision_time = Sampler(self.config.decision, streams, "scheduler/decision")

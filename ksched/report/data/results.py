@@ -30,7 +30,7 @@ import pyarrow.parquet as pq
 from ksched.accounting import derive_accounts, held_node
 from ksched.errors import InputError, nearest
 from ksched.report.data.job_classes import classify_jobs
-from ksched.result_directory.axes import axis_columns, result_columns
+from ksched.result_directory.axes import axis_columns, displaced_columns, result_columns
 from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
 
@@ -418,7 +418,7 @@ class Results:
         frames = []
         for run in self.finished:
             if all(run.axes.get(axis) == str(value) for axis, value in where.items()):
-                frame = run.table(name, columns)
+                frame = run.table(name, columns).rename(columns=displaced_columns(name, self.axis_columns.values()))
                 free = axis_columns(self.axis_columns.values(), list(frame.columns))
                 for position, (axis, column) in enumerate(self.axis_columns.items()):
                     frame.insert(position, free[column], run.axes.get(axis))
