@@ -16,7 +16,7 @@ from ksched.cli.options import KubernetesOption
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
-    from ksched.conformance.run import Agreement, Difference, Judged
+    from ksched.conformance.run import Agreement, CaseResult, Difference
 
 _FIRST = 10
 
@@ -52,18 +52,18 @@ def conformance(
     lines = select(file, tag or ())
     version = kubernetes or version_of(lines)
     totals = Agreement()
-    shown: list[Judged] = []
+    shown: list[CaseResult] = []
     with _results(out) as results:
-        for judged in _with_progress(run(lines, jobs=jobs or default_jobs(), kubernetes=version), len(lines)):
-            totals.note(judged)
+        for result in _with_progress(run(lines, jobs=jobs or default_jobs(), kubernetes=version), len(lines)):
+            totals.note(result)
             if results is not None:
-                results.write(judged.line + "\n")
-            if not judged.agrees and len(shown) < first:
-                shown.append(judged)
+                results.write(result.line + "\n")
+            if not result.agrees and len(shown) < first:
+                shown.append(result)
     _print_tags(totals)
     _print_parts(totals)
-    for judged in shown:
-        _print_case(judged)
+    for result in shown:
+        _print_case(result)
     _print_verdict(totals, version, len(shown), out)
     if totals.agreeing != totals.cases:
         raise typer.Exit(1)
@@ -97,7 +97,7 @@ def _results(path: Path | None) -> Iterator[TextIO | None]:
         part.unlink(missing_ok=True)
 
 
-def _with_progress(judged: Iterable[Judged], total: int) -> Iterator[Judged]:
+def _with_progress(result: Iterable[CaseResult], total: int) -> Iterator[CaseResult]:
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
@@ -105,7 +105,7 @@ def _with_progress(judged: Iterable[Judged], total: int) -> Iterator[Judged]:
     with Progress(*columns, console=Console(stderr=True)) as progress:
         task = progress.add_task("cases", total=total)
         wrong = 0
-        for one in judged:
+        for one in result:
             wrong += not one.agrees
             progress.update(task, advance=1, description=f"cases, {wrong} disagree" if wrong else "cases")
             yield one
@@ -129,11 +129,11 @@ def _row(totals: Agreement, name: str, part: str, plugin: str) -> tuple[str, int
     return name, totals.values_agreeing[part, plugin], totals.values[part, plugin]
 
 
-def _print_case(judged: Judged) -> None:
-    typer.echo(f"{judged.case} [{', '.join(judged.tags)}]")
-    if judged.error:
-        typer.echo(f"  error: {judged.error}")
-    for difference in judged.differences:
+def _print_case(result: CaseResult) -> None:
+    typer.echo(f"{result.case} [{', '.join(result.tags)}]")
+    if result.error:
+        typer.echo(f"  error: {result.error}")
+    for difference in result.differences:
         _print_difference(difference)
     typer.echo("")
 

@@ -49,14 +49,14 @@ def compare_sessions(file: Path, tags: set[str], most: int) -> None:
 def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
     """Replay recorded scenarios and compare all that was written. Exit code 1 if one does not agree."""
     from ksched.conformance.histories import field_differences
-    from ksched.conformance.scenarios import judged, read_scenarios
+    from ksched.conformance.scenarios import check_scenario, read_scenarios
 
     totals: dict[str, Counter[tuple[str, bool]]] = {"kind": Counter(), "tag": Counter()}
     scenarios: Counter[bool] = Counter()
     for scenario, runs in read_scenarios(file).items():
         if tags and not tags & set(runs[0]["tags"]):
             continue
-        compared = judged(runs)
+        compared = check_scenario(runs)
         scenarios[all(one.difference is None for one in compared)] += 1
         for one in compared:
             agrees = one.difference is None

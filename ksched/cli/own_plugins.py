@@ -38,7 +38,7 @@ def warn_of_own_plugins(plan: Plan, directory: ResultDirectory, console: Console
                 if checks[0].subject.endless:
                     raise
                 found = [str(error)]
-        for text in (*found, printed.doubt()):
+        for text in (*found, printed.warning()):
             if text is not None:
                 about = text if text.startswith("plugin ") else f"plugin {plugin.name}: {text}"
                 console.print(f"warning: {about}", markup=False, highlight=False, soft_wrap=True)

@@ -1,4 +1,4 @@
-"""``ksched plugins``: what is installed, and whether a plugin keeps the contract."""
+"""``ksched plugins``: list installed plugins, and check a plugin against the contract."""
 
 from __future__ import annotations
 
@@ -43,10 +43,10 @@ def check(
     with printing() as printed:
         raise_violations(checks)
         warnings = plugin_warnings(checks)
-    for warning in (*warnings, printed.doubt()):
+    for warning in (*warnings, printed.warning()):
         if warning is not None:
             typer.echo(f"warning: {warning}", err=True)
-    typer.echo(f"{found.name} keeps the contract: {len(checks)} clauses checked")
+    typer.echo(f"{found.name} passes all {len(checks)} checks")
 
 
 def _installed() -> list[dict[str, Any]]:

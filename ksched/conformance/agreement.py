@@ -1,4 +1,4 @@
-"""Comparing an answer with the reference's, part by part, so that a disagreement is laid at one plugin's door.
+"""Compare an answer with the reference part by part, attributing each difference to one plugin.
 
 :func:`compare` covers everything two answers hold: a part that only one side has is a difference, so nothing can agree
 by being left out. Some writings of one answer are not a difference (tests/conformance/data/FORMAT.md): the order
@@ -41,11 +41,11 @@ class Compared(NamedTuple):
 
     @property
     def agreeing(self) -> int:
-        """How many of them are equal."""
+        """The number of equal values."""
         return sum(_same(left, right) for _, left, right in self.pairs())
 
     def first_difference(self) -> tuple[str, Any, Any]:
-        """Where (a node, a step number, "" for the whole) the two first differ, and both values there."""
+        """Return the first differing position (a node, a step number, "" for the whole) and both values."""
         for where, left, right in self.pairs():
             if not _same(left, right):
                 return where, left, right
@@ -126,7 +126,7 @@ def _compare_by_plugin(part: str, theirs: Any, ours: Any) -> Iterator[Compared]:
 
 
 def _compare_preemption(expected: Answer, got: Answer) -> Iterator[Compared]:
-    """Every finding of the preemption analysis by itself; null on one side only is one difference."""
+    """Compare each field of the preemption analysis; null on one side only is one difference."""
     theirs, ours = expected.get("preemption", _MISSING), got.get("preemption", _MISSING)
     if not (isinstance(theirs, Mapping) and isinstance(ours, Mapping)):
         if not (theirs is _MISSING and ours is _MISSING):
@@ -144,7 +144,7 @@ def _compare_preemption(expected: Answer, got: Answer) -> Iterator[Compared]:
 
 
 def _by_node(theirs: Any, ours: Any) -> tuple[Any, Any]:
-    """Candidates as node -> candidate where both name the same nodes in the same order, else as they are."""
+    """Key candidates by node if both sides list the same nodes in the same order."""
     if not (theirs and ours) or [c["node"] for c in theirs] != [c["node"] for c in ours]:
         return theirs, ours
     return {c["node"]: c for c in theirs}, {c["node"]: c for c in ours}

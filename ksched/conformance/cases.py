@@ -1,4 +1,4 @@
-"""Evaluating conformance cases: what ksched says, in the form of what kube-scheduler said.
+"""Evaluate conformance cases in the format of kube-scheduler's recorded answers.
 
 A case is one cluster and one pod (``evaluate_case``) or one cluster and many pods, one after another
 (``evaluate_trajectory``); the form of both is in tests/conformance/data/FORMAT.md. Every plugin is asked through the
@@ -51,7 +51,7 @@ OTHERS = {
 
 
 def read_cases(path: Path) -> Iterator[dict[str, Any]]:
-    """The lines of a ``.jsonl.gz`` file of cases: {"case": ..., "expect": ...} each. InputError names the bad line."""
+    """Read {"case": ..., "expect": ...} lines from a ``.jsonl.gz`` file; raise InputError for a bad line."""
     try:
         with gzip.open(path, "rt", encoding="utf-8-sig") as lines:
             for number, line in enumerate(lines, start=1):
@@ -80,8 +80,8 @@ class CaseScheduler:
         for node in case.get("nodes", ()):
             self.table.add_node(_object("Node", node, Node))
         for namespace in case.get("namespaces", ()):
-            made = _object("Namespace", namespace, Namespace)
-            self.table.namespaces.put(made.name, made.metadata.labels)
+            parsed = _object("Namespace", namespace, Namespace)
+            self.table.namespaces.put(parsed.name, parsed.metadata.labels)
         self.objects = Listers(
             _object(kind, manifest, KINDS[kind]) for key, kind in OTHERS.items() for manifest in case.get(key, ())
         )
@@ -93,7 +93,7 @@ class CaseScheduler:
             self.framework.nominator.add(self.pod(pod))
 
     def pod(self, manifest: Mapping[str, Any]) -> PodView:
-        """A pod of the case as the api-server holds it."""
+        """Parse a pod of the case as the api-server would store it."""
         labels = json.dumps(manifest.get("metadata", {}).get("labels")) if "LabelKeys" in str(manifest["spec"]) else ""
         spec = json.dumps(manifest["spec"], sort_keys=True) + labels
         pod = self._by_spec.get(spec)
@@ -112,46 +112,46 @@ class CaseScheduler:
         self.table.add_pod(pod, node)
 
     def answer(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
-        """The answer about the pod of ``manifest`` in the form of ``expect``."""
+        """Evaluate the pod of ``manifest``, in the form of ``expect``."""
         pod = self.pod(manifest)
         gated = self.framework.pre_enqueue(pod)
         if gated is not None and gated.plugin == SCHEDULING_GATES:
             return {"gated": gated.reasons[0], "feasible": [], "best": [], "preemption": None}
         cycle = self.framework.new_cycle(pod)
-        said = explain(self.framework, pod, cycle)
-        answer: dict[str, Any] = {"preFilter": _pre_filter(said)}
-        if said.pre_filter.status is None:
-            answer["filter"] = _filters(said)
-        rejected = _rejected_by(said)
+        explanation = explain(self.framework, pod, cycle)
+        answer: dict[str, Any] = {"preFilter": _pre_filter(explanation)}
+        if explanation.pre_filter.status is None:
+            answer["filter"] = _filters(explanation)
+        rejected = _rejected_by(explanation)
         if rejected:
             answer["rejectedBy"] = rejected
-        if said.via_nominated:
+        if explanation.via_nominated:
             answer["viaNominatedNode"] = True
-        elif blocked := _blocked(said):
+        elif blocked := _blocked(explanation):
             answer["blockedByNominatedPods"] = blocked
-        feasible = [said.nodes[row] for row in np.flatnonzero(said.feasible)]
+        feasible = [explanation.nodes[row] for row in np.flatnonzero(explanation.feasible)]
         answer["feasible"] = sorted(feasible)
         if feasible:
-            answer |= _scores(said, feasible)
+            answer |= _scores(explanation, feasible)
             answer["weights"] = self.weights()
         else:
-            self.framework.post_filter(cycle, pod, said.decision)
-            answer["message"] = said.decision.message()
+            self.framework.post_filter(cycle, pod, explanation.decision)
+            answer["message"] = explanation.decision.message()
         answer["best"] = _best(answer.get("total", {}))
         answer["preemption"] = None if feasible else self._preemption(cycle, pod)
         return answer
 
     def _preemption(self, cycle: Cycle, pod: PodView) -> dict[str, Any] | None:
-        """What preemption could do for a pod that fits nowhere, None without the plugin."""
+        """Analyse preemption for an unschedulable pod; return None without the plugin."""
         if not any(enabled.plugin.name == PREEMPTION_PLUGIN for enabled in self.framework.profile.points["postFilter"]):
             return None
         helper = self.framework.preemption_helper(cycle, pod)
         cycle.plugin = PREEMPTION_PLUGIN
-        said = self.framework.plugins[PREEMPTION_PLUGIN].analyse(cycle, pod, helper)
-        best = sorted(helper.name(row) for row in said.best)
+        analysis = self.framework.plugins[PREEMPTION_PLUGIN].analyse(cycle, pod, helper)
+        best = sorted(helper.name(row) for row in analysis.best)
         answer = {
-            "eligible": said.ineligible is None,
-            "potentialNodes": sorted(helper.name(row) for row in said.rows),
+            "eligible": analysis.ineligible is None,
+            "potentialNodes": sorted(helper.name(row) for row in analysis.rows),
             "candidates": sorted(
                 (
                     {
@@ -159,18 +159,18 @@ class CaseScheduler:
                         "victims": [_victim(victim, pod) for victim in candidate.victims],
                         "numPDBViolations": candidate.violations,
                     }
-                    for candidate in said.candidates
+                    for candidate in analysis.candidates
                 ),
                 key=lambda candidate: str(candidate["node"]),
             ),
-            "nodeStatus": {helper.name(row): _verdict(status) for row, status in sorted(said.statuses)},
+            "nodeStatus": {helper.name(row): _verdict(status) for row, status in sorted(analysis.statuses)},
             "bestNodes": best,
             "nominatedNode": best[0] if best else None,
         }
-        if said.ineligible is not None:
-            answer["ineligibleReason"] = said.ineligible
-        if said.decided_by:
-            answer["decidedBy"] = said.decided_by
+        if analysis.ineligible is not None:
+            answer["ineligibleReason"] = analysis.ineligible
+        if analysis.decided_by:
+            answer["decidedBy"] = analysis.decided_by
         return answer
 
     def weights(self) -> dict[str, int]:
@@ -180,7 +180,7 @@ class CaseScheduler:
 
 
 def evaluate_case(case: Case, *, without: Collection[str] = (), kubernetes: str | None = None) -> dict[str, Any]:
-    """ksched's answer to a single decision, in the form of ``expect``.
+    """Evaluate a single decision, in the form of ``expect``.
 
     ``without`` names plugins of the profile that are left out, as if it disabled them.
     """
@@ -194,7 +194,7 @@ def evaluate_trajectory(
     without: Collection[str] = (),
     kubernetes: str | None = None,
 ) -> Iterator[dict[str, Any]]:
-    """One answer per pod of ``case["sequence"]``, in the form of ``expect["steps"]``.
+    """Return one answer per pod of ``case["sequence"]``, in the form of ``expect["steps"]``.
 
     ``nodes`` says where each pod is put for the later steps (the reference's choice, to localise an error); by default
     it is put where this answer says.
@@ -214,13 +214,13 @@ def evaluate_trajectory(
 
 
 def _object(kind: str, manifest: Mapping[str, Any], cls: type[Any]) -> Any:
-    made = default(parse({**manifest, "apiVersion": KINDS[kind].API_VERSION, "kind": kind}, where=kind))
-    assert isinstance(made, cls)
-    return made
+    parsed = default(parse({**manifest, "apiVersion": KINDS[kind].API_VERSION, "kind": kind}, where=kind))
+    assert isinstance(parsed, cls)
+    return parsed
 
 
 def _profile(profile: Mapping[str, Any], without: Collection[str]) -> dict[str, Any]:
-    """The profile with every mention of the plugins ``without`` removed."""
+    """Build the profile without the plugins in ``without``."""
     kept = dict(profile)
     if "pluginConfig" in kept:
         kept["pluginConfig"] = [entry for entry in kept["pluginConfig"] if entry["name"] not in without]
@@ -235,8 +235,8 @@ def _profile(profile: Mapping[str, Any], without: Collection[str]) -> dict[str, 
     return kept
 
 
-def _pre_filter(said: Explanation) -> dict[str, Any]:
-    outcome = said.pre_filter
+def _pre_filter(explanation: Explanation) -> dict[str, Any]:
+    outcome = explanation.pre_filter
     names = None if outcome.node_names is None else sorted(outcome.node_names)
     answer: dict[str, Any] = {"code": Code.SUCCESS.value, "nodeNames": names, "skipped": sorted(outcome.skipped)}
     if outcome.status is not None:
@@ -248,10 +248,12 @@ def _pre_filter(said: Explanation) -> dict[str, Any]:
     return answer
 
 
-def _filters(said: Explanation) -> dict[str, dict[str, Any]]:
+def _filters(explanation: Explanation) -> dict[str, dict[str, Any]]:
     return {
-        plugin: {said.nodes[row]: _verdict(statuses[row]) for row in np.flatnonzero(said.considered).tolist()}
-        for plugin, statuses in sorted(said.statuses.items())
+        plugin: {
+            explanation.nodes[row]: _verdict(statuses[row]) for row in np.flatnonzero(explanation.considered).tolist()
+        }
+        for plugin, statuses in sorted(explanation.statuses.items())
     }
 
 
@@ -259,31 +261,31 @@ def _verdict(status: Status | None) -> dict[str, Any] | None:
     return None if status is None else {"code": status.code.value, "reasons": sorted(status.reasons)}
 
 
-def _rejected_by(said: Explanation) -> dict[str, str]:
-    """The first plugin, in the order filters run, that rejects each node."""
-    if said.pre_filter.status is not None:
-        return dict.fromkeys(sorted(said.nodes), said.pre_filter.status.plugin)
-    if said.via_nominated:
+def _rejected_by(explanation: Explanation) -> dict[str, str]:
+    """Return the first plugin, in the order filters run, that rejects each node."""
+    if explanation.pre_filter.status is not None:
+        return dict.fromkeys(sorted(explanation.nodes), explanation.pre_filter.status.plugin)
+    if explanation.via_nominated:
         return {}
     rejected = {}
-    for row in np.flatnonzero(said.considered & ~said.feasible).tolist():
-        blocked = said.blocked.get(row)
-        rejected[said.nodes[row]] = (
+    for row in np.flatnonzero(explanation.considered & ~explanation.feasible).tolist():
+        blocked = explanation.blocked.get(row)
+        rejected[explanation.nodes[row]] = (
             blocked.plugin
             if blocked is not None
-            else next(name for name, statuses in said.statuses.items() if statuses[row])
+            else next(name for name, statuses in explanation.statuses.items() if statuses[row])
         )
-    if said.nominated_status is not None:
-        rejected[said.pod.pod.status.nominated_node_name or ""] = said.nominated_status.plugin
+    if explanation.nominated_status is not None:
+        rejected[explanation.pod.pod.status.nominated_node_name or ""] = explanation.nominated_status.plugin
     return dict(sorted(rejected.items()))
 
 
-def _blocked(said: Explanation) -> list[str]:
-    """Nodes that only the nominated pods there keep from running the pod."""
+def _blocked(explanation: Explanation) -> list[str]:
+    """List the nodes that are infeasible only because of nominated pods."""
     return sorted(
-        said.nodes[row]
-        for row in said.blocked
-        if said.considered[row] and not any(statuses[row] for statuses in said.statuses.values())
+        explanation.nodes[row]
+        for row in explanation.blocked
+        if explanation.considered[row] and not any(statuses[row] for statuses in explanation.statuses.values())
     )
 
 
@@ -291,15 +293,15 @@ def _victim(victim: PodView, preemptor: PodView) -> str:
     return victim.name if victim.namespace == preemptor.namespace else victim.key
 
 
-def _scores(said: Explanation, feasible: Sequence[str]) -> dict[str, Any]:
+def _scores(explanation: Explanation, feasible: Sequence[str]) -> dict[str, Any]:
     def by_node(values: Any) -> dict[str, int]:
         return dict(sorted(zip(feasible, values.tolist(), strict=True)))
 
     return {
-        "scoreSkipped": sorted(said.skipped_scores),
-        "scoreRaw": {detail.plugin: by_node(detail.raw) for detail in said.scores},
-        "scoreNormalized": {detail.plugin: by_node(detail.normalized) for detail in said.scores},
-        "total": by_node(said.totals),
+        "scoreSkipped": sorted(explanation.skipped_scores),
+        "scoreRaw": {detail.plugin: by_node(detail.raw) for detail in explanation.scores},
+        "scoreNormalized": {detail.plugin: by_node(detail.normalized) for detail in explanation.scores},
+        "total": by_node(explanation.totals),
     }
 
 

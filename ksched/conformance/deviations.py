@@ -1,4 +1,4 @@
-"""Where ksched is known not to decide as kube-scheduler does, each under a name.
+"""Known, named deviations from kube-scheduler's decisions.
 
 The conformance run still counts what a deviation covers as disagreement; it reports it by name, so that a known
 difference cannot hide a new one. docs/conformance.md says why each is there.
@@ -27,6 +27,6 @@ DEVIATIONS: tuple[Deviation, ...] = ()
 
 
 def deviation_of(case: Mapping[str, Any], compared: Compared, known: tuple[Deviation, ...] | None = None) -> str:
-    """The name of the first deviation that covers a difference, "" if none does."""
+    """Return the name of the first deviation that covers a difference, "" if none does."""
     deviations = DEVIATIONS if known is None else known
     return next((d.name for d in deviations if d.covers(case, compared)), "")

@@ -52,7 +52,7 @@ _HASHED = ("ReplicaSet", "ControllerRevision")
 
 
 def histories(writes: Iterable[Write], scenario: str) -> Histories:
-    """What became of every object. ``scenario`` is a text that names hold."""
+    """Collect each object's states. ``scenario`` is a substring of the objects' names."""
     writes = list(writes)
     names = _Names(writes, scenario)
     found: dict[tuple[str, str], list[State]] = {}
@@ -94,8 +94,8 @@ class _Names:
 
     def state(self, obj: Mapping[str, Any]) -> State:
         meta = {k: v for k, v in obj["metadata"].items() if k not in ("managedFields", "resourceVersion")}
-        told = {k: v for k, v in obj.items() if k not in ("kind", "apiVersion")} | {"metadata": meta}
-        text = json.dumps(told, sort_keys=True)
+        fields = {k: v for k, v in obj.items() if k not in ("kind", "apiVersion")} | {"metadata": meta}
+        text = json.dumps(fields, sort_keys=True)
         return self._plain(_UID.sub(lambda found: f"uid of {self._uids.get(found[0])}", text))
 
     def _plain(self, text: str) -> str:
@@ -113,7 +113,7 @@ class _Names:
 
 
 class Expected(NamedTuple):
-    """What the recorded runs agree on about one object: its states, and before which others may come.
+    """The states of one object common to all recorded runs, and the positions that allow extra states.
 
     ``open`` has one more item than ``states``: the last one is about the time after them.
     """
@@ -126,7 +126,7 @@ class Expected(NamedTuple):
         return cls(tuple(states), (False,) * (len(states) + 1))
 
     def and_also(self, other: Sequence[State]) -> Expected:
-        """What is left when one more run has gone through the states ``other``."""
+        """Intersect with the states ``other`` of another run."""
         shared = common(self.states, other)
         opened, last = [], (-1, -1)
         for pair in [*shared, (len(self.states), len(other))]:
@@ -152,7 +152,7 @@ class Expected(NamedTuple):
 
 
 def common(left: Sequence[State], right: Sequence[State]) -> list[tuple[int, int]]:
-    """The longest common subsequence, as pairs of positions."""
+    """Return the longest common subsequence, as pairs of positions."""
     longest = [[0] * (len(right) + 1) for _ in range(len(left) + 1)]
     for i, j in product(reversed(range(len(left))), reversed(range(len(right)))):
         same = left[i] == right[j]
@@ -170,7 +170,7 @@ def common(left: Sequence[State], right: Sequence[State]) -> list[tuple[int, int
 
 
 class Compared(NamedTuple):
-    """How one object fared. ``difference``: None if it agrees, else (the state awaited, the one that came)."""
+    """The comparison of one object. ``difference`` is None or (expected state, actual state)."""
 
     label: str
     part: str
@@ -222,7 +222,7 @@ def _ways(runs: Sequence[list[list[State]]], got: list[list[State]]) -> list[tup
 
 
 def _agreed(known: Sequence[Expected], run: Sequence[list[State]]) -> list[Expected]:
-    """What one more run leaves of what was agreed; each of its objects is taken for the one most like it."""
+    """Intersect the expectations with another run, matching each object to the most similar one."""
     likeness = sorted(
         (-len(common(expected.states, states)), abs(i - j), i, j)
         for (i, expected), (j, states) in product(enumerate(known), enumerate(run))
@@ -237,7 +237,7 @@ def _agreed(known: Sequence[Expected], run: Sequence[list[State]]) -> list[Expec
 
 
 def field_differences(awaited: State | None, came: State | None) -> list[str]:
-    """What differs between two states, field by field; the whole if one is missing."""
+    """Compare two states field by field, or as a whole if one is missing."""
     if awaited is None or came is None or GONE in (awaited, came):
         return [f"awaited {_short(awaited)}, got {_short(came)}"]
     return list(_differing(json.loads(awaited), json.loads(came), ""))

@@ -1,4 +1,4 @@
-"""What a recording leaves open (``${uid:3}``): any value in the first answer, and the same one from then on."""
+"""Placeholders in recordings (``${uid:3}``), each bound to the first value that it matches."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Placeholders:
     # -- into requests --------------------------------------------------------------------------------------------
 
     def filled(self, value: Any) -> Any:
-        """``value`` with all that is known put in place of its placeholders."""
+        """Substitute the bound placeholders in ``value``."""
         if isinstance(value, dict):
             return {self.filled(key): self.filled(item) for key, item in value.items()}
         if isinstance(value, list):
@@ -68,7 +68,7 @@ class Placeholders:
     # -- out of answers -------------------------------------------------------------------------------------------
 
     def differences(self, expected: Any, got: Any, path: str = "", *, of_list: bool = False) -> Iterator[str]:
-        """Where an answer differs from the recorded one."""
+        """Find the differences between an answer and the recorded one."""
         if isinstance(expected, dict) and isinstance(got, dict):
             holds_many = "items" in expected or "rows" in expected or expected.get("type") == "BOOKMARK"
             for key in sorted(expected.keys() | got.keys()):
@@ -132,7 +132,7 @@ class Placeholders:
 
 
 def _is_summary(value: Any) -> bool:
-    """A recording that says only who manages fields."""
+    """Return whether the recording lists only the field managers."""
     return value is None or (isinstance(value, str) and value.startswith(_MANAGED))
 
 

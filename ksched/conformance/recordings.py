@@ -65,12 +65,12 @@ class _Run(BaseModel):
 
 
 def read_sessions(path: Path) -> Iterator[dict[str, Any]]:
-    """The sessions of a ``.jsonl.gz`` file. InputError names the line that is none."""
+    """Read sessions from a ``.jsonl.gz`` file; raise InputError for an invalid line."""
     return _read(path, _Session, "session of requests")
 
 
 def read_runs(path: Path) -> Iterator[dict[str, Any]]:
-    """The runs of scenarios in a ``.jsonl.gz`` file. InputError names the line that is none."""
+    """Read scenario runs from a ``.jsonl.gz`` file; raise InputError for an invalid line."""
     return _read(path, _Run, "run of a scenario")
 
 

@@ -1,6 +1,6 @@
 """Evaluating a whole file of conformance cases in several processes, and counting how far the answers agree.
 
-Every case yields one :class:`Judged`, in the order of the file. A case that raises, that has no ``expect``, or that is
+Every case yields one :class:`CaseResult`, in file order. A case that raises, that has no ``expect``, or that is
 lost with its process is a disagreement with an ``error``: nothing passes by being skipped.
 """
 
@@ -46,7 +46,7 @@ class Difference:
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class CaseResult:
     """One case: its answer as a line of JSON in the form of ``expect``, and how it compares.
 
     ``counts`` maps (part, plugin) to (values compared, values that agree).
@@ -80,19 +80,19 @@ class Agreement:
     deviations: Counter[str] = field(default_factory=Counter)
     """Cases with a difference a named deviation covers."""
 
-    def note(self, judged: Judged) -> None:
+    def note(self, result: CaseResult) -> None:
         """Count one case."""
         self.cases += 1
-        self.agreeing += judged.agrees
-        self.errors += bool(judged.error)
-        self.tags.update(judged.tags)
-        if judged.agrees:
-            self.tags_agreeing.update(judged.tags)
-        for key, (values, agreeing) in judged.counts.items():
+        self.agreeing += result.agrees
+        self.errors += bool(result.error)
+        self.tags.update(result.tags)
+        if result.agrees:
+            self.tags_agreeing.update(result.tags)
+        for key, (values, agreeing) in result.counts.items():
             self.parts_cases[key] += 1
             self.values[key] += values
             self.values_agreeing[key] += agreeing
-        self.deviations.update({difference.deviation for difference in judged.differences} - {""})
+        self.deviations.update({difference.deviation for difference in result.differences} - {""})
 
     def by_plugin(self) -> dict[str, tuple[int, int]]:
         """(values that agree, values compared) by plugin; under "" what all plugins decide together."""
@@ -105,7 +105,7 @@ class Agreement:
 
 @no_collections()
 def select(path: Path, tags: Iterable[str] = ()) -> list[dict[str, Any]]:
-    """The file's cases with one of ``tags`` (all without any); InputError if the file is no such file or has none."""
+    """Select the cases with one of ``tags`` (default: all); raise InputError for a bad file or no match."""
     wanted = set(tags)
     lines: list[dict[str, Any]] = []
     known: Counter[str] = Counter()
@@ -127,16 +127,16 @@ def select(path: Path, tags: Iterable[str] = ()) -> list[dict[str, Any]]:
 
 
 def version_of(lines: Sequence[Mapping[str, Any]]) -> str:
-    """The version whose answers ``lines`` hold, which a recording does not say: the one that agrees with most of them.
+    """Infer a recording's Kubernetes version: the one that agrees with most ``lines``.
 
     Of two that agree alike, the newer.
     """
     sample = lines[:: len(lines) // _TELLING + 1]
     recorded = [version.name for version in reversed(known_versions()) if version.recorded]
-    return max(recorded, key=lambda name: sum(judge(line, name).agrees for line in sample))
+    return max(recorded, key=lambda name: sum(check_case(line, name).agrees for line in sample))
 
 
-def judge(line: Mapping[str, Any], kubernetes: str | None = None) -> Judged:
+def check_case(line: Mapping[str, Any], kubernetes: str | None = None) -> CaseResult:
     """Evaluate one case as ``kubernetes`` and compare the answer with its ``expect``. Never raises."""
     case = line["case"]
     try:
@@ -146,12 +146,12 @@ def judge(line: Mapping[str, Any], kubernetes: str | None = None) -> Judged:
     return _compared(line, answer, error)
 
 
-def run(lines: Iterable[Mapping[str, Any]], *, jobs: int = 1, kubernetes: str | None = None) -> Iterator[Judged]:
+def run(lines: Iterable[Mapping[str, Any]], *, jobs: int = 1, kubernetes: str | None = None) -> Iterator[CaseResult]:
     """Judge ``lines`` in ``jobs`` processes; results come in the order of the lines."""
     if jobs <= 1:
-        yield from (judge(line, kubernetes) for line in lines)
+        yield from (check_case(line, kubernetes) for line in lines)
         return
-    waiting: deque[tuple[Mapping[str, Any], Future[Judged]]] = deque()
+    waiting: deque[tuple[Mapping[str, Any], Future[CaseResult]]] = deque()
     with ProcessPoolExecutor(jobs, SPAWN) as pool:
         for line in lines:
             waiting.append((line, _submit(pool, line, kubernetes)))
@@ -168,7 +168,7 @@ def _answer(case: Mapping[str, Any], kubernetes: str | None) -> dict[str, Any]:
     return {"id": case.get("id"), "feasible": [], "best": [], "preemption": None, "steps": steps}
 
 
-def _compared(line: Mapping[str, Any], answer: dict[str, Any] | None, error: str) -> Judged:
+def _compared(line: Mapping[str, Any], answer: dict[str, Any] | None, error: str) -> CaseResult:
     case = line["case"]
     name, tags = str(case.get("id")), tuple(case.get("tags", ()))
     expected = line.get("expect")
@@ -176,7 +176,7 @@ def _compared(line: Mapping[str, Any], answer: dict[str, Any] | None, error: str
         error = "the case has no expect to compare with"
     if answer is None or error:
         text = json.dumps(answer if answer is not None else {"id": case.get("id"), "error": error})
-        return Judged(name, tags, text, _nothing_agrees(expected), (), error)
+        return CaseResult(name, tags, text, _nothing_agrees(expected), (), error)
     counts: Counter[tuple[str, str]] = Counter()
     agreeing: Counter[tuple[str, str]] = Counter()
     differences = []
@@ -188,13 +188,13 @@ def _compared(line: Mapping[str, Any], answer: dict[str, Any] | None, error: str
             where, left, right = part.first_difference()
             covered = deviation_of(case, part)
             differences.append(Difference(name, *key, where, _shown(left), _shown(right), covered))
-    return Judged(
+    return CaseResult(
         name, tags, json.dumps(answer), {key: (counts[key], agreeing[key]) for key in counts}, tuple(differences)
     )
 
 
 def _nothing_agrees(expected: Any) -> dict[tuple[str, str], tuple[int, int]]:
-    """Everything the reference said about a case that gave no answer counts as compared and wrong."""
+    """Count every expected value of an unanswered case as a disagreement."""
     counts: Counter[tuple[str, str]] = Counter()
     if isinstance(expected, Mapping):
         for part in compare(expected, {}):
@@ -202,16 +202,16 @@ def _nothing_agrees(expected: Any) -> dict[tuple[str, str], tuple[int, int]]:
     return {key: (values, 0) for key, values in counts.items()} or {(WHOLE_CASE, ""): (1, 0)}
 
 
-def _submit(pool: ProcessPoolExecutor, line: Mapping[str, Any], kubernetes: str | None) -> Future[Judged]:
+def _submit(pool: ProcessPoolExecutor, line: Mapping[str, Any], kubernetes: str | None) -> Future[CaseResult]:
     try:
-        return pool.submit(judge, line, kubernetes)
+        return pool.submit(check_case, line, kubernetes)
     except BrokenProcessPool as problem:
-        lost: Future[Judged] = Future()
+        lost: Future[CaseResult] = Future()
         lost.set_exception(problem)
         return lost
 
 
-def _await(line: Mapping[str, Any], future: Future[Judged]) -> Judged:
+def _await(line: Mapping[str, Any], future: Future[CaseResult]) -> CaseResult:
     try:
         return future.result()
     except BrokenProcessPool as problem:

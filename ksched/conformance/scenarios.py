@@ -46,7 +46,7 @@ QUIET = 1.5
 """Seconds without a write after which a recording ended."""
 
 FLAGS = {"node_monitor_period": "1s", "node_monitor_grace_period": "10s", "node_startup_grace_period": "10s"}
-"""What the recorded controller manager was told beyond its defaults."""
+"""Non-default settings of the recorded controller manager."""
 
 _LEFT_OUT = ("Lease",)
 _LATENCY = Constant(value=4 * MILLISECOND)
@@ -56,7 +56,7 @@ _NODE = re.compile(r"\bn\d+\b")
 
 
 def read_scenarios(path: Path) -> dict[str, list[Run]]:
-    """The runs of each scenario in a ``.jsonl.gz`` file, by the scenario's name."""
+    """Read the runs of each scenario in a ``.jsonl.gz`` file, by the scenario's name."""
     found: dict[str, list[Run]] = {}
     for run in read_runs(path):
         found.setdefault(run["scenario"], []).append(run)
@@ -64,7 +64,7 @@ def read_scenarios(path: Path) -> dict[str, list[Run]]:
 
 
 def recorded(run: Run) -> Histories:
-    """What became of every object in a recorded run."""
+    """Collect each object's states in a recorded run."""
     writes = (
         Write(event["kind"], event["object"], event["type"] == "DELETED")
         for event in run["events"]
@@ -122,14 +122,14 @@ class Replay:
         await self.handler.answer(Request(action["method"], self._bound(action["path"]), query, headers, raw))
 
     def _happen(self, note: str) -> None:
-        """What a note says of nodes: that they stop, or are back. One that names none is about all of them."""
+        """Stop or resume the nodes that a note names; all nodes if it names none."""
         named = set(_NODE.findall(note))
         for name in self._kubelets.nodes:
             if not named or name.rpartition("-")[2] in named:
                 (self._kubelets.resume if "back" in note else self._kubelets.stop)(name)
 
     def _bound(self, text: str) -> str:
-        """``text`` with the names and uids that recorded ones have here."""
+        """Replace recorded names and uids in ``text`` with the simulated ones."""
         return _PLACEHOLDER.sub(lambda found: self._value(found[0]), text)
 
     def _value(self, placeholder: str) -> str:
@@ -151,7 +151,7 @@ class Replay:
                 self.writes.append(Write(obj.KIND, self._encoded(obj), not change.version))
 
     def _is_ours(self, obj: KubeObject) -> bool:
-        """Whether the recording would show it: all in the scenario's namespace, and what carries its name."""
+        """Return whether the object is in the scenario's namespace or carries its name."""
         if obj.metadata.namespace is None:
             return self._run["id"] in obj.name
         # The certificate of the cluster is published only where there is a flag for it.
@@ -164,7 +164,7 @@ class Replay:
 
 
 def _placeholders(run: Run) -> Iterator[tuple[str, tuple[str, int]]]:
-    """For each placeholder of a generated name or uid: the name it belongs to, and its number among those alike."""
+    """Map each generated name or uid placeholder to its base name and its ordinal among those with that base."""
     seen: Counter[str] = Counter()
     known = set()
     for event in run["events"]:
@@ -179,13 +179,13 @@ def _placeholders(run: Run) -> Iterator[tuple[str, tuple[str, int]]]:
 
 
 def _setup(run: Run) -> Iterator[Mapping[str, Any]]:
-    """What was done to make the scenario's surroundings, which its actions leave out."""
+    """Yield the setup steps that the scenario's recorded actions omit."""
     for event in run["events"]:
         kind, obj, step = event["kind"], event["object"], {"t": event["t"]}
         name = obj["metadata"]["name"]
         if event["type"] == "ADDED" and kind == "Namespace":
-            made = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}}
-            yield step | {"method": "POST", "path": "/api/v1/namespaces", "body": made}
+            manifest = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}}
+            yield step | {"method": "POST", "path": "/api/v1/namespaces", "body": manifest}
         elif event["type"] == "ADDED" and event.get("by") == "fake-kubelet":
             yield step | {
                 "node": {"metadata": {"name": name, "labels": obj["metadata"]["labels"]}, "status": obj["status"]}
@@ -197,7 +197,7 @@ def _setup(run: Run) -> Iterator[Mapping[str, Any]]:
 
 
 def _epoch(run: Run) -> str:
-    """The date at which the recording began. All that is known of it is when the first Job of a timetable came."""
+    """Infer the recording's start date from the first Job of a CronJob."""
     on_time = (
         event["t"]
         for event in run["events"]
@@ -208,7 +208,7 @@ def _epoch(run: Run) -> str:
     return format_timestamp(began)
 
 
-def judged(runs: Sequence[Run]) -> list[Compared]:
+def check_scenario(runs: Sequence[Run]) -> list[Compared]:
     """Do the first of a scenario's runs again, and compare what came of it with all of them."""
     try:
         got = asyncio.run(Replay(runs[0]).run())

@@ -30,7 +30,7 @@ CLIENT = "oracle/1"
 
 
 class Deviation(NamedTuple):
-    """Where the modelled api-server is known to answer otherwise: ``part`` stands in the first difference."""
+    """A known deviation of the modelled api-server; ``part`` occurs in the first difference."""
 
     name: str
     why: str
@@ -190,7 +190,7 @@ def _text(value: Any) -> str:
 
 
 async def _content(response: Response) -> Any:
-    """What a client reads: JSON, text, or the events of a watch."""
+    """Decode a response as JSON, text or watch events."""
     if response.stream is not None:
         return [json.loads(json.dumps(event)) async for event in response.stream]
     text = response.encoded().decode()
@@ -201,7 +201,7 @@ async def _content(response: Response) -> Any:
 
 
 def _warning_text(header: str) -> str:
-    """The text of a Warning header: ``299 - "text"``."""
+    """Extract the text of a Warning header: ``299 - "text"``."""
     return str(json.loads(header.split(" ", 2)[2]))
 
 
@@ -209,7 +209,7 @@ _VERBS = {"POST": "create", "PUT": "update", "DELETE": "delete"}
 
 
 def _verb(step: Mapping[str, Any]) -> str:
-    """The api's word for the request: patch and its form, list or watch instead of GET."""
+    """Return the request's API verb: patch with its type, and list or watch in place of GET."""
     method, query = str(step["method"]), step.get("query") or {}
     if method == "PATCH":
         return f"patch {str(step.get('contentType', '')).removeprefix('application/').partition('+')[0]}"
@@ -221,13 +221,13 @@ def _verb(step: Mapping[str, Any]) -> str:
 
 
 def _resource(path: str) -> str:
-    """``pods/binding`` for a subresource, ``pods`` for anything else about pods."""
+    """Return ``pods/binding`` for a subresource, ``pods`` for anything else about pods."""
     parts = _parts(path)
     return "/".join((parts[0], *parts[2:])) if parts else path
 
 
 def _parts(path: str) -> list[str]:
-    """The path after its version and namespace: resource, name, subresource."""
+    """Split the path after its version and namespace into resource, name and subresource."""
     parts = path.strip("/").split("/")
     parts = parts[2:] if parts[0] == "api" else parts[3:]
     if parts and parts[0] == "watch":

@@ -50,7 +50,7 @@ class StandInKubelets:
         self._free_at = 0
         self._failures: Counter[str] = Counter()
         self._addresses = 0
-        self._pods = self._client.informer(Pod, on_add=self._look_at, on_update=lambda old, new: self._look_at(new))
+        self._pods = self._client.informer(Pod, on_add=self._sync_pod, on_update=lambda old, new: self._sync_pod(new))
 
     # -- nodes ------------------------------------------------------------------------------------------------
 
@@ -59,19 +59,21 @@ class StandInKubelets:
         now = self._clock.timestamp()
         since = {"lastHeartbeatTime": now, "lastTransitionTime": now}
         conditions = [condition | since for condition in node["status"]["conditions"]]
-        made = default(Node.model_validate(node | {"status": node["status"] | {"conditions": conditions}}))
-        self.nodes[made.name] = True
-        self._client.create(made)
-        spec = LeaseSpec(holder_identity=made.name, lease_duration_seconds=40, renew_time=self._clock.micro_timestamp())
-        self._client.create(Lease(metadata=ObjectMeta(name=made.name, namespace=NODE_LEASES), spec=spec))
-        self._kernel.call_background(self._kernel.now + RENEWAL, self._renew, made.name)
+        created = default(Node.model_validate(node | {"status": node["status"] | {"conditions": conditions}}))
+        self.nodes[created.name] = True
+        self._client.create(created)
+        spec = LeaseSpec(
+            holder_identity=created.name, lease_duration_seconds=40, renew_time=self._clock.micro_timestamp()
+        )
+        self._client.create(Lease(metadata=ObjectMeta(name=created.name, namespace=NODE_LEASES), spec=spec))
+        self._kernel.call_background(self._kernel.now + RENEWAL, self._renew, created.name)
 
     def stop(self, name: str) -> None:
-        """The machine is gone: no heartbeats, and its pods answer nothing."""
+        """Stop a machine's heartbeats and pod status updates."""
         self.nodes[name] = False
 
     def resume(self, name: str) -> None:
-        """The machine is back: it says so, reports its pods again, and does what was asked of it meanwhile."""
+        """Resume a machine's heartbeats and pod status updates, and process pending changes."""
         self.nodes[name] = True
         self._renew_once(name)
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
@@ -85,7 +87,7 @@ class StandInKubelets:
         self._write_status(Node, None, name, change)
         for pod in self._pods.list():
             self._known -= {(pod.metadata.uid or "", "start"), (pod.metadata.uid or "", "stop")}
-            self._look_at(pod)
+            self._sync_pod(pod)
 
     def _renew(self, name: str) -> None:
         if self.nodes[name]:
@@ -100,7 +102,7 @@ class StandInKubelets:
 
     # -- pods -------------------------------------------------------------------------------------------------
 
-    def _look_at(self, pod: Pod) -> None:
+    def _sync_pod(self, pod: Pod) -> None:
         if not self.nodes.get(pod.spec.node_name or ""):
             return
         uid = pod.metadata.uid or ""
@@ -186,7 +188,7 @@ class StandInKubelets:
             {"type": "Ready", **ready},
             {"type": "ContainersReady", **ready},
         ]
-        made: list[Document] = [{**condition, "lastTransitionTime": now} for condition in conditions]
+        created: list[Document] = [{**condition, "lastTransitionTime": now} for condition in conditions]
         containers = [
             {
                 "name": container.name,
@@ -203,7 +205,7 @@ class StandInKubelets:
 
         def change(status: Document) -> None:
             status["phase"] = phase
-            status["conditions"] = _merged(made, status.get("conditions", ()))
+            status["conditions"] = _merged(created, status.get("conditions", ()))
             if "podIP" not in status:
                 self._addresses += 1
                 status["podIP"] = f"10.244.{self._addresses // 250}.{self._addresses % 250 + 1}"
@@ -282,7 +284,7 @@ def _fits(pod: Pod, node: Node) -> bool:
     return find_untolerated(node.spec.taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
 
 
-def _merged(made: list[Document], known: Any) -> list[Document]:
-    """``made``, then the known conditions of other types: what a strategic merge patch gives."""
-    types = {condition["type"] for condition in made}
-    return [*made, *(condition for condition in known if condition["type"] not in types)]
+def _merged(created: list[Document], known: Any) -> list[Document]:
+    """Append the known conditions of other types to ``created``, as a strategic merge patch does."""
+    types = {condition["type"] for condition in created}
+    return [*created, *(condition for condition in known if condition["type"] not in types)]

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ksched.contract.clauses import CLAUSES, Clause, Subject
-from ksched.contract.warnings import DOUBTS
+from ksched.contract.warnings import WARNING_CHECKS
 from ksched.errors import InputError
 from ksched.framework.configure.registry import PluginClass, find
 from ksched.framework.mistakes import check_methods, meant_methods
@@ -63,7 +63,7 @@ def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> lis
     unknown = subject.unknown_names.values() if names and not subject.endless else ()
     return [
         *(f"in the clusters of this check {sentence}" for sentence in unknown),
-        *(found for detect in DOUBTS if not subject.endless for found in detect(subject)),
+        *(found for detect in WARNING_CHECKS if not subject.endless for found in detect(subject)),
     ]
 
 

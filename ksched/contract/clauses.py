@@ -19,7 +19,7 @@ from unittest import mock
 import numpy as np
 
 from ksched.contract import clusters
-from ksched.contract.probe import NOW, SEED, Answer, CachedColumns, Patience, Probe, TakesTooLong, planned, waiting
+from ksched.contract.probe import NOW, SEED, Answer, CachedColumns, Probe, TakesTooLong, Watchdog, planned, waiting
 from ksched.contract.snapshots import kept_state, pod_state, table_state
 from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.registry import PluginClass
@@ -135,9 +135,9 @@ Clause = Callable[[Subject], Iterator[str]]
 def answers(subject: Subject) -> Iterator[str]:
     """Every extension point returns what the contract allows, on any cluster."""
     probe, questions = subject.probe(), list(subject.questions())
-    with Patience.watching() as patience:
+    with Watchdog.watching() as watchdog:
         for _, table, pod in questions:
-            patience.next()
+            watchdog.next()
             try:
                 probe.answer(table, pod)
             except KschedError as error:

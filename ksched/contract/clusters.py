@@ -24,7 +24,7 @@ from ksched.tables.arrays import FloatArray, StrArray
 from ksched.tables.factories import make_node, make_pod, node_affinity, term
 
 
-class MadeUpUsage:
+class SyntheticUsage:
     """Synthetic :class:`ksched.tables.node_table.Metrics`: arbitrary usage, missing for about one node in four."""
 
     scraped_at = 0
@@ -178,7 +178,7 @@ class World:
     def table(self, order: Sequence[str] | None = None) -> NodeTable:
         """Build a table of this state, with nodes in ``order`` (default: insertion order)."""
         table = NodeTable()
-        table.metrics = MadeUpUsage(table)
+        table.metrics = SyntheticUsage(table)
         for namespace, labels in NAMESPACE_LABELS.items():
             table.namespaces.put(namespace, labels)
         for name in order if order is not None else self.nodes:

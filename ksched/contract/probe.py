@@ -248,7 +248,7 @@ class TakesTooLong(Exception):
         return f"no answer after {TOO_LONG_S:.0f} s: an endless loop?"
 
 
-class Patience:
+class Watchdog:
     """A watchdog that detects endless loops in successive plugin calls."""
 
     def __init__(self) -> None:
@@ -267,12 +267,12 @@ class Patience:
 
     @classmethod
     @contextmanager
-    def watching(cls) -> Iterator[Patience]:
+    def watching(cls) -> Iterator[Watchdog]:
         """Raise :class:`TakesTooLong` in this thread if one call inside takes too long."""
-        patience = cls()
-        watcher = threading.Thread(target=patience._watch, args=(threading.get_ident(),), daemon=True)
+        watchdog = cls()
+        watcher = threading.Thread(target=watchdog._watch, args=(threading.get_ident(),), daemon=True)
         watcher.start()
         try:
-            yield patience
+            yield watchdog
         finally:
-            patience._done.set()
+            watchdog._done.set()

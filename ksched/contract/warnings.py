@@ -17,7 +17,7 @@ from ksched.framework.mistakes import definition, line_of, misspelt
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
 
-Doubt = Callable[[Subject], Iterator[str]]
+WarningCheck = Callable[[Subject], Iterator[str]]
 
 
 def the_opposite(subject: Subject) -> Iterator[str]:
@@ -73,7 +73,7 @@ def misnamed(subject: Subject) -> Iterator[str]:
     return misspelt(subject.found.cls)
 
 
-DOUBTS: tuple[Doubt, ...] = (misnamed, the_opposite, never_undone)
+WARNING_CHECKS: tuple[WarningCheck, ...] = (misnamed, the_opposite, never_undone)
 
 
 class Printed(io.TextIOBase):
@@ -94,7 +94,7 @@ class Printed(io.TextIOBase):
         self._left -= text.count("\n")
         return len(text)
 
-    def doubt(self) -> str | None:
+    def warning(self) -> str | None:
         """Return a warning if the plugin printed anything."""
         return f"it prints ({self.place}), and a run asks it thousands of times" if self.place else None
 

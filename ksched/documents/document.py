@@ -21,7 +21,7 @@ _JSON_FILES: Final = (".json", ".jsonl", ".ndjson")
 
 
 def member(data: Any, step: str | int) -> bool:
-    """Whether ``data`` is a map with this key or a list with this position."""
+    """Return whether ``data`` is a map with this key or a list with this position."""
     return step in data if isinstance(data, dict) else isinstance(data, list) and step in range(len(data))
 
 
@@ -41,7 +41,7 @@ class Document:
         self._begin = 0
 
     def begin_at(self, line: int) -> None:
-        """The text begins on this line of the file, counted from 0."""
+        """Set the zero-based line of the file on which the text begins."""
         self._begin = line
 
     def forget(self) -> None:
@@ -50,19 +50,19 @@ class Document:
         self.data = self._places = None
 
     def place(self, path: Sequence[str | int] = ()) -> str | None:
-        """``file:line`` of the value at ``path`` or of its nearest parent, ``line N`` when there is no file."""
+        """Return ``file:line`` of the value at ``path`` or of its nearest parent, ``line N`` when there is no file."""
         return self.file if self._places is None else _place(self.file, self._begin + self._places.line(path))
 
     def name(self, path: Sequence[str | int]) -> str:
-        """What the value at ``path`` is called in messages: its dotted path."""
+        """Return the dotted path that names a value in messages."""
         return dotted(path)
 
     def where(self, path: Sequence[str | int] = ()) -> str:
-        """``file:line: dotted.path``"""
+        """Format a location as ``file:line: dotted.path``."""
         return ": ".join(part for part in (self.place(path), self.name(path)) if part)
 
     def has(self, path: Sequence[str | int]) -> bool:
-        """Whether there is a value at ``path``."""
+        """Return whether there is a value at ``path``."""
         value = self.data
         for step in path:
             if not member(value, step):
@@ -71,11 +71,11 @@ class Document:
         return True
 
     def written(self, path: Sequence[str | int]) -> str | None:
-        """The number, boolean, null or text at ``path`` as it stands in the file, None where that is not known."""
+        """Return the source text of the scalar at ``path``, or None if unknown."""
         return None if self._places is None else self._places.written(path)
 
     def part(self, data: Any, path: KeyPath, title: str) -> Document:
-        """``data``, which stand at ``path``, as a document of their own; ``title`` says in messages what they are."""
+        """Wrap the ``data`` at ``path`` as a document, named ``title`` in messages."""
         return _Part(data, self, path, title)
 
 
@@ -94,7 +94,7 @@ class _Part(Document):
 
 
 def read_documents(path: Path, what: str, *, without: frozenset[str] = frozenset()) -> list[Document]:
-    """The documents of a file that are not empty; ``what`` the file is ("manifest") is said in messages.
+    """Read a file's non-empty documents; ``what`` names the kind of file ("manifest") in errors.
 
     Lists and maps under the keys ``without`` are left out of JSON. InputError when it cannot be read, is no text, or
     neither YAML nor JSON.
@@ -103,7 +103,7 @@ def read_documents(path: Path, what: str, *, without: frozenset[str] = frozenset
 
 
 def read_document(path: Path, what: str) -> Document:
-    """The one document of a file; its data are None when the file is empty. InputError as in :func:`read_documents`."""
+    """Read a file's only document, whose data are None if it is empty. Raise as :func:`read_documents` does."""
     documents = read_documents(path, what)
     if len(documents) > 1:
         raise InputError(
@@ -115,7 +115,7 @@ def read_document(path: Path, what: str) -> Document:
 
 
 def load_documents(text: str, file: str | None = None, *, without: frozenset[str] = frozenset()) -> list[Document]:
-    """The documents of ``text``, YAML or JSON, one or several; empty ones are left out.
+    """Parse the non-empty YAML or JSON documents of ``text``.
 
     InputError naming ``file`` and the line, and showing that line, when the text is neither.
     """
@@ -132,7 +132,7 @@ def load_documents(text: str, file: str | None = None, *, without: frozenset[str
 
 
 def _from_json(text: str, file: str | None, without: frozenset[str]) -> list[Document] | None:
-    """The documents when ``text`` is JSON, None when it may still be YAML in flow style."""
+    """Parse ``text`` as JSON; return None if it may be flow-style YAML."""
     documents = []
     try:
         for data, places, _ in json_text.load(text, without):
@@ -159,7 +159,7 @@ def _place(file: str | None, line: int) -> str:
 
 
 def _malformed_yaml(error: yaml.YAMLError, text: str, file: str | None) -> InputError:
-    """What a user is told about a syntax error: the problem, its line, that line, and what to write."""
+    """Build the error for invalid YAML, with the problem, line number, excerpt and fix."""
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     problem = getattr(error, "problem", None) or getattr(error, "reason", None) or str(error).splitlines()[0]
     if problem == yaml_dialect.TOO_DEEP:
@@ -174,7 +174,7 @@ def _malformed_yaml(error: yaml.YAMLError, text: str, file: str | None) -> Input
 
 
 def _shown(lines: Sequence[str], line: int, column: int) -> str:
-    """The line of an error with a mark below, cut to a window around it."""
+    """Format an excerpt of the line with a marker under the error."""
     if line >= len(lines):
         return "at the end of the text"
     start = max(0, column - 60)
@@ -189,7 +189,7 @@ _NEEDS_QUOTES: Final = re.compile(r"[^\[{|>].*:(\s|\Z)|[@`%*&!]|\"[^\"]*\".|'[^'
 
 
 def _remedy(problem: str, lines: Sequence[str], line: int) -> str | None:
-    """What to write instead, for the slips that YAML's own words do not explain."""
+    """Suggest a fix for mistakes that the YAML parser explains poorly."""
     if problem.startswith(("the ", "this ", "<<")):  # ksched's own words, which say it
         return None
     for number in range(min(line, len(lines) - 1), max(line - 2, -1), -1):  # libyaml may notice a line later

@@ -17,7 +17,7 @@ class DuplicateKeyError(ValueError):
 
 
 def load(text: str, without: frozenset[str] = frozenset()) -> Iterator[tuple[Any, JsonPlaces, int]]:
-    """Every value of ``text``, its places and its end, without the lists and maps that stand under some keys.
+    """Parse each value of ``text`` with its positions and end, omitting the collections under some keys.
 
     Raises json.JSONDecodeError, DuplicateKeyError.
     """
@@ -50,7 +50,7 @@ def _refuse_duplicate(pairs: list[tuple[str, Any]]) -> None:
 
 
 class JsonPlaces:
-    """Where the parts of one value stand in its text.
+    """Source positions within one JSON value.
 
     A map or list is skimmed by the json library once, when something in it is looked for; nothing of it is kept but the
     offsets of its members.
@@ -62,18 +62,18 @@ class JsonPlaces:
         self._members: dict[int, dict[str | int, tuple[int, int]]] = {}
 
     def line(self, path: Sequence[str | int]) -> int:
-        """The line, from 0, on which the value at ``path`` begins with its key, or else that of its nearest parent."""
+        """Return the zero-based line of the key at ``path``, or of its nearest parent."""
         return self._text.count("\n", 0, self._find(path)[0])
 
     def written(self, path: Sequence[str | int]) -> str | None:
-        """The number, boolean or text at ``path`` as it was typed. JSON's null is no name, as YAML's may be."""
+        """Return the source text of the scalar at ``path``. Unlike in YAML, null is never a name."""
         _, start, exact = self._find(path)
         if not exact or self._text[start] in "[{n":
             return None
         return self._text[start : json.JSONDecoder().raw_decode(self._text, start)[1]]
 
     def _find(self, path: Sequence[str | int]) -> tuple[int, int, bool]:
-        """Offsets of the value at ``path`` or its nearest parent, with its key and without; and whether it is it."""
+        """Locate ``path`` or its nearest parent: the key's offset, the value's, and whether the match is exact."""
         begin = value = self._start
         for step in path:
             found = self._members_at(value).get(step)

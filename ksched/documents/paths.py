@@ -13,7 +13,7 @@ _KEY: Final = re.compile(r"[A-Za-z_$][A-Za-z0-9_${}-]*", re.ASCII)
 
 
 def dotted(path: Sequence[str | int]) -> str:
-    """``("spec", "containers", 0, "name")`` -> ``spec.containers[0].name``; keys with other characters in brackets."""
+    """Format a path as ``spec.containers[0].name``, with keys that have special characters in brackets."""
     text = ""
     for step in path:
         if isinstance(step, str) and _KEY.fullmatch(step):

@@ -29,7 +29,7 @@ _AROUND_YAML: Final = re.compile(r"^[^\s-]", re.MULTILINE)
 
 
 def each_document(source: Path | str, what: str, file: str | None, *, without: frozenset[str]) -> Iterator[Document]:
-    """The documents of a file or text, as by ``read_documents`` and ``load_documents``.
+    """Yield the documents of a file or text, as by ``read_documents`` and ``load_documents``.
 
     Each object of a long list is one. Of such a list ``without`` leaves out lists and maps in YAML, too.
     """
@@ -84,7 +84,7 @@ def _in_pieces(blocks: Iterator[str], file: str | None, without: frozenset[str])
 
 
 def _cut(blocks: Iterable[str], begin: str) -> Iterator[str]:
-    """The text of ``blocks``, cut before every line that begins like this."""
+    """Split the text of ``blocks`` before each line with the given prefix."""
     rest = ""
     for block in blocks:
         first, *others = (rest + block).split(f"\n{begin}")
@@ -95,7 +95,7 @@ def _cut(blocks: Iterable[str], begin: str) -> Iterator[str]:
 
 
 def _json_object(piece: str, file: str | None, without: frozenset[str]) -> tuple[Document, int]:
-    """The object that ``piece`` begins with, and where it ends."""
+    """Parse the leading object of ``piece`` and return it with its end offset."""
     data, places, end = next(json_text.load(piece, without))
     return Document(data, file, piece, places), end
 
@@ -108,7 +108,7 @@ def _yaml_object(piece: str, file: str | None, without: frozenset[str]) -> tuple
 
 
 def _shortened(text: str, without: frozenset[str]) -> str:
-    """A YAML text with empty lines for what stands under the keys ``without``."""
+    """Blank the YAML lines under the keys ``without``."""
     if not without:
         return text
     parts: list[str] = []
@@ -129,5 +129,5 @@ def _keys(names: frozenset[str]) -> re.Pattern[str]:
 
 @lru_cache
 def _body(indentation: int) -> re.Pattern[str]:
-    """The lines below a key at this column: deeper ones, items of a list, and empty ones between them."""
+    """Match the lines below a key at this column: deeper ones, items of a list, and empty ones between them."""
     return re.compile(rf"(?:\n*{' ' * indentation}(?: |- |-\n).*\n)*")

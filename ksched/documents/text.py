@@ -16,7 +16,7 @@ BYTE_ORDER_MARK: Final = "\ufeff"
 
 
 def read_text(path: Path, what: str) -> str:
-    """The text of a file in UTF-8, UTF-16 or UTF-32, with line ends as ``\\n``.
+    """Read a file in UTF-8, UTF-16 or UTF-32, with line ends as ``\\n``.
 
     InputError when it cannot be read or is no text; ``what`` says in the message what it should have been ("manifest").
     """
@@ -29,7 +29,7 @@ def read_text(path: Path, what: str) -> str:
 
 
 def text_blocks(path: Path, size: int) -> Iterator[str]:
-    """The text of a file, ``size`` characters at a time. Raises UnicodeDecodeError where it is none."""
+    """Yield a file's text in blocks of ``size`` characters; raise UnicodeDecodeError if undecodable."""
     with path.open("rb") as file:
         encoding = json.detect_encoding(file.read(4))
     with path.open(encoding=encoding) as text:
@@ -37,7 +37,7 @@ def text_blocks(path: Path, size: int) -> Iterator[str]:
 
 
 def decoded(data: bytes, what: str, where: str) -> str:
-    """The text that ``data`` are; InputError as in :func:`read_text`."""
+    """Decode ``data``; raise InputError as :func:`read_text` does."""
     # A byte order mark names the encoding; without one the zero bytes of UTF-16 and UTF-32 do.
     encoding = json.detect_encoding(data)
     try:
@@ -55,7 +55,7 @@ def decoded(data: bytes, what: str, where: str) -> str:
 
 
 def odd_space(text: str) -> str | None:
-    """The first character of ``text`` that looks like a space and is none, in words: "a no-break space (U+00A0)"."""
+    """Describe the first character that only looks like a space: "a no-break space (U+00A0)"."""
     for character in text:
         if character == "\t":
             return "a tab"

@@ -25,17 +25,17 @@ class Source(Protocol):
         """The data themselves."""
 
     def place(self, path: Sequence[str | int] = ()) -> str | None:
-        """``file:line`` of the value at ``path``."""
+        """Return ``file:line`` of the value at ``path``."""
 
     def name(self, path: Sequence[str | int]) -> str:
-        """What the value at ``path`` is called in messages."""
+        """Return the name of the value at ``path`` for messages."""
 
     def written(self, path: Sequence[str | int]) -> str | None:
-        """The value at ``path`` as it was typed, None where that is not known."""
+        """Return the source text of the value at ``path``, or None if unknown."""
 
 
 def validated(model: type[_Model], source: Source, *, strict: bool = False) -> _Model:
-    """An instance of ``model`` from the data of ``source``; InputError says what is wrong first.
+    """Validate ``source`` as a ``model``; raise InputError for the first problem.
 
     A name is the text that was typed, also where YAML sees a boolean or a number in it (``off``, ``1.10``); ``strict``
     refuses that, as Kubernetes does in its own kinds of file. A boolean is no number, and ``010`` is refused where a
@@ -44,7 +44,7 @@ def validated(model: type[_Model], source: Source, *, strict: bool = False) -> _
     data = source.data
     while True:
         try:
-            made = model.model_validate(data, context={"typed": True})
+            instance = model.model_validate(data, context={"typed": True})
             break
         except ValidationError as error:
             names = {} if strict else _typed_names(error, data, source)
@@ -54,17 +54,17 @@ def validated(model: type[_Model], source: Source, *, strict: bool = False) -> _
                 data = replaced_at(data, path, name)
     for path, value in _numbers(data, ()):
         text = source.written(path)
-        if isinstance(value, bool) and type(_at(made, path)) in (int, float):
-            expected = "a whole number" if type(_at(made, path)) is int else "a number"
+        if isinstance(value, bool) and type(_at(instance, path)) in (int, float):
+            expected = "a whole number" if type(_at(instance, path)) is int else "a number"
             raise _refused(source, path, f"must be {expected}, not {described(value, text)}")
         if text is not None and _LEADING_ZERO.match(text):
             plain = text.lstrip("+-0_") or "0"
             raise _refused(source, path, f"a number cannot begin with 0, as {text} does", f'write {plain}, or "{text}"')
-    return made
+    return instance
 
 
 def _typed_names(error: ValidationError, data: Any, source: Source) -> dict[KeyPath, str]:
-    """What was typed wherever a text is wanted and YAML saw a number, a boolean or null."""
+    """Recover the source text where a string is expected and YAML parsed a number, boolean or null."""
     names = {}
     for fault in error.errors(include_url=False):
         if fault["type"] == "string_type" and not isinstance(fault["input"], dict | list):
@@ -74,7 +74,7 @@ def _typed_names(error: ValidationError, data: Any, source: Source) -> dict[KeyP
 
 
 def wrong_value(fault: Mapping[str, Any], written: str | None) -> tuple[str, str | None]:
-    """What is wrong with the value of one of pydantic's errors, and what to do about it."""
+    """Return the problem and the fix for a pydantic error."""
     kind, value, limits = fault["type"], fault["input"], fault.get("ctx", {})
     given = described(value, written)
     if kind == "string_type" and isinstance(value, bool | int | float):
@@ -107,7 +107,7 @@ def wrong_value(fault: Mapping[str, Any], written: str | None) -> tuple[str, str
 
 
 def described(value: Any, written: str | None = None) -> str:
-    """A value in a message, as it was typed where that is known: "the boolean yes", "the text 'abc'", "a list"."""
+    """Describe a value, using its source text if known: "the boolean yes", "the text 'abc'", "a list"."""
     if value is None:
         return "null"
     if isinstance(value, bool):
@@ -149,7 +149,7 @@ _LIMITS: Final = {
 
 
 def _refusal(error: ValidationError, model: type[BaseModel], data: Any, source: Source) -> InputError:
-    """The first of pydantic's errors in a user's words."""
+    """Convert the first pydantic error to an InputError."""
     fault = error.errors(include_url=False)[0]
     path = _location(fault["loc"], data)
     if fault["type"] == "extra_forbidden":
@@ -168,7 +168,7 @@ def _refused(source: Source, path: KeyPath, message: str, hint: str | None = Non
 
 
 def _location(location: Sequence[str | int], data: Any) -> KeyPath:
-    """The path in ``data`` that pydantic means: it puts the names of a union's members in between."""
+    """Convert a pydantic location to a path in ``data``, dropping the names of union members."""
     path: list[str | int] = []
     for index, step in enumerate(location):
         if member(data, step):
@@ -180,7 +180,7 @@ def _location(location: Sequence[str | int], data: Any) -> KeyPath:
 
 
 def _numbers(data: Any, path: KeyPath) -> Iterator[tuple[KeyPath, Any]]:
-    """Every number and boolean in ``data`` with its path."""
+    """Yield every number and boolean in ``data`` with its path."""
     if isinstance(data, dict):
         for key, value in data.items():
             yield from _numbers(value, (*path, key))
@@ -192,7 +192,7 @@ def _numbers(data: Any, path: KeyPath) -> Iterator[tuple[KeyPath, Any]]:
 
 
 def replaced_at(data: Any, path: KeyPath, value: Any) -> Any:
-    """A copy of ``data`` with another value at ``path``."""
+    """Return a copy of ``data`` with another value at ``path``."""
     if not path:
         return value
     copy = data.copy()
@@ -200,22 +200,22 @@ def replaced_at(data: Any, path: KeyPath, value: Any) -> Any:
     return copy
 
 
-def _at(made: Any, path: KeyPath) -> Any:
-    """What the model made of the value at ``path`` of its data, None where it kept nothing of that form."""
+def _at(instance: Any, path: KeyPath) -> Any:
+    """Return the validated value at an input ``path``, or None if the model has none."""
     for step in path:
-        if isinstance(made, BaseModel):
-            fields = type(made).model_fields.items()
+        if isinstance(instance, BaseModel):
+            fields = type(instance).model_fields.items()
             names = [name for name, field in fields if step in (name, field.alias, field.validation_alias)]
-            made = getattr(made, names[0]) if names else None
-        elif isinstance(made, Mapping):
-            made = made.get(step)
+            instance = getattr(instance, names[0]) if names else None
+        elif isinstance(instance, Mapping):
+            instance = instance.get(step)
         else:
-            made = made[step] if isinstance(made, list | tuple) and isinstance(step, int) else None
-    return made
+            instance = instance[step] if isinstance(instance, list | tuple) and isinstance(step, int) else None
+    return instance
 
 
 def _keys_at(model: type[BaseModel], path: KeyPath) -> set[str]:
-    """Keys a map may have at ``path`` inside ``model``."""
+    """List the keys that ``model`` allows at ``path``."""
     models: list[type[BaseModel]] = [model]
     for step in path:
         inner = [

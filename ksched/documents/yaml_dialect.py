@@ -97,23 +97,23 @@ class _Roots:
 
 
 class YamlPlaces:
-    """Where the values of one document stand in its text."""
+    """Source positions within one YAML document."""
 
     def __init__(self, roots: _Roots, number: int) -> None:
         self._roots = roots
         self._number = number
 
     def line(self, path: Sequence[str | int]) -> int:
-        """The line, from 0, on which the value at ``path`` begins with its key, or else that of its nearest parent."""
+        """Return the zero-based line of the key at ``path``, or of its nearest parent."""
         return self._find(path)[1]
 
     def written(self, path: Sequence[str | int]) -> str | None:
-        """The scalar at ``path`` as it was typed, without its quotes."""
+        """Return the source text of the scalar at ``path``, without quotes."""
         node, _, exact = self._find(path)
         return node.value if exact and isinstance(node, yaml.ScalarNode) else None
 
     def _find(self, path: Sequence[str | int]) -> tuple[yaml.Node, int, bool]:
-        """The node at ``path`` or its nearest parent, its line, and whether it is the node itself."""
+        """Return the node at ``path`` or its nearest parent, its line, and whether it is the node itself."""
         node = self._roots[self._number]
         line = node.start_mark.line
         for step in path:
@@ -170,7 +170,7 @@ class _Converter:
         return data
 
     def _value(self, node: yaml.Node, depth: int) -> tuple[Any, int]:
-        """The data of a node and the number of values it unfolds to."""
+        """Return a node's data and its number of values after alias expansion."""
         key = id(node)
         known = self._known.get(key)
         if known is not None:

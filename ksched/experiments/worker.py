@@ -12,7 +12,7 @@ from typing import Any
 from ksched.errors import InputError, KschedError
 from ksched.experiments.identity import installed_ksched
 from ksched.experiments.store import Claimed, ResultStore
-from ksched.experiments.worker_process import give_back
+from ksched.experiments.worker_process import release_memory
 from ksched.result_directory.layout import SCHEMA_VERSION
 from ksched.runs.run_spec import Outcome, Progress, RunOutput, RunSpec, Simulate
 
@@ -74,10 +74,10 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
         record_failure(spec, store, message, "".join(traceback.format_exception(error)))
         return Outcome(spec.run_id, "failed", message, time.perf_counter() - wall)
     wall, cpu = time.perf_counter() - wall, time.process_time() - cpu
-    give_back()  # before Parquet is written, which takes memory too
+    release_memory()  # before Parquet is written, which takes memory too
     store.commit(spec.run_id, _finished_facts(spec, output), output.tables)
     store.write_timing(spec.run_id, _timing(output, wall, cpu))
-    give_back()
+    release_memory()
     return Outcome(spec.run_id, "done", seconds=wall, warnings=output.warnings)
 
 

@@ -54,7 +54,7 @@ def start_small() -> None:
     _keep_pandas_out()
 
 
-def give_back() -> None:
+def release_memory() -> None:
     """Return free memory to the system, as far as the allocator can."""
     pa.default_memory_pool().release_unused()
 

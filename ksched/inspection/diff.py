@@ -114,7 +114,7 @@ def diff(
         )
     choices = RecordedChoices.read(first.folder), RecordedChoices.read(second.folder)
     pairs = list(_differing(_decision_keys(first, choices[0]), _decision_keys(second, choices[1]), choices))
-    shown = tuple(_asked(first, second, pairs[:count], choices, experiment, data)) if count else ()
+    shown = tuple(_explain_pairs(first, second, pairs[:count], choices, experiment, data)) if count else ()
     pods, counts = _outcomes(first, second, choices[0].offset_us - choices[1].offset_us)
     return RunDiff(first, second, len(pairs), shown, pods, counts)
 
@@ -136,7 +136,7 @@ def _chosen(a: Selection, b: Selection, results: Path | str | None) -> tuple[Rec
 
 
 def _matching(results: Path, a: Mapping[str, Any], b: Mapping[str, Any]) -> tuple[RecordedRun, RecordedRun]:
-    """The first two finished runs that are as wanted and agree in every axis that is named for neither."""
+    """Find the first two finished runs that match the selections and agree on all other axes."""
     directory, _ = open_directory(results)
     cells = cells_of(directory)
     wanted = [{axis: str(value) for axis, value in side.items()} for side in (a, b)]
@@ -177,7 +177,7 @@ def _decision_keys(run: RecordedRun, choices: RecordedChoices) -> Iterator[Hasha
 def _differing(
     a: Iterator[Hashable], b: Iterator[Hashable], choices: tuple[RecordedChoices, RecordedChoices]
 ) -> Iterator[tuple[int | None, int | None]]:
-    """Numbers of the decisions that differ in time, result or node, in the order of a; then those only b made."""
+    """List the decisions that differ in time, result or node, in the order of a, then those only in b."""
     theirs = {key: number for number, key in enumerate(b)}
     for number, key in enumerate(a):
         other = theirs.pop(key, None)
@@ -193,7 +193,7 @@ def _what(choices: RecordedChoices, number: int) -> tuple[int, str, str | None]:
     return choice.t_us - choices.offset_us, choice.result, choice.node
 
 
-def _asked(
+def _explain_pairs(
     a: RecordedRun,
     b: RecordedRun,
     pairs: list[tuple[int | None, int | None]],
@@ -201,7 +201,7 @@ def _asked(
     experiment: Path | str | None,
     data: Path | str | None,
 ) -> Iterator[DecisionDiff]:
-    """Both policies asked about every pair, each in its own run."""
+    """Explain every pair of decisions, each in its own run."""
     explainers = RunExplainer(a, choices[0], experiment, data), RunExplainer(b, choices[1], experiment, data)
     for numbers in pairs:
         mine, other = (None if n is None else c.at(n) for n, c in zip(numbers, choices, strict=True))

@@ -1,4 +1,4 @@
-"""Where two policies part: the first decision that differs, and what both said about the nodes at that moment.
+"""The first decision at which two policies diverge, with both evaluations of the nodes.
 
 Up to their first different choice two runs of one workload are the same run, so both policies faced the same state.
 ``divergence.json`` in a result directory keeps, for every policy, its first departure from the baseline::
@@ -100,7 +100,7 @@ def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | No
 def divergences(
     results: Path | str | ResultDirectory, baseline: Mapping[str, str] | None = None, *, jobs: int = 1
 ) -> list[dict[str, Any]]:
-    """The first departure of every policy from the baseline, per workload on the first seed both have finished.
+    """Find each policy's first divergence from the baseline, per workload, on the first seed both finished.
 
     ``baseline`` (axis -> value) is by default the experiment's own, and then the answer is kept in
     ``divergence.json`` until other runs are there. The entries are described above. ``jobs`` is the number of processes
@@ -122,7 +122,7 @@ def divergences(
 
 
 def _pairs(directory: ResultDirectory, given: Mapping[str, str] | None) -> Iterator[Pair]:
-    """Per policy and workload the first seed for which it and the baseline are finished, in the order of the plan."""
+    """Pair each policy and workload with the baseline on the first seed both finished, in plan order."""
     baseline = {str(a): str(v) for a, v in (given or directory.plan().get("baseline") or {}).items()}
     finished = [cell for cell in cells_of(directory, planned_only=True) if directory.state(cell.run_id) == "done"]
     by_axes = {_key(cell.axes): cell for cell in finished}
@@ -156,7 +156,7 @@ def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
 
 
 def _entries_of_group(group: list[Pair]) -> list[dict[str, Any]]:
-    """The entries of pairs with one baseline."""
+    """Build the entries of pairs that share a baseline."""
     baseline = RecordedChoices.read(group[0].baseline.folder)
     choices = {pair: (RecordedChoices.read(pair.run.folder), baseline) for pair in group}
     entries: dict[Pair, dict[str, Any]] = {}
@@ -230,7 +230,7 @@ def _divergence(
 
 
 def _note(mine: Choice | None, other: Choice | None) -> str:
-    """Why two decisions cannot be held against each other node by node; "" if they can."""
+    """Return why two decisions are not comparable node by node; "" if they are."""
     if mine is None or other is None:
         return f"{'the policy' if mine is None else 'the baseline'} makes no further decision"
     if mine.pod != other.pod:

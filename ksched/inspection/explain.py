@@ -79,12 +79,12 @@ class RunExplainer:
             self._fail(error)
             if session.position == number:  # a later difference does not affect this answer
                 raise
-        made = session.decision
-        assert made is not None
-        if session.position == number + 1 and not _same_reasons(made, row):
+        simulated = session.decision
+        assert simulated is not None
+        if session.position == number + 1 and not _same_reasons(simulated, row):
             raise self._choices.mismatch(number, "its scores or rejections differ")
         if explanation.decision.node not in (None, row["node"]):
-            outcome = f"goes to {row['node']}" if row["node"] else f"is pending: {made.message()}"
+            outcome = f"goes to {row['node']}" if row["node"] else f"is pending: {simulated.message()}"
             explanation = replace(explanation, in_run=outcome.rstrip("."))
         return ExplainedDecision(explanation, nodes)
 
@@ -105,9 +105,9 @@ class RunExplainer:
         self.close()
 
 
-def _same_reasons(made: Decision, row: TableRow) -> bool:
+def _same_reasons(simulated: Decision, row: TableRow) -> bool:
     recorded = {(each["plugin"], each["reason"], each["nodes"]) for each in row["rejections"]}
-    return made.top[:TOP] == candidates(row) and {each[:3] for each in made.rejections} == recorded
+    return simulated.top[:TOP] == candidates(row) and {each[:3] for each in simulated.rejections} == recorded
 
 
 def explain_run(

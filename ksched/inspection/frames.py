@@ -14,7 +14,7 @@ _SHOWN = {"cpu": (CPU, "_milli"), "memory": (MEMORY, "_b"), "pods": (PODS, "")}
 
 
 def nodes(table: NodeTable) -> pd.DataFrame:
-    """One row per node, indexed by its name, in the order of the table.
+    """Return one row per node, indexed by its name, in the order of the table.
 
     ``<resource>_allocatable`` and ``<resource>_free``: cpu in millicores (``cpu_milli_...``), memory in bytes
     (``memory_b_...``), pods, then every other resource that a node or pod names, in units; ``gpu_count`` devices,
@@ -40,7 +40,7 @@ def nodes(table: NodeTable) -> pd.DataFrame:
 
 
 def pending(held: QueuedPod | None, queue: SchedulingQueue) -> pd.DataFrame:
-    """One row per pod without a node, next first: pod, queue, attempts so far, priority and requests.
+    """Return one row per pod without a node, next first: pod, queue, attempts so far, priority and requests.
 
     ``queue`` is "next" for the pod about to be decided, else active, backoff, unschedulable or gated.
     """

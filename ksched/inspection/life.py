@@ -37,7 +37,7 @@ _AFTERMATH_US = 1_000_000
 
 
 class Life:
-    """What happened to ``pod`` in the run called ``run``; printing it shows the timeline.
+    """The events of ``pod`` in the run named ``run``; printing it shows the timeline.
 
     ``table`` is a DataFrame with a row per happening: ``t_us`` (virtual time in us), ``component`` (api-server, queue,
     scheduler, kubelet or outcome) and ``event``. ``notes`` say if it comes from the stored tables.
@@ -55,7 +55,7 @@ class Life:
         return self.text()
 
     def text(self, limit: int | None = None) -> str:
-        """The timeline, a line per happening; of more than ``limit`` the middle is left out."""
+        """Format one line per event, omitting the middle if there are more than ``limit``."""
         times = self.table["t_us"]
         # As many decimals as the times need, in steps of three.
         decimals = next(digits for digits in (0, 3, 6) if not (times % 10 ** (6 - digits)).any())
@@ -82,7 +82,7 @@ def life(
     data: Path | str | None = None,
     **axes: Any,
 ) -> Life:
-    """The timeline of one pod of a recorded run, from its creation to its end::
+    """Build the timeline of one pod of a recorded run, from its creation to its end::
 
         print(ksched.life("results/weights", "default/web-3", policy="free-memory"))
 
@@ -171,7 +171,7 @@ class _Observer:
             # First, because a driver may delete the pod in answer to the decision.
             scheduler.on_decision.insert(0, self._decided)
         self._cluster.api.observe(Pod, self._written, selection)
-        self._cluster.kubelets.on_event.append(self._told)
+        self._cluster.kubelets.on_event.append(self._kubelet_event)
         self._cluster.kubelets.on_start_up.append(self._started_up)
 
     def _note(self, component: str, event: str) -> None:
@@ -234,7 +234,7 @@ class _Observer:
         return {"add": "new", "update": "the pod changed", "activate": "activated by a plugin"}[call]
 
     def _helped(self, event: ClusterEvent, plugins: frozenset[str]) -> str:
-        """Those of the plugins that rejected the pod which wait for such an event."""
+        """Select the plugins that rejected the pod and registered for this event."""
         waiting = [
             plugin
             for plugin in sorted(plugins)
@@ -265,7 +265,7 @@ class _Observer:
 
     # -- the kubelet ----------------------------------------------------------------------------------------
 
-    def _told(self, pod: Pod, kind: str, reason: str, message: str) -> None:
+    def _kubelet_event(self, pod: Pod, kind: str, reason: str, message: str) -> None:
         if pod.key == self._key:
             self._note("kubelet", f"{reason}: {message}")
 
@@ -278,7 +278,7 @@ class _Observer:
 
 
 def _difference(before: dict[str, str], now: dict[str, str]) -> str:
-    """Every name whose value changed, those with the same new value together: "Ready, ContainersReady: True\"."""
+    """Describe changed fields, grouped by new value: "Ready, ContainersReady: True\"."""
     changed: dict[str, list[str]] = {}
     for name in {**now, **before}:
         if before.get(name) != now.get(name):
@@ -287,7 +287,7 @@ def _difference(before: dict[str, str], now: dict[str, str]) -> str:
 
 
 def _state(pod: Pod) -> Iterator[tuple[str, str]]:
-    """What can change about a pod, by name, as short text."""
+    """Summarize a pod's mutable fields as short texts, by name."""
     meta, status = pod.metadata, pod.status
     yield from ((name, value) for name, value in (("node", pod.spec.node_name), ("phase", status.phase)) if value)
     if status.reason:

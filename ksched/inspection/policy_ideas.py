@@ -1,4 +1,4 @@
-"""What each policy of an experiment is, in a line, made from its configuration and the docstrings of its plugins.
+"""One-line descriptions of an experiment's policies, from their configurations and plugin docstrings.
 
 ``policies.json`` in a result directory keeps it for reports, which know no plugin::
 
@@ -63,32 +63,31 @@ def _classes(specs: Iterable[RunSpec]) -> dict[str, type]:
 
 
 def describe(runs: Mapping[str, Mapping[str, Any]], classes: Mapping[str, type]) -> dict[str, str]:
-    """Run -> what its policy is; ``runs``: run -> its run.json. What all of them have beside their scores is left out,
-    since it tells no policy from another; of arguments only those are named that differ between them."""
+    """Describe each run's policy, given its run.json. Omit arguments and non-score plugins common to all."""
     profiles = {run_id: _profile(facts).get("plugins") or {} for run_id, facts in runs.items()}
     extras = {run_id: _beside_scores(profile, runs[run_id]) for run_id, profile in profiles.items()}
     common = set.intersection(*map(set, extras.values())) if len(extras) > 1 else set()
     arguments = _differing({run_id: _arguments(facts) for run_id, facts in runs.items()})
     found = {}
     for run_id, profile in profiles.items():
-        told = _line(profile, [name for name in extras[run_id] if name not in common], runs[run_id], classes)
-        found[run_id] = f"{told} With {', '.join(arguments[run_id])}." if arguments[run_id] else told
+        description = _line(profile, [name for name in extras[run_id] if name not in common], runs[run_id], classes)
+        found[run_id] = f"{description} With {', '.join(arguments[run_id])}." if arguments[run_id] else description
     return found
 
 
 def _arguments(facts: Mapping[str, Any]) -> dict[str, str]:
-    """Every argument of every plugin by its dotted name: ``NodeResourcesFit.scoringStrategy.type`` -> MostAllocated."""
+    """Flatten plugin arguments to dotted names: ``NodeResourcesFit.scoringStrategy.type`` -> MostAllocated."""
     leaves: dict[str, str] = {}
 
-    def look_at(name: str, value: Any) -> None:
+    def flatten(name: str, value: Any) -> None:
         if isinstance(value, dict):
             for key, inner in value.items():
-                look_at(f"{name}.{key}", inner)
+                flatten(f"{name}.{key}", inner)
         else:
             leaves[name] = value if isinstance(value, str) else canonical_json(value)
 
     for entry in _profile(facts).get("pluginConfig") or ():
-        look_at(entry["name"], entry.get("args") or {})
+        flatten(entry["name"], entry.get("args") or {})
     return leaves
 
 
@@ -105,7 +104,7 @@ def _differing(arguments: Mapping[str, Mapping[str, str]]) -> dict[str, list[str
 
 
 def _profile(facts: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The first profile of the scheduler's configuration."""
+    """Return the first profile of the scheduler's configuration."""
     profiles = facts.get("config", {}).get("policy", {}).get("profiles") or [{}]
     first: Mapping[str, Any] = profiles[0]
     return first
@@ -118,7 +117,7 @@ def _default(kubernetes: str) -> Mapping[str, Any]:
 
 
 def _beside_scores(profile: Mapping[str, Any], facts: Mapping[str, Any]) -> list[str]:
-    """Plugins that kube-scheduler's own profile does not have and that do more than score."""
+    """List the non-default plugins that do more than score."""
     usual = _names(_default(kubernetes_of(facts) or ""))
     scoring = _names({"score": profile.get("score", {})})
     return [name for name in _names(profile) if name not in usual and name not in scoring]
@@ -133,23 +132,23 @@ def _line(profile: Mapping[str, Any], extras: list[str], facts: Mapping[str, Any
     usual = {entry["name"]: entry["weight"] for entry in _default(kubernetes_of(facts) or "")["score"]["enabled"]}
     placing = _names({"place": profile.get("place", {})})
     if placing:  # scores have no part in where its pods go
-        told = [] if extras else [_with_idea(placing[0], classes)]
+        description = [] if extras else [_with_idea(placing[0], classes)]
     elif scores == usual:
-        told = ["kube-scheduler's default scores."]
+        description = ["kube-scheduler's default scores."]
     elif not scores:
-        told = [] if extras else ["No scores: any node that can run the pod."]
+        description = [] if extras else ["No scores: any node that can run the pod."]
     else:
         ordered = sorted(scores, key=lambda name: -scores[name])
-        told = [_with_idea(ordered[0], classes)]
+        description = [_with_idea(ordered[0], classes)]
         others = [f"{name} (weight {scores[name]} to {scores[ordered[0]]})" for name in ordered[1:MOST_NAMED]]
         if others:
             more = f" and {len(ordered) - MOST_NAMED} more" if len(ordered) > MOST_NAMED else ""
-            told.append(f"Beside it {', '.join(others)}{more}.")
-    return " ".join([*(_with_idea(name, classes) for name in extras[:MOST_NAMED]), *told])
+            description.append(f"Beside it {', '.join(others)}{more}.")
+    return " ".join([*(_with_idea(name, classes) for name in extras[:MOST_NAMED]), *description])
 
 
 def _with_idea(name: str, classes: Mapping[str, type]) -> str:
-    """The plugin and the first sentence of its docstring."""
+    """Format the plugin and the first sentence of its docstring."""
     cls = classes.get(name)
     if cls is None:
         try:

@@ -1,4 +1,4 @@
-"""What a finished run chose, decision by decision: for finding one, and for checking that it comes out again."""
+"""A finished run's decisions, for lookup and for verifying a re-simulation."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class RecordedChoices:
 
     @classmethod
     def read(cls, folder: Path) -> RecordedChoices:
-        """From the table ``decisions`` of a run's folder; InputError when it cannot be read."""
+        """Read a run's ``decisions`` table; raise InputError if it is unreadable."""
         table = read_table(folder, "decisions", [*Choice._fields, *_MEASURES])
         return cls(table.to_pydict(), str(folder / "decisions.parquet"), _clock_offset(folder))
 
@@ -74,7 +74,7 @@ class RecordedChoices:
 
     def check(self, number: int, decision: Decision) -> None:
         """InputError if decision ``number`` is not what was recorded."""
-        made = Choice(
+        simulated = Choice(
             decision.time_ns // 1000 + self.offset_us,
             decision.pod.key,
             decision.attempt,
@@ -82,8 +82,8 @@ class RecordedChoices:
             decision.node,
         )
         recorded = self.at(number)
-        if made != recorded:
-            raise self.mismatch(number, f"{made}, recorded {recorded or 'nothing'}")
+        if simulated != recorded:
+            raise self.mismatch(number, f"{simulated}, recorded {recorded or 'nothing'}")
         for name, values in self._measures.items():
             if getattr(decision, name) != values[number]:
                 raise self.mismatch(number, f"{name} {getattr(decision, name)}, recorded {values[number]}")
@@ -96,10 +96,12 @@ class RecordedChoices:
             "the order of a set",
         )
 
-    def check_end(self, made: int) -> None:
-        """InputError if more decisions were recorded than were ``made``."""
-        if made < len(self.rows):
-            raise InputError(f"the run ends after {made} decisions, recorded were {len(self.rows)}", where=self._where)
+    def check_end(self, simulated: int) -> None:
+        """InputError if more decisions were recorded than were ``simulated``."""
+        if simulated < len(self.rows):
+            raise InputError(
+                f"the run ends after {simulated} decisions, recorded were {len(self.rows)}", where=self._where
+            )
 
 
 def _clock_offset(folder: Path) -> int:

@@ -31,7 +31,7 @@ class RecordedRun:
 
     @property
     def folder(self) -> Path:
-        """Where its tables are."""
+        """The folder of the run's tables."""
         return self.directory.run_folder(self.run_id)
 
     @property
@@ -52,7 +52,7 @@ class RecordedRun:
 def find_run(
     results: Path | str, run: str | None = None, *, only: Iterable[str] = (), axes: Mapping[str, Any] | None = None
 ) -> RecordedRun:
-    """The finished run that is meant.
+    """Find the finished run that the arguments select.
 
     ``results`` is a result directory or the folder of one run in it; ``run`` is a run id or the beginning of one;
     ``only`` (``axis=value``) and ``axes`` select by axis values. Where several seeds are left it is the first one;
@@ -81,7 +81,7 @@ def find_run(
 
 
 def open_directory(path: Path) -> tuple[ResultDirectory, str | None]:
-    """The result directory of a path, and the run it names if it is the folder of one; InputError if it is neither."""
+    """Open a result directory, with the run if the path is a run's folder; raise InputError if it is neither."""
     if path.parent.name == "runs" and (path / "run.json").is_file():
         return ResultDirectory(path.absolute().parent.parent), path.name
     if not (path / "runs").is_dir():
@@ -92,7 +92,7 @@ def open_directory(path: Path) -> tuple[ResultDirectory, str | None]:
 
 
 def cells_of(directory: ResultDirectory, *, planned_only: bool = False) -> list[RecordedRun]:
-    """Every cell of the plan, finished or not; then runs of earlier versions of the experiment, which no cell has."""
+    """List all planned cells, finished or not, then the runs of earlier versions of the experiment."""
     planned = [
         RecordedRun(directory, str(run["run_id"]), {str(k): str(v) for k, v in cell.items()})
         for run in directory.plan().get("runs", ())

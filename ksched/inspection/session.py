@@ -90,7 +90,7 @@ class RunSession:
 
     @property
     def attempt(self) -> int | None:
-        """Which attempt to place that pod it is, from 1."""
+        """The number of this scheduling attempt for the pod, from 1."""
         held = self._scheduler.held
         return None if held is None else held.attempts
 
@@ -211,7 +211,7 @@ class RunSession:
     # -- asking ---------------------------------------------------------------------------------------------
 
     def explain(self, *, fit_on: Iterable[str] = ()) -> Explanation:
-        """What every plugin says about the pod about to be decided; ``fit_on`` as in :func:`ksched.explain`."""
+        """Explain the next pod's filter and score results; ``fit_on`` is as in :func:`ksched.explain`."""
         return self._explained(None, fit_on)
 
     def what_if(
@@ -223,7 +223,7 @@ class RunSession:
         args: Mapping[str, Mapping[str, Any]] | None = None,
         fit_on: Iterable[str] = (),
     ) -> Explanation:
-        """What another policy would do with the pod about to be decided, in this very state; then it is forgotten.
+        """Evaluate another policy on the next pod in the current state, without side effects.
 
         ``profile`` replaces the run's own (a KubeSchedulerConfiguration: file, mapping or loaded). On top of that
         ``weights`` sets Score weights (0 takes a plugin out), ``plugin`` (a class or a reference) adds one and
@@ -254,13 +254,13 @@ class RunSession:
         held = self._held()
         framework, moment = self._scheduler.cycle_of(held)
 
-        def asked() -> tuple[Framework, PodView, Cycle]:
+        def new_query() -> tuple[Framework, PodView, Cycle]:
             other = twin(framework, profile)
             return other, held.pod, other.new_cycle(held.pod, now=moment.now, attempt=moment.attempt)
 
         # Two twins, because a plugin with state may answer the second question differently.
-        decider, pod, cycle = asked()
-        explanation = explain(*asked(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
+        decider, pod, cycle = new_query()
+        explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
         explanation.decision.time_ns += self._offset_ns
         return replace(explanation, notes=(*explanation.notes, *self._notes))
 
@@ -332,7 +332,7 @@ def spec_of_trace(
     data: Path | str | None = None,
     caller: str = "start_trace",
 ) -> RunSpec:
-    """What the run is made of that :func:`start_trace` begins; messages name the ``caller``."""
+    """Build the run specification for :func:`start_trace`; errors name the ``caller``."""
     source = str(trace)
     fragments: dict[str, Any] = {
         "policy": {"profile": policy} if isinstance(policy, str) else dict(policy or {}),

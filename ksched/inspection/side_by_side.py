@@ -1,4 +1,4 @@
-"""What two policies say about the same nodes, side by side, as plain values that JSON can hold."""
+"""Two policies' evaluations of the same nodes, as JSON values."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class PluginScore:
 
 @dataclass(frozen=True)
 class Judgement:
-    """What one policy said about one node; ``total`` None and ``reason`` for a node that cannot run the pod.
+    """One policy's evaluation of one node. An infeasible node has a ``reason`` and no ``total``.
 
     ``feasible`` is None where the stored tables do not tell.
     """
@@ -51,7 +51,7 @@ class Row:
 
 def compared(policy: Explanation, baseline: Explanation, most: int = MOST_ROWS) -> Iterator[Row]:
     """Both choices first, then each one's next best in turn; nodes that neither can use only to fill up."""
-    chosen = [said.decision.node for said in (policy, baseline)]
+    chosen = [explanation.decision.node for explanation in (policy, baseline)]
     turns = zip_longest(policy.ranking()["node"], baseline.ranking()["node"])
     ordered = dict.fromkeys(name for name in chain(chosen, *turns, policy.nodes) if name is not None)
     mine, theirs = Judgements(policy), Judgements(baseline)
@@ -62,27 +62,31 @@ def compared(policy: Explanation, baseline: Explanation, most: int = MOST_ROWS) 
 class Judgements:
     """An explanation by node."""
 
-    def __init__(self, said: Explanation) -> None:
-        self._said = said
-        self._row = {name: row for row, name in enumerate(said.nodes)}
-        self._position = {name: i for i, name in enumerate(n for n in said.nodes if said.feasible[self._row[n]])}
+    def __init__(self, explanation: Explanation) -> None:
+        self._explanation = explanation
+        self._row = {name: row for row, name in enumerate(explanation.nodes)}
+        self._position = {
+            name: i for i, name in enumerate(n for n in explanation.nodes if explanation.feasible[self._row[n]])
+        }
         self._reasons: dict[str, str] = {}
-        for rejection in said.rejections().to_dict("records"):
+        for rejection in explanation.rejections().to_dict("records"):
             node, text = str(rejection["node"]), f"{rejection['plugin']}: {rejection['reason']}"
             self._reasons[node] = f"{self._reasons[node]}; {text}" if node in self._reasons else text
 
     def __getitem__(self, node: str) -> Judgement:
-        """What was said about ``node``."""
+        """Return the evaluation of ``node``."""
         if node not in self._row:
             return Judgement(False, False, "not in this cluster", None, {})
-        said, row = self._said, self._row[node]
+        explanation, row = self._explanation, self._row[node]
         position = self._position.get(node)
-        if position is None and isinstance(said, StoredExplanation):
-            if len(self._position) == said.decision.feasible and said.decision.evaluated == len(said.nodes):
+        if position is None and isinstance(explanation, StoredExplanation):
+            if len(self._position) == explanation.decision.feasible and explanation.decision.evaluated == len(
+                explanation.nodes
+            ):
                 return Judgement(False, True, "rejected", None, {})
-            return Judgement(None, said.decision.evaluated == len(said.nodes), "not recorded", None, {})
+            return Judgement(None, explanation.decision.evaluated == len(explanation.nodes), "not recorded", None, {})
         if position is None:
-            return Judgement(False, bool(said.looked_at[row]), self._reasons.get(node, ""), None, {})
+            return Judgement(False, bool(explanation.looked_at[row]), self._reasons.get(node, ""), None, {})
         scores = {
             detail.plugin: PluginScore(
                 _finite(detail.raw[position].item()),
@@ -90,9 +94,9 @@ class Judgements:
                 detail.weight,
                 int(detail.weighted[position]),
             )
-            for detail in said.scores
+            for detail in explanation.scores
         }
-        return Judgement(True, True, "", int(said.totals[position]), scores)
+        return Judgement(True, True, "", int(explanation.totals[position]), scores)
 
 
 def _finite(value: float) -> float | None:

@@ -1,4 +1,4 @@
-"""Explain a decision and tell a pod's life from the stored tables alone, for runs that cannot be re-simulated."""
+"""Explanations and pod timelines from stored tables alone, for runs that cannot be re-simulated."""
 
 from __future__ import annotations
 

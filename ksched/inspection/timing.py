@@ -1,4 +1,4 @@
-"""Where the time of recorded runs went, per plugin, from the wall-clock figures beside the results."""
+"""Wall-clock time per plugin in recorded runs."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def timing(results: Path | str) -> pd.DataFrame:
 
 
 def per_plugin(times: pd.DataFrame) -> pd.DataFrame:
-    """A table of :func:`timing` summed over runs, most time first."""
+    """Sum a table of :func:`timing` over runs, slowest first."""
     table = times.groupby(BY, as_index=False, sort=True)[_SUMS].sum()
     reused = 1 - table["rows_computed"] / table["rows_needed"].where(table["rows_needed"] > 0)
     table["reused"] = reused.clip(lower=0)

@@ -1,4 +1,4 @@
-"""A real api-server with the verbs of the modelled one: informers and scheduler cannot tell which they talk to."""
+"""An adapter that gives a real api-server the interface of the modelled one."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ _ABSENT = "0"
 class RemoteApi:
     """Carries out over ``connection`` what a :class:`Client` asks for, in ``tasks``; answers come through ``clock``.
 
-    ``field_selectors`` say of a kind which objects are wanted at all. ``tell`` is called with a line about what cannot
+    ``field_selectors`` say of a kind which objects are wanted at all. ``log`` is called with a line about what cannot
     be read.
     """
 
@@ -55,7 +55,7 @@ class RemoteApi:
         kernel: Kernel,
         tasks: asyncio.TaskGroup,
         field_selectors: Mapping[type[KubeObject], str],
-        tell: Callable[[str], object],
+        log: Callable[[str], object],
     ) -> None:
         self.kernel, self.streams, self.config = kernel, Streams(0), ApiServerConfig()
         self.load = None  # what a real api-server has to do, it counts itself
@@ -63,33 +63,33 @@ class RemoteApi:
         self._clock = clock
         self._tasks = tasks
         self._field_selectors = field_selectors
-        self._tell = tell
-        self._told: set[str] = set()
-        self._asked: list[tuple[type[KubeObject], Then]] = []
+        self._log = log
+        self._logged: set[str] = set()
+        self._pending_lists: list[tuple[type[KubeObject], Then]] = []
         self._writing = asyncio.Semaphore(_WRITES_AT_ONCE)
         self._last: dict[_Key, KubeObject] = {}
         """Every object as it was last read."""
 
     def client(self, user: str) -> Client:
-        """A client of this api-server."""
+        """Create a client of this api-server."""
         return Client(cast(ApiServer, self), user)
 
     # -- reading ----------------------------------------------------------------------------------------------
 
     def list_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
         """Answer all lists asked for at once together: a scheduler that begins decides nothing before it knows all."""
-        if not self._asked:
+        if not self._pending_lists:
             self._tasks.create_task(self._answer_lists())
-        self._asked.append((cls, then))
+        self._pending_lists.append((cls, then))
 
     async def _answer_lists(self) -> None:
-        asked, self._asked = self._asked, []
-        found = await asyncio.gather(*(self._list(cls) for cls, _ in asked))
-        for (_, then), listed in zip(asked, found, strict=True):
+        pending, self._pending_lists = self._pending_lists, []
+        found = await asyncio.gather(*(self._list(cls) for cls, _ in pending))
+        for (_, then), listed in zip(pending, found, strict=True):
             self._clock.call(then, listed, None)
 
     async def _list(self, cls: type[K]) -> ObjectList:
-        """All objects of a kind, however long that takes."""
+        """List all objects of a kind, retrying until it succeeds."""
         pause = _Pause()
         while True:
             try:
@@ -97,8 +97,8 @@ class RemoteApi:
             except ApiError as error:
                 if error.code == 404:
                     return ObjectList([], _ABSENT)
-                if not isinstance(error, Unreachable):  # the connection has told
-                    self._tell_once(f"cannot list {cls.PLURAL}: {error.message}")
+                if not isinstance(error, Unreachable):  # the connection has logged it
+                    self._log_once(f"cannot list {cls.PLURAL}: {error.message}")
                 await pause.wait()
 
     async def _pages(self, cls: type[K]) -> ObjectList:
@@ -140,7 +140,7 @@ class RemoteApi:
                 pass
             except ApiError as error:
                 if error.code != 410:
-                    self._tell_once(f"cannot watch {cls.PLURAL}: {error.message}")
+                    self._log_once(f"cannot watch {cls.PLURAL}: {error.message}")
                     await asyncio.sleep(_REFUSED_PAUSE_S)
                 self._clock.call(send, WatchEvent(ERROR, error))
                 return
@@ -156,7 +156,7 @@ class RemoteApi:
                 self._last.pop((cls, obj.key), None)
 
     def read(self, cls: type[K], document: dict[str, Any]) -> K | None:
-        """The object of a document, None if it is none.
+        """Parse a document; return None if it is invalid.
 
         What is as it was last time is the same Python object: by that the scheduler sees what has changed.
         """
@@ -166,7 +166,7 @@ class RemoteApi:
         except ValidationError as error:
             first = error.errors(include_url=False)[0]
             name = document["metadata"].get("name")
-            self._tell_once(f"left out {cls.KIND} {name}: {'.'.join(map(str, first['loc']))}: {first['msg']}")
+            self._log_once(f"left out {cls.KIND} {name}: {'.'.join(map(str, first['loc']))}: {first['msg']}")
             return None
         last = self._last.get((cls, obj.key))
         if isinstance(last, cls) and last.metadata.uid == obj.metadata.uid:
@@ -178,10 +178,10 @@ class RemoteApi:
         selector = self._field_selectors.get(cls)
         return {} if selector is None else {"fieldSelector": selector}
 
-    def _tell_once(self, text: str) -> None:
-        if text not in self._told:
-            self._told.add(text)
-            self._tell(text)
+    def _log_once(self, text: str) -> None:
+        if text not in self._logged:
+            self._logged.add(text)
+            self._log(text)
 
     # -- writing ----------------------------------------------------------------------------------------------
 
@@ -277,7 +277,7 @@ class _Pause:
 
 
 def path_of(cls: type[KubeObject], namespace: str | None = None, name: str | None = None) -> str:
-    """Where an api-server has the objects of a kind, or one of them."""
+    """Return the URL path of a collection or an object."""
     parts = ["", "apis" if "/" in cls.API_VERSION else "api", cls.API_VERSION]
     if cls.NAMESPACED and namespace:
         parts += ["namespaces", namespace]
@@ -286,7 +286,7 @@ def path_of(cls: type[KubeObject], namespace: str | None = None, name: str | Non
 
 
 def with_parts_of(old: M, new: M) -> M:
-    """``new`` with the parts of ``old`` that are equal in both, in its status as well."""
+    """Return ``new`` sharing its unchanged parts, including those of the status, with ``old``."""
     same: dict[str, Any] = {}
     for name in new.__pydantic_fields_set__:
         before, now = getattr(old, name), getattr(new, name)
@@ -298,7 +298,7 @@ def with_parts_of(old: M, new: M) -> M:
 
 
 def with_transition_times(new: K, old: K) -> K:
-    """``new`` with the time at which its conditions changed, where they do not say."""
+    """Fill in missing transition times of the conditions of ``new``."""
     status: Any = getattr(new, "status", None)
     conditions: tuple[Condition, ...] = getattr(status, "conditions", ())
     if all(condition.last_transition_time for condition in conditions):

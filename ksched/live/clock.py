@@ -58,5 +58,5 @@ class RealClock:
 
 # Times as the api writes them.
 def micro_time(seconds: float) -> str:
-    """A MicroTime: seconds since 1970 with six digits after the point."""
+    """Format seconds since 1970 as a MicroTime, with six decimals."""
     return format_timestamp(datetime.fromtimestamp(seconds, UTC), micro=True)

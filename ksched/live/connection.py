@@ -13,11 +13,12 @@ import yaml
 from kubernetes.aio.client import ApiClient, Configuration
 from kubernetes.aio.config import ConfigException, load_incluster_config, load_kube_config
 
+from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.errors import InputError
 
 _JSON = "application/json"
-_PATIENCE_S = 30
+_TIMEOUT_S = 30
 _WATCH_S = 300
 """The api-server ends a watch after that long, and it begins again: so a dead connection is noticed."""
 
@@ -32,13 +33,14 @@ class Unreachable(ApiError):
 class Connection:
     """Requests as one user of a cluster.
 
-    ``kubeconfig`` alone says which cluster and who; without it those of the pod that this process runs in do. ``tell``
+    ``kubeconfig`` alone says which cluster and who; without it those of the pod that this process runs in do. ``log``
     is called with a line when the connection is lost, and when it is back.
     """
 
-    def __init__(self, kubeconfig: Path | None, tell: Callable[[str], object]) -> None:
+    @renamed_argument("tell", "log")
+    def __init__(self, kubeconfig: Path | None, log: Callable[[str], object]) -> None:
         self._kubeconfig = kubeconfig
-        self._tell = tell
+        self._log = log
         self._configuration = Configuration()
         self._client: ApiClient
         self._answers: bool | None = None
@@ -58,7 +60,7 @@ class Connection:
         await self._client.close()
 
     async def version(self) -> str:
-        """The version of Kubernetes, for example "v1.36.2". InputError if the api-server refuses."""
+        """Fetch the Kubernetes version, such as "v1.36.2"; raise InputError if refused."""
         try:
             found = await self.request("GET", "/version")
             await self.request("GET", "/api/v1/nodes", {"limit": 1})
@@ -74,18 +76,18 @@ class Connection:
         body: Any = None,
         content_type: str = _JSON,
     ) -> Any:
-        """The document that the api-server answers with."""
+        """Send a request and return the response document."""
         try:
-            answer = await self._send(method, path, query, body, content_type, aiohttp.ClientTimeout(_PATIENCE_S))
+            answer = await self._send(method, path, query, body, content_type, aiohttp.ClientTimeout(_TIMEOUT_S))
             content = await answer.read()
         except (aiohttp.ClientError, OSError) as error:
             raise self._unreachable(error) from None
         return read_answer(answer.status, content)
 
     async def watch(self, path: str, query: Mapping[str, Any]) -> AsyncGenerator[dict[str, Any], None]:
-        """The events of one watch, for some minutes at most."""
+        """Yield the events of one watch, for some minutes at most."""
         query = {**query, "watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": _WATCH_S}
-        timeout = aiohttp.ClientTimeout(_WATCH_S + _PATIENCE_S, sock_connect=_PATIENCE_S)
+        timeout = aiohttp.ClientTimeout(_WATCH_S + _TIMEOUT_S, sock_connect=_TIMEOUT_S)
         try:
             answer = await self._send("GET", path, query, None, _JSON, timeout)
             async with answer:
@@ -124,7 +126,7 @@ class Connection:
             await self._log_in()
             answer = await send()
         if self._answers is False:
-            self._tell("the api-server answers again")
+            self._log("the api-server answers again")
         self._answers = True
         return answer
 
@@ -156,12 +158,12 @@ class Connection:
         unreachable = Unreachable(self._configuration.host, str(error) or type(error).__name__)
         if self._answers:
             self._answers = False
-            self._tell(unreachable.message)
+            self._log(unreachable.message)
         return unreachable
 
 
 def read_answer(status: int, content: bytes) -> Any:
-    """The answer's content. ApiError if it says that the request was refused."""
+    """Decode a response; raise ApiError if the request was refused."""
     try:
         document = json.loads(content)
     except ValueError:
@@ -172,7 +174,7 @@ def read_answer(status: int, content: bytes) -> Any:
 
 
 def refusal(status: Mapping[str, Any]) -> ApiError:
-    """The error that a Status object tells of."""
+    """Convert a Status object to an error."""
     return ApiError(
         int(status.get("code") or 500),
         str(status.get("reason") or ""),

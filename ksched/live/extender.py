@@ -43,10 +43,10 @@ _LEFT_OUT = Status.unschedulable("left out by PreFilter", resolvable=False)
 
 
 class Nodes(Protocol):
-    """Where the policy looks at nodes."""
+    """A source of nodes for the policy."""
 
     def framework(self, sent: Iterable[Mapping[str, Any]]) -> Framework:
-        """A framework over the nodes; ``sent`` are those in the request, none where it has names only."""
+        """Return a framework over the nodes; ``sent`` are those in the request, none where it has names only."""
 
 
 class Sent:
@@ -56,7 +56,7 @@ class Sent:
         self._profile = profile
 
     def framework(self, sent: Iterable[Mapping[str, Any]]) -> Framework:
-        """A new one: the nodes may be others than last time."""
+        """Build a new framework, since the nodes may differ between requests."""
         table = node_table(self._profile.features)
         for document in sent:
             table.add_node(Node.model_validate(document, by_alias=True, by_name=False))
@@ -70,7 +70,7 @@ class Watched:
         self._framework = framework
 
     def framework(self, sent: Iterable[Mapping[str, Any]]) -> Framework:
-        """Always the same."""
+        """Return the shared framework."""
         return self._framework
 
 
@@ -137,7 +137,7 @@ class Extender:
         return _Call(framework, framework.evaluation(view, framework.new_cycle(view)), names, rows, by_name, documents)
 
     def _rejected(self, call: _Call) -> dict[str, Status]:
-        """Why nodes cannot run the pod, by name."""
+        """Return the rejection reasons by node name."""
         outcome, table = call.evaluation.pre_filter(), call.framework.table
         if outcome.status is not None:
             return dict.fromkeys(call.names, outcome.status)
@@ -155,14 +155,14 @@ class Extender:
 
 
 def ranked(totals: Int64Array) -> Int64Array:
-    """Totals as priorities: 10 for the best alone, 0 to 9 for the others by their distance from it."""
+    """Convert totals to priorities: 10 for the best alone, 0 to 9 for the others by their distance from it."""
     best, worst = totals.max(), totals.min()
     span = max(int(best - worst), 1)
     return np.where(totals == best, MAX_PRIORITY, (totals - worst) * (MAX_PRIORITY - 1) // span)
 
 
 def caller(profile: Profile, url: str, *, by_name: bool) -> dict[str, Any]:
-    """A KubeSchedulerConfiguration whose kube-scheduler lets the extender at ``url`` choose among the nodes."""
+    """Build a KubeSchedulerConfiguration whose kube-scheduler lets the extender at ``url`` choose among the nodes."""
     extender: dict[str, Any] = {"urlPrefix": url, "nodeCacheCapable": by_name}
     if profile.points["filter"]:
         extender["filterVerb"] = "filter"
@@ -178,7 +178,7 @@ def caller(profile: Profile, url: str, *, by_name: bool) -> dict[str, Any]:
 
 
 def application(extender: Extender) -> Starlette:
-    """The extender over HTTP."""
+    """Build the extender's HTTP application."""
 
     def route(verb: str, answer: Callable[[Mapping[str, Any]], Any]) -> Route:
         async def respond(request: Request) -> Response:
@@ -201,7 +201,7 @@ async def serve(
     ready: Callable[[], object],
     warn: Callable[[str], object],
 ) -> None:
-    """Answer calls on ``listening`` until the process is told to end, from a watch where there is a ``kubeconfig``.
+    """Serve on ``listening`` until terminated, watching the cluster if there is a ``kubeconfig``.
 
     ``ready`` is called before the first answer.
     """

@@ -23,14 +23,14 @@ LEASE_S, RENEW_DEADLINE_S, RETRY_S = 15.0, 10.0, 2.0
 
 
 class Leadership:
-    """The Lease ``name`` in ``namespace``, which this process wants to hold. ``tell`` hears who does."""
+    """Leader election on the Lease ``name`` in ``namespace``. ``log`` receives changes of the holder."""
 
-    def __init__(self, connection: Connection, tell: Callable[[str], object], namespace: str, name: str) -> None:
+    def __init__(self, connection: Connection, log: Callable[[str], object], namespace: str, name: str) -> None:
         self.identity = f"{socket.gethostname()}_{uuid.uuid4()}"
         self.key = f"{namespace}/{name}"
         self._connection = connection
-        self._tell = tell
-        self._told = ""
+        self._log = log
+        self._logged = ""
         self._leases = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
         self._name = name
         self._seen: Any = None
@@ -73,9 +73,9 @@ class Leadership:
             holder = await self._take()
         except ApiError as error:
             if not error.is_conflict and not isinstance(error, Unreachable):
-                self._tell_new(f"cannot take the lease {self.key}: {error.message}")
+                self._log_change(f"cannot take the lease {self.key}: {error.message}")
             return False
-        self._tell_new(f"{holder} holds the lease {self.key}")
+        self._log_change(f"{holder} holds the lease {self.key}")
         return holder == self.identity
 
     async def _take(self) -> str:
@@ -99,10 +99,10 @@ class Leadership:
         await self._put(lease, self._spec(spec, is_ours=holder == self.identity))
         return self.identity
 
-    def _tell_new(self, text: str) -> None:
-        if text != self._told:
-            self._told = text
-            self._tell(text)
+    def _log_change(self, text: str) -> None:
+        if text != self._logged:
+            self._logged = text
+            self._log(text)
 
     def _spec(self, before: dict[str, Any], *, is_ours: bool) -> dict[str, Any]:
         now = micro_time(time.time())

@@ -31,13 +31,13 @@ class Rehearsal(RemoteApi):
         self._send: Send = lambda event: None
 
     def watch(self, cls: type[KubeObject], selection: Selection, revision: int, send: Send) -> Any:
-        """As of the cluster; changes to pods that are not made are sent, too."""
+        """Watch the cluster, including the pod changes that the dry run withholds."""
         if cls is Pod:
             self._send = send
         return super().watch(cls, selection, revision, send)
 
     def read(self, cls: type[K], document: dict[str, Any]) -> K | None:
-        """The object as the scheduler is to see it."""
+        """Return the object as the scheduler is to see it."""
         obj = super().read(cls, document)
         if not isinstance(obj, Pod):
             return obj

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
+from ksched._compat import renamed_argument
 from ksched.cluster.clock import Clock
 from ksched.cluster.scheduler.api_port import NOT_FINISHED
 from ksched.cluster.scheduler.scheduler import Scheduler
@@ -33,34 +34,34 @@ _MOST_REMEMBERED = 10_000
 
 
 class Lines:
-    """Passes to ``tell`` what comes of every decision. A pod that waits is told of again when the reason is another."""
+    """Logs each decision. A pending pod is logged again only when its reason changes."""
 
-    def __init__(self, tell: Callable[[str], object]) -> None:
-        self._tell = tell
+    def __init__(self, log: Callable[[str], object]) -> None:
+        self._log = log
         self._waiting: dict[str, str] = {}
 
     def scheduled(self, decision: Decision) -> None:
-        """``default/web-1 -> n3: 14 points ahead of n1 (NodeResourcesFit +14)``."""
+        """Log ``default/web-1 -> n3: 14 points ahead of n1 (NodeResourcesFit +14)``."""
         self._waiting.pop(decision.pod.uid, None)
-        self._tell(f"{decision.pod.key} -> {decision.node}: {lead(decision)}")
+        self._log(f"{decision.pod.key} -> {decision.node}: {lead(decision)}")
 
     def failed(self, decision: Decision, message: str) -> None:
-        """``default/web-2 waits: 0/3 nodes are available: ...``."""
+        """Log ``default/web-2 waits: 0/3 nodes are available: ...``."""
         uid = decision.pod.uid
         if self._waiting.get(uid) == message:
             return
         if len(self._waiting) >= _MOST_REMEMBERED:
             self._waiting.clear()
         self._waiting[uid] = message
-        self._tell(f"{decision.pod.key} waits: {message}")
+        self._log(f"{decision.pod.key} waits: {message}")
 
     def preempted(self, victim: PodView, preemptor: PodView) -> None:
-        """``default/web-1 leaves n3 to default/important``."""
-        self._tell(f"{victim.key} leaves {victim.pod.spec.node_name} to {preemptor.key}")
+        """Log ``default/web-1 leaves n3 to default/important``."""
+        self._log(f"{victim.key} leaves {victim.pod.spec.node_name} to {preemptor.key}")
 
 
 def lead(decision: Decision) -> str:
-    """How far the chosen node is ahead of the next, and by which plugins."""
+    """Describe the chosen node's lead over the next, by plugin."""
     if decision.feasible == 1 or len(decision.top) < 2:
         return "the only node that takes it"
     if decision.tied > 1:
@@ -78,22 +79,23 @@ Configure = Callable[[str | None], SchedulerConfiguration]
 
 
 class Lease(NamedTuple):
-    """Where the Lease is that the deciding instance holds."""
+    """The location of the leader election Lease."""
 
     namespace: str
     name: str
 
 
+@renamed_argument("tell", "log")
 async def schedule(
     kubeconfig: Path | None,
     configure: Configure,
     lease: Lease | None,
-    tell: Callable[[str], object],
+    log: Callable[[str], object],
     warn: Callable[[str], object],
 ) -> None:
-    """Schedule the pods of a cluster until the process is told to end.
+    """Schedule the pods of a cluster until the process is terminated.
 
-    Without a ``lease`` nothing is written to the cluster. ``tell`` is called with a line about each decision, ``warn``
+    Without a ``lease`` nothing is written to the cluster. ``log`` is called with a line about each decision, ``warn``
     with one about everything that is in the way.
     """
     with suppress(NotImplementedError):  # on Windows
@@ -106,7 +108,7 @@ async def schedule(
             leading = nullcontext() if lease is None else _leading(kubeconfig, lease, warn)
             async with leading, asyncio.TaskGroup() as tasks:
                 clock, scheduler = start(connection, configuration, tasks, warn, writes=lease is not None)
-                scheduler.recorders.append(Lines(tell))
+                scheduler.recorders.append(Lines(log))
                 if lease is not None:
                     events = Events(connection)
                     scheduler.recorders.append(events)
@@ -116,7 +118,7 @@ async def schedule(
 
 @asynccontextmanager
 async def _leading(kubeconfig: Path | None, lease: Lease, warn: Callable[[str], object]) -> AsyncIterator[None]:
-    """Begins when this process holds the lease, and ends with a KschedError when it has lost it.
+    """Acquire and hold the lease; raise KschedError when it is lost.
 
     The connection is the lease's own: renewals must not wait behind bindings.
     """
@@ -139,7 +141,7 @@ def start(
     *,
     writes: bool,
 ) -> tuple[RealClock, Scheduler]:
-    """A scheduler that follows the cluster behind ``connection`` while its clock runs."""
+    """Start a scheduler that follows the cluster behind ``connection`` while its clock runs."""
     if not writes:
         configuration = _without_pre_bind(configuration)
     kernel = Kernel()
@@ -155,13 +157,13 @@ def start(
 
 
 def _without_pre_bind(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
-    """``configuration`` for a cluster in which nothing provisions what PreBind plugins would wait for."""
+    """Adapt ``configuration`` for a cluster in which nothing provisions what PreBind plugins would wait for."""
     profiles = tuple(replace(profile, points={**profile.points, "preBind": ()}) for profile in configuration.profiles)
     return replace(configuration, profiles=profiles)
 
 
 def nearest_version(text: str) -> str:
-    """The version of Kubernetes nearest to an api-server's ("v1.36.2") that ksched knows."""
+    """Return the supported Kubernetes version nearest to an api-server's ("v1.36.2")."""
     known = [int(version.name.partition(".")[2]) for version in known_versions()]
     minor = text.split(".")[1] if text.count(".") else ""
     return f"1.{min(max(int(minor), known[0]), known[-1])}" if minor.isdecimal() else f"1.{known[-1]}"

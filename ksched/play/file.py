@@ -48,7 +48,7 @@ _KINDS = KINDS | {model.KIND: model for model in _OTHERS}
 
 @dataclass(frozen=True)
 class Step:
-    """What is applied and deleted at one time."""
+    """The objects applied and deleted at one time."""
 
     at_ns: int
     delete: tuple[tuple[type[KubeObject], str], ...] = ()
@@ -56,15 +56,17 @@ class Step:
     apply: tuple[KubeObject, ...] = ()
 
     def applying(self, manifests: list[Document]) -> Step:
-        """The step with these manifests too."""
+        """Return the step with these manifests added."""
         place = manifests[0].file if manifests else None
         return replace(self, apply=(*self.apply, *objects_in(manifests, place, _OTHERS)))
 
     def title(self) -> str:
-        """What was done, in a few words."""
+        """Summarize the step."""
         deleted = (f"delete {cls.KIND} {key.rpartition('/')[2]}" for cls, key in self.delete)
-        made = (f"{obj.name} joins" if isinstance(obj, Node) else f"apply {obj.KIND} {obj.name}" for obj in self.apply)
-        return ", ".join([*deleted, *made])
+        applied = (
+            f"{obj.name} joins" if isinstance(obj, Node) else f"apply {obj.KIND} {obj.name}" for obj in self.apply
+        )
+        return ", ".join([*deleted, *applied])
 
 
 @dataclass(frozen=True)
@@ -79,7 +81,7 @@ class Play:
     """One for each combination of the axes."""
 
     def title(self, cell: Cell) -> str:
-        """The values of those axes that have several."""
+        """Label a cell with its values of the axes that vary."""
         varied = {axis for axis in cell.axes if len({other.axes[axis] for other in self.cells}) > 1}
         return ", ".join(f"{axis} {name}" for axis, name in cell.axes.items() if axis in varied)
 
@@ -122,7 +124,7 @@ def _nodes(nodes: Mapping[str, NodeKeys]) -> tuple[Node, ...]:
 
 
 def _steps(documents: list[Document]) -> tuple[Step, ...]:
-    """The documents behind the first, parted where one says a time."""
+    """Split the documents after the first into steps, at each document that gives a time."""
     steps = [Step(0)]
     manifests: list[Document] = []
     for document in documents:
@@ -140,7 +142,7 @@ def _steps(documents: list[Document]) -> tuple[Step, ...]:
 
 
 def _object(text: str, where: str) -> tuple[type[KubeObject], str]:
-    """The kind and key that ``KIND NAME`` means."""
+    """Resolve ``KIND NAME`` to a kind and a key."""
     kind, _, name = text.partition(" ")
     if kind not in _KINDS or not name.strip():
         guess = nearest(kind, _KINDS) or "Pod"

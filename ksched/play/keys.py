@@ -32,7 +32,7 @@ class NodeKeys(Options):
 
 
 def _named(nodes: Any) -> Any:
-    """A number of nodes as nodes with names, and nothing said of a node as no keys."""
+    """Expand a node count to named nodes, and null to a node with default keys."""
     if type(nodes) is int and nodes >= 0:
         return {f"n{i}": {} for i in range(nodes)}
     return {name: keys or {} for name, keys in nodes.items()} if isinstance(nodes, dict) else nodes

@@ -30,7 +30,7 @@ class Observer:
         now = self._kernel.now
         if node.name not in self._record.nodes:
             capacity = allocatable_amounts(node.status)
-            self._record.nodes[node.name] = NodeRecord(node.name, capacity, _remarks(node))
+            self._record.nodes[node.name] = NodeRecord(node.name, capacity, _labels_and_taints(node))
         if event.type in (ADDED, DELETED):
             _turn(self._record.nodes[node.name].present, now)
         is_ready = any(c.type == "Ready" and c.status == "True" for c in node.status.conditions)
@@ -71,7 +71,7 @@ def _workload(pod: Pod) -> str:
     return (name or "").removesuffix(f"-{pod.metadata.labels.get(TEMPLATE_HASH_LABEL)}")
 
 
-def _remarks(node: Node) -> tuple[str, ...]:
+def _labels_and_taints(node: Node) -> tuple[str, ...]:
     labels = node.metadata.labels
     zone = [f"zone {labels[ZONE_LABEL]}"] if ZONE_LABEL in labels else []
     own = [f"{key}={value}" for key, value in labels.items() if not key.partition("/")[0].endswith(_OURS)]

@@ -29,7 +29,7 @@ class Bar(Generic[T]):
 
 
 def stacked(bars: Iterable[Bar[T]], limit: float) -> list[Bar[T]]:
-    """The bars, each in the lowest gap when it begins.
+    """Stack the bars, each in the lowest gap at its start.
 
     Where none below ``limit`` is large enough, those that are there close ranks: a bar that moves is parted in two.
     """
@@ -82,7 +82,7 @@ class Svg:
     def rect(
         self, cls: str, x: float, y: float, width: float, height: float, *, fill: str = "", title: str = ""
     ) -> None:
-        """A rectangle; ``title`` is shown when the mouse is over it. Nothing if it has no width."""
+        """Draw a rectangle with the tooltip ``title``, unless it has no width."""
         if width <= 0:
             return
         coloured = f' fill="{fill}"' if fill else ""
@@ -92,19 +92,19 @@ class Svg:
         self._parts.append(f'<rect{named} {place} rx="2"{coloured}{inside}')
 
     def upright(self, cls: str, x: float, top: float, end: float) -> None:
-        """A line from ``top`` down to ``end``."""
+        """Draw a line from ``top`` down to ``end``."""
         self._parts.append(f'<path class="{cls}" d="M{_short(x)} {_short(top)}V{_short(end)}"/>')
 
     def dot(self, cls: str, x: float, y: float) -> None:
-        """A small dot around a point."""
+        """Draw a small dot around a point."""
         self._parts.append(f'<circle class="{cls}" cx="{_short(x)}" cy="{_short(y)}" r="2.5"/>')
 
     def text(self, cls: str, x: float, y: float, text: str) -> None:
-        """A line of text that stands on ``y``."""
+        """Draw text with its baseline at ``y``."""
         self._parts.append(f'<text class="{cls}" x="{_short(x)}" y="{_short(y)}">{escape(text)}</text>')
 
     def written(self, width: float, height: float) -> str:
-        """The whole file."""
+        """Return the SVG document."""
         size = f'width="{_short(width)}" height="{_short(height)}"'
         head = f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {_short(width)} {_short(height)}" {size}>'
         card = f'<rect class="card" {size} rx="8"/>'
@@ -127,7 +127,7 @@ _TICKS = [
 
 
 def draw(records: Sequence[Record], resource: str | None = None) -> str:
-    """The records as one SVG, below each other.
+    """Draw the records as one SVG, below each other.
 
     ``resource`` is what bands and pods are as tall as; by default that of which pods ask for the largest share.
     """
@@ -176,7 +176,7 @@ class _Picture:
         self._y += _GAP
 
     def finished(self) -> str:
-        """The picture, with the time below."""
+        """Add the time axis and return the picture."""
         self._y -= _GAP
         step = next((tick for tick in _TICKS if self._span <= 8 * tick), _TICKS[-1])
         for at in range(0, self._span + 1, step):
@@ -187,33 +187,33 @@ class _Picture:
         return self._svg.written(WIDTH, self._y + _LINE + _EDGE)
 
     def _marks(self, record: Record) -> None:
-        """What was done to the cluster, each in the first line where it has room."""
+        """Label each step in the first row where it fits."""
         ends: list[float] = []
-        for at, said in record.marks:
-            x = min(self._x(at) + 4, self._right - width(said))
+        for at, caption in record.marks:
+            x = min(self._x(at) + 4, self._right - width(caption))
             row = next((i for i, end in enumerate(ends) if end < x), len(ends))
-            ends[row : row + 1] = [x + width(said)]
-            self._svg.text("said", x, self._y + 11 + 14 * row, said)
+            ends[row : row + 1] = [x + width(caption)]
+            self._svg.text("said", x, self._y + 11 + 14 * row, caption)
         self._y += 14 * len(ends)
 
     def _faults(self, faults: Sequence[FaultRecord]) -> None:
-        """A bar for each, as long as it lasts."""
+        """Draw a bar for the duration of each fault."""
         for fault in faults:
-            said = f"{fault.kind.replace('_', ' ')}: {fault.target}"
-            self._svg.text("said", min(self._x(fault.begin_ns), self._right - width(said)), self._y + 11, said)
+            caption = f"{fault.kind.replace('_', ' ')}: {fault.target}"
+            self._svg.text("said", min(self._x(fault.begin_ns), self._right - width(caption)), self._y + 11, caption)
             self._bar("fault", fault.begin_ns, self._end(fault.end_ns), self._y + 15, 4)
             self._y += 24
 
     def _calls(self, calls: Mapping[str, Sequence[Request]]) -> None:
-        """A line for each caller and Service: a dot for a request that was answered, a ring for one that was lost."""
-        for said, requests in calls.items():
-            self._svg.text("small", self._left, self._y + 11, said)
+        """Draw a row per caller and Service: dots for answered requests, rings for lost ones."""
+        for caption, requests in calls.items():
+            self._svg.text("small", self._left, self._y + 11, caption)
             for request in requests:
                 self._svg.dot("answered" if request.pod else "lost", self._x(request.at_ns), self._y + 21)
             self._y += 30
 
     def _waiting(self, record: Record) -> list[tuple[float, float, str]]:
-        """Frames for pods without a node, one for those alike; their texts with the places."""
+        """Draw one frame per group of similar pending pods; return the labels and their positions."""
         alike = Counter(
             (pod.workload, pod.created_ns, self._placed(pod), reason(pod.waited_for))
             for pod in record.pods.values()
@@ -232,7 +232,7 @@ class _Picture:
         return texts
 
     def _placed(self, pod: PodRecord) -> int:
-        """When the pod no longer waited for a node."""
+        """Return the time at which the pod stopped waiting for a node."""
         return next((at for at in (pod.bound_ns, pod.ended_ns) if at is not None), self._span)
 
     def _node(self, node: NodeRecord, pods: list[PodRecord], answers: Mapping[str | None, list[int]]) -> None:
@@ -263,16 +263,16 @@ class _Picture:
         until = "" if pod.ended_ns is None else f" to {clock(pod.ended_ns)}"
         title = f"{pod.key} on {pod.node}, {clock(pod.bound_ns or 0)}{until}, {asks}"
         started = bar.end if pod.started_ns is None else min(max(pod.started_ns, bar.start), bar.end)
-        look = {"fill": self._colours[pod.workload], "title": title}
-        self._bar("starting", bar.start, started, y + 0.5, bar.height - 1, **look)
-        self._bar("", started, bar.end, y + 0.5, bar.height - 1, **look)
+        style = {"fill": self._colours[pod.workload], "title": title}
+        self._bar("starting", bar.start, started, y + 0.5, bar.height - 1, **style)
+        self._bar("", started, bar.end, y + 0.5, bar.height - 1, **style)
         for cls, begin, end in (("pod", started, bar.end), ("small", bar.start, started)):
             if self._x(end) - self._x(begin) > width(pod.workload) + 8:
                 self._svg.text(cls, self._x(begin) + 5, y + bar.height / 2 + 4, pod.workload)
                 break
 
-    def _bar(self, cls: str, since: float, until: float, y: float, height: float, **look: str) -> None:
-        self._svg.rect(cls, self._x(since), y, self._x(until) - self._x(since), height, **look)
+    def _bar(self, cls: str, since: float, until: float, y: float, height: float, **style: str) -> None:
+        self._svg.rect(cls, self._x(since), y, self._x(until) - self._x(since), height, **style)
 
     def _captions(self, node: NodeRecord) -> tuple[str, ...]:
         return (amount(self._resource, node.capacity.get(self._resource, 0)), *node.remarks)
@@ -288,11 +288,13 @@ class _Picture:
 
 
 def _fullest(nodes: Sequence[NodeRecord], pods: Sequence[PodRecord]) -> str:
-    """The resource of which pods ask for the largest share; cpu if they ask for nothing."""
-    asked: Counter[str] = Counter()
+    """Return the resource with the largest requested share; cpu if nothing is requested."""
+    requested: Counter[str] = Counter()
     there: Counter[str] = Counter()
     for pod in pods:
-        asked.update(pod.requests)
+        requested.update(pod.requests)
     for node in nodes:
         there.update(node.capacity)
-    return max((name for name in asked if there[name]), key=lambda name: asked[name] / there[name], default="cpu")
+    return max(
+        (name for name in requested if there[name]), key=lambda name: requested[name] / there[name], default="cpu"
+    )

@@ -50,20 +50,20 @@ def _play(file: Play, cell: Cell) -> Record:
     Observer(cluster, record)
     for step in others:
         cluster.run(step.at_ns)
-        _take(cluster, step)
+        _apply_step(cluster, step)
         if step.at_ns:
             record.marks.append((step.at_ns, step.title()))
     cluster.run(file.span_ns)
     if (faults := cluster.feature(FaultsFeature)) is not None:
         record.faults = faults.injector.records
     of_features = (text for feature in cluster.features for text in feature.scenario_warnings())
-    for remark in (*without_effect(options, record), *of_features, *never_ending(cluster)):
-        warnings.warn(f"{file.path}: {remark}", ManifestWarning, stacklevel=3)
+    for warning in (*without_effect(options, record), *of_features, *never_ending(cluster)):
+        warnings.warn(f"{file.path}: {warning}", ManifestWarning, stacklevel=3)
     return record
 
 
-def _take(cluster: AssembledCluster, step: Step) -> None:
-    """What the step says; it is tried again while the api-server does not answer."""
+def _apply_step(cluster: AssembledCluster, step: Step) -> None:
+    """Apply a step, retrying while the api-server is unavailable."""
     client = PersistentClient(cluster.client)
     for cls, key in step.delete:
         namespace, _, name = key.rpartition("/")

@@ -1,4 +1,4 @@
-"""What is written down of a cluster in which a file is played; times are virtual, in ns."""
+"""The recorded history of a scenario. Times are virtual, in ns."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ksched.features.faults.injector import FaultRecord
 
 Spells = list[tuple[int, int | None]]
-"""From when until when something was so; the last may last until the end."""
+"""Time intervals; the last may be open."""
 
 
 @dataclass
@@ -26,7 +26,7 @@ class PodRecord:
     started_ns: int | None = None
     ended_ns: int | None = None
     waited_for: str = ""
-    """Why it had no node, as the scheduler said it last."""
+    """The scheduler's last failure message."""
 
 
 @dataclass
@@ -53,7 +53,7 @@ class Request(NamedTuple):
 
 @dataclass
 class Record:
-    """What happened in one cluster."""
+    """The history of one cluster."""
 
     title: str
     span_ns: int
@@ -61,12 +61,12 @@ class Record:
     pods: dict[str, PodRecord]
     """By uid, in the order of their creation."""
     marks: list[tuple[int, str]] = field(default_factory=list)
-    """What was done to the cluster, with its time."""
+    """The time and title of each step."""
     requests: list[Request] = field(default_factory=list)
     faults: list[FaultRecord] = field(default_factory=list)
 
     def calls(self) -> dict[str, list[Request]]:
-        """The requests by what happened to those of one caller to one Service, in a sentence."""
+        """Group the requests by caller and Service, keyed by a summary of their outcomes."""
         by_name: dict[str, list[Request]] = {}
         for request in self.requests:
             by_name.setdefault(request.name, []).append(request)

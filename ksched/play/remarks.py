@@ -1,4 +1,4 @@
-"""What is most likely a mistake in a file that was played."""
+"""Warnings about likely mistakes in a scenario."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ksched.runs.cluster_options import ClusterOptions
 
 
 def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
-    """Faults and calls that found no target, most likely because a name is wrong."""
+    """Warn of faults that found no target, most likely because a name is wrong."""
     met = {(fault.begin_ns, fault.target) for fault in record.faults}
     for entry in options.faults.schedule:
         if entry.at <= record.span_ns and (entry.at, entry.fault.target) not in met:
@@ -22,16 +22,18 @@ def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
 
 def never_ending(cluster: AssembledCluster) -> Iterator[str]:
     """Work that has no end, as a manifest does not say how long a program runs."""
-    told: set[str] = set()
+    reported: set[str] = set()
     for key, pod in cluster.pods().items():
         job = pod.metadata.controller
-        endless = [one for one in pod.spec.containers if (does := behavior_of(pod, one)) is None or does.run is None]
+        endless = [
+            one for one in pod.spec.containers if (behavior := behavior_of(pod, one)) is None or behavior.run is None
+        ]
         if job is None or job.kind != "Job" or pod.status.phase != RUNNING or not endless:
             continue
-        name, what = f"{key.partition('/')[0]}/{job.name}", endless[0].name
-        if what not in told:
-            told.add(what or "")
+        name, container = f"{key.partition('/')[0]}/{job.name}", endless[0].name
+        if container not in reported:
+            reported.add(container or "")
             yield (
-                f"Job {name} runs on and on, as nothing says how long {what} takes: give its pods the annotation "
-                f'{CONTAINERS}: "{{{what}: {{run: 30s}}}}"'
+                f"Job {name} runs on and on, as nothing says how long {container} takes: give its pods the annotation "
+                f'{CONTAINERS}: "{{{container}: {{run: 30s}}}}"'
             )

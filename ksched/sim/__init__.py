@@ -1,4 +1,4 @@
-"""Virtual time and chance: the event kernel, random streams, delays and channels. Knows no Kubernetes."""
+"""Virtual time and randomness: the event kernel, random streams, delays and channels. Independent of Kubernetes."""
 
 from ksched.common.times import parse_duration
 from ksched.sim.channels import Channel, OrderedChannel, Pipe

@@ -1,4 +1,4 @@
-"""How long something takes: distributions of non-negative durations, written in a file as
+"""Distributions of non-negative durations, written in a file as
 
     5ms                                         always the same
     {kind: uniform, low: 1ms, high: 3ms}
@@ -22,7 +22,7 @@ from ksched.sim.streams import Streams
 
 
 def typed_duration(value: object, info: ValidationInfo) -> int:
-    """The same of what a file may say: there a bare number is a slip, not nanoseconds."""
+    """Parse a duration from a user's file, where a bare number is a mistake and not nanoseconds."""
     if info.context is not None and info.context.get("typed") and type(value) is int and value > 0:
         raise ValueError(f"{value} of what? Write a number with a unit, for example {value}s")
     return parse_duration(value)
@@ -49,7 +49,7 @@ class _Distribution(Options):
         raise NotImplementedError
 
     def sample(self, rng: np.random.Generator) -> int:
-        """One duration in ns, never negative."""
+        """Draw one duration in ns, never negative."""
         raise NotImplementedError
 
 

@@ -19,7 +19,7 @@ from ksched.sim.streams import Streams
 
 
 class Torn:
-    """What is read in place of a record that was only partly written."""
+    """The marker read in place of a partly written record."""
 
     def __repr__(self) -> str:
         return "TORN"
@@ -29,7 +29,7 @@ TORN = Torn()
 
 
 class DiskConfig(Options):
-    """``sync``: time of one sync (fsync). ``torn``: chance that a loss of power leaves the first lost record torn."""
+    """``sync``: duration of an fsync. ``torn``: probability that a power loss tears the first lost record."""
 
     sync: Delay = Constant()
     torn: float = Field(default=0.5, ge=0, le=1)
@@ -55,7 +55,7 @@ class Disk:
         self._life = 0
 
     def set_sync(self, sync: Delay | None) -> None:
-        """Syncs take so long from now on; None: as configured."""
+        """Override the sync duration; None restores the configured one."""
         self._sync = Sampler(sync or self.config.sync, self._streams, f"{self._name}/sync")
 
     def append(self, *records: Any) -> None:
@@ -106,14 +106,14 @@ class Disk:
         self._forgotten += count
 
     def crash(self, *, power_loss: bool = True) -> None:
-        """The process dies; with ``power_loss`` what was not synced is lost but for a random part of it."""
+        """Crash the process. With ``power_loss``, only a random part of the unsynced records survives."""
         self._life += 1
         self._busy_until = 0
         unsynced = len(self._records) - self._synced
         if power_loss and unsynced:
-            chance = self._streams.generator(f"{self._name}/loss")
-            kept = int(chance.integers(unsynced + 1))
-            torn = kept < unsynced and chance.random() < self.config.torn
+            rng = self._streams.generator(f"{self._name}/loss")
+            kept = int(rng.integers(unsynced + 1))
+            torn = kept < unsynced and rng.random() < self.config.torn
             del self._records[self._synced + kept :]
             if torn:
                 self._records.append(TORN)

@@ -29,11 +29,11 @@ class LoggedKernel(Kernel):
         self._log = log
 
     def post(self, fn: Callable[..., object], *args: Any) -> None:
-        """See :class:`Kernel`."""
+        """Post a call that is logged when it runs."""
         super().post(self._logged, 0, self._sequence + 1, fn, args)
 
     def call_at(self, time: int, fn: Callable[..., object], *args: Any, priority: int = 0) -> Timer:
-        """See :class:`Kernel`."""
+        """Schedule a call that is logged when it runs."""
         return super().call_at(time, self._logged, priority, self._sequence + 1, fn, args, priority=priority)
 
     def _logged(self, priority: int, sequence: int, fn: Callable[..., object], args: tuple[Any, ...]) -> None:
@@ -51,7 +51,7 @@ def name_of(fn: Callable[..., object]) -> str:
 
 @contextmanager
 def logged_kernel(path: Path | None) -> Iterator[Kernel]:
-    """A kernel that logs to ``path`` as long as the context lasts; a plain one without a path."""
+    """Provide a kernel that logs to ``path`` within the context, or an ordinary one without a path."""
     if path is None:
         yield Kernel()
         return
@@ -64,7 +64,7 @@ def logged_kernel(path: Path | None) -> Iterator[Kernel]:
 
 
 def first_difference(a: Path, b: Path) -> str | None:
-    """The first event that differs between two logs, with the one before it; None if the logs are equal."""
+    """Describe the first event that differs between two logs, with the one before it; None if the logs are equal."""
     before = "(the beginning)"
     with _opened(a) as ours, _opened(b) as theirs:
         for number, (one, other) in enumerate(zip_longest(ours, theirs), start=1):
@@ -84,7 +84,7 @@ def _opened(path: Path) -> TextIO:
 
 
 def main(arguments: list[str]) -> int:
-    """Exit code as of diff: 0 equal, 1 different, 2 trouble."""
+    """Compare two logs. Exit as diff does: 0 if equal, 1 if different, 2 on error."""
     if len(arguments) != 2:
         sys.stderr.write("usage: python -m ksched.sim.event_log A B\n")
         return 2

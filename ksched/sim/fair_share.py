@@ -87,7 +87,7 @@ class FairShare:
         self._share()
 
     def _divide(self, receiver: Hashable) -> None:
-        """Transfers to one receiver take equal parts of its limit."""
+        """Divide each receiver's limit equally among its transfers."""
         transfers = self._of[receiver]
         for transfer in transfers:
             self._wanted[transfer.place] = transfer.limit / len(transfers)
@@ -142,7 +142,7 @@ class FairShare:
 
 
 def fair_level(wanted: Any, limit: float) -> float:
-    """The rate that none exceeds when ``limit`` is shared max-min fairly by those who could take ``wanted`` each."""
+    """Return the rate cap that shares ``limit`` max-min fairly among the demands ``wanted``."""
     if wanted.sum() <= limit:
         return UNLIMITED
     ascending = np.sort(wanted)

@@ -64,7 +64,7 @@ class Kernel:
         self._soon: deque[tuple[int, Callable[..., object], tuple[Any, ...]]] = deque()
 
     def post(self, fn: Callable[..., object], *args: Any) -> None:
-        """``call_later(0, fn, *args)``, cheaper, for what will never be cancelled."""
+        """Schedule a call for this instant; cheaper than ``call_later(0, ...)``, but not cancellable."""
         self._sequence = sequence = self._sequence + 1
         self._soon.append((sequence, fn, args))
 
@@ -87,14 +87,14 @@ class Kernel:
         return self.call_at(self.now + delay, fn, *args, priority=priority)
 
     def call_background(self, time: int, fn: Callable[..., object], *args: Any, priority: int = 0) -> Timer:
-        """As :meth:`call_at` for housekeeping, which alone does not keep ``run()`` from ending."""
+        """Schedule housekeeping like :meth:`call_at`, without keeping ``run()`` from ending."""
         timer = self.call_at(time, fn, *args, priority=priority)
         timer.background = True
         self._background += 1
         return timer
 
     def comes_next(self, priority: int) -> bool:
-        """Whether a call for this instant, asked for now, would be the next to run.
+        """Return whether a call scheduled now for this instant would run next.
 
         The call under way may then make it itself as the last thing it does, and nothing comes out differently.
         """

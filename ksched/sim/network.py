@@ -24,7 +24,7 @@ Receive = Callable[[str, Any], object]
 
 
 class LinkQuality(Options):
-    """What one direction of a link does to messages.
+    """The delay and failure behaviour of one direction of a link.
 
     ``delay``: time on the way. ``loss``, ``duplicate``, ``reorder``: chances per message of getting lost, of arriving
     twice, and of a ``detour`` on which later messages may overtake it.
@@ -117,21 +117,21 @@ class Network:
         taken = way.delay() if delay is None else delay
         quality = link.quality
         if quality.has_accidents:
-            self._send_by_chance(link, way, endpoint, message, taken, once)
+            self._send_unreliably(link, way, endpoint, message, taken, once)
             return
         way.last = arrival = max(self._kernel.now + taken, way.last)
         self._kernel.call_at(arrival, self._arrive, link, endpoint, message, priority=self._priority)
 
-    def _send_by_chance(
+    def _send_unreliably(
         self, link: _Link, way: _Lane, endpoint: _Endpoint, message: Any, taken: int, once: bool
     ) -> None:
-        quality, chance = link.quality, self._streams.generator(link.name + "/accidents")
-        if quality.loss and chance.random() < quality.loss:
+        quality, rng = link.quality, self._streams.generator(link.name + "/accidents")
+        if quality.loss and rng.random() < quality.loss:
             return
-        copies = 2 if quality.duplicate and chance.random() < quality.duplicate and not once else 1
+        copies = 2 if quality.duplicate and rng.random() < quality.duplicate and not once else 1
         for _ in range(copies):
             arrival = max(self._kernel.now + taken, way.last)
-            if quality.reorder and chance.random() < quality.reorder:
+            if quality.reorder and rng.random() < quality.reorder:
                 arrival += self._detour(link)
             else:
                 way.last = arrival
@@ -154,7 +154,7 @@ class Network:
         return self._link(source, target).open
 
     def typical_delay(self, source: str, target: str) -> int:
-        """The median time from ``source`` to ``target``, in ns."""
+        """Return the median time from ``source`` to ``target``, in ns."""
         return self._link(source, target).quality.delay.typical
 
     def set_quality(self, source: str, target: str, quality: LinkQuality | None = None) -> None:

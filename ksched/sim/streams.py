@@ -22,7 +22,7 @@ class Streams:
         self._generators: dict[str, np.random.Generator] = {}
 
     def generator(self, name: str) -> np.random.Generator:
-        """The stream called ``name``; asking again returns the same generator, further along."""
+        """Return the stream ``name``; repeated calls return the same generator."""
         generator = self._generators.get(name)
         if generator is None:
             generator = self._generators[name] = component_generator(self.seed, name)

@@ -47,7 +47,7 @@ def make_claim(
     body = {"accessModes": list(modes), "resources": {"requests": {"storage": size}}, **spec}
     body |= {k: v for k, v in {"storageClassName": storage_class, "volumeName": volume}.items() if v is not None}
     status = {"phase": phase or ("Bound" if bound else "Pending")}
-    return _made(PersistentVolumeClaim, {**meta, **(metadata or {})}, spec=body, status=status)
+    return _build(PersistentVolumeClaim, {**meta, **(metadata or {})}, spec=body, status=status)
 
 
 def make_volume(
@@ -86,7 +86,7 @@ def make_volume(
             "uid": f"uid-{claim}",
         }
     status = {"phase": phase or ("Available" if claim is None else "Bound")}
-    return _made(PersistentVolume, {"name": name, "labels": dict(labels or {})}, spec=body, status=status)
+    return _build(PersistentVolume, {"name": name, "labels": dict(labels or {})}, spec=body, status=status)
 
 
 def make_storage_class(
@@ -96,7 +96,7 @@ def make_storage_class(
     if zones:
         expressions = [{"key": "topology.kubernetes.io/zone", "values": list(zones)}]
         more["allowedTopologies"] = [{"matchLabelExpressions": expressions}]
-    return _made(StorageClass, {"name": name}, provisioner=provisioner, volumeBindingMode=mode, **more)
+    return _build(StorageClass, {"name": name}, provisioner=provisioner, volumeBindingMode=mode, **more)
 
 
 def make_csi_node(
@@ -113,7 +113,7 @@ def make_csi_node(
         }
         for driver, count in (limits or {}).items()
     ]
-    return _made(CSINode, {"name": name, "annotations": annotations}, spec={"drivers": drivers})
+    return _build(CSINode, {"name": name, "annotations": annotations}, spec={"drivers": drivers})
 
 
 def make_capacity(
@@ -122,14 +122,14 @@ def make_capacity(
     """Build the remaining capacity of a storage class on nodes with ``labels``."""
     topology = {"matchLabels": dict(labels)}
     meta = {"name": name, "namespace": "default"}
-    return _made(
+    return _build(
         CSIStorageCapacity, meta, storageClassName=storage_class, capacity=capacity, nodeTopology=topology, **more
     )
 
 
 def make_csi_driver(*, storage_capacity: bool = True, name: str = DRIVER) -> CSIDriver:
     """Build a CSIDriver; ``storage_capacity`` enables capacity checks in the scheduler."""
-    return _made(CSIDriver, {"name": name}, spec={"storageCapacity": storage_capacity})
+    return _build(CSIDriver, {"name": name}, spec={"storageCapacity": storage_capacity})
 
 
 def claim_volume(*claims: str) -> list[dict[str, Any]]:
@@ -137,7 +137,7 @@ def claim_volume(*claims: str) -> list[dict[str, Any]]:
     return [{"name": f"v{i}", "persistentVolumeClaim": {"claimName": claim}} for i, claim in enumerate(claims)]
 
 
-def _made(cls: type[K], metadata: Mapping[str, Any], **parts: Any) -> K:
+def _build(cls: type[K], metadata: Mapping[str, Any], **parts: Any) -> K:
     manifest = {"apiVersion": cls.API_VERSION, "kind": cls.KIND, "metadata": dict(metadata), **parts}
     obj = default(parse(manifest, where="make"))
     assert isinstance(obj, cls)

@@ -48,7 +48,7 @@ def name_of(invariant: Invariant) -> str:
 
 
 def bound_once(record: Record) -> Broken:
-    """A pod that has a node keeps it."""
+    """Check that a pod that has a node keeps it."""
     for history in record.lives(Pod):
         for before, after in pairwise(version.value for version in history if version.value is not None):
             if before.spec.node_name and after.spec.node_name != before.spec.node_name:
@@ -56,7 +56,7 @@ def bound_once(record: Record) -> Broken:
 
 
 def ended_for_good(record: Record) -> Broken:
-    """A terminal pod phase never changes."""
+    """Check that a terminal pod phase never changes."""
     for history in record.lives(Pod):
         for before, after in pairwise(version.value for version in history if version.value is not None):
             if before.status.phase in FINISHED and after.status.phase != before.status.phase:
@@ -64,7 +64,7 @@ def ended_for_good(record: Record) -> Broken:
 
 
 def within_capacity(record: Record) -> Broken:
-    """The requests of running pods never exceed their node's allocatable."""
+    """Check that the requests of running pods never exceed their node's allocatable."""
     nodes = {history[0].value.name: allocatable_amounts(history[0].value.status) for history in record.lives(Node)}
     for ran in record.ran:
         peers = [other for other in record.ran if other.node == ran.node and other.first <= ran.first <= other.last]
@@ -85,8 +85,8 @@ def one_pod_an_identity(record: Record) -> Broken:
 
 
 def acknowledged_writes_are_there(record: Record) -> Broken:
-    """Every acknowledged write was stored in etcd as acknowledged."""
-    for ack in record.told:
+    """Check that every acknowledged write was stored in etcd as acknowledged."""
+    for ack in record.acknowledgements:
         meta = ack.result.metadata
         versions = record.versions.get(RESOURCES[type(ack.result)].key(meta.namespace, meta.name), [])
         if ack.verb == "delete":  # the response is the last state, so check only the deletion
@@ -99,16 +99,16 @@ def acknowledged_writes_are_there(record: Record) -> Broken:
 
 
 def nobody_goes_back_in_time(record: Record) -> Broken:
-    """Each component is shown the versions of an object in their order, and none twice."""
-    yield from record.inside.steps_back
+    """Check that each component sees an object's versions in order, and none twice."""
+    yield from record.spy.steps_back
 
 
 # -- convergence after faults have ended --------------------------------------------------------------------
 
 
 def everybody_knows_what_there_is(record: Record) -> Broken:
-    """Every informer cache matches etcd."""
-    for informer in record.inside.informers.values():
+    """Check that every informer cache matches etcd."""
+    for informer in record.spy.informers.values():
         if informer.stopped:
             continue
         existing = {(obj.namespace, obj.name): obj for obj in record.now(informer.cls)}
@@ -124,7 +124,7 @@ def _version(obj: KubeObject) -> tuple[str | None, str | None]:
 
 
 def schedulers_count_right(record: Record) -> Broken:
-    """Every scheduler cache matches one rebuilt from etcd."""
+    """Check that every scheduler cache matches one rebuilt from etcd."""
     for number, scheduler in enumerate(record.cluster.schedulers):
         fresh = SchedulerCache()
         for node in record.now(Node):
@@ -153,7 +153,7 @@ def _held(record: Record) -> list[Pod]:
 
 
 def no_pod_is_forgotten(record: Record) -> Broken:
-    """Every unassigned pod is in a scheduler's queue and fits no node."""
+    """Check that every unassigned pod is in a scheduler's queue and fits no node."""
     for pod in _held(record):
         if pod.spec.node_name:
             continue
@@ -176,9 +176,9 @@ def _fits(record: Record, node: Node, pod: Pod) -> bool:
 
 
 def what_runs_is_known(record: Record) -> Broken:
-    """Containers run for the pods that etcd says are running, and for no others."""
+    """Check that containers run for the pods that etcd says are running, and for no others."""
     reported = {pod.metadata.uid or "": pod for pod in record.now(Pod) if pod.status.phase == RUNNING}
-    real = {pod.metadata.uid or "": pod for pod in record.inside.running()}
+    real = {pod.metadata.uid or "": pod for pod in record.spy.running()}
     for uid in sorted(real.keys() - reported.keys()):
         yield f"{real[uid].key} runs on {real[uid].spec.node_name}, and nobody knows"
     for uid in sorted(reported.keys() - real.keys()):
@@ -186,7 +186,7 @@ def what_runs_is_known(record: Record) -> Broken:
 
 
 def nodes_get_back_what_pods_held(record: Record) -> Broken:
-    """A kubelet's allocated resources equal the requests of its pods."""
+    """Check that a kubelet's allocated resources equal the requests of its pods."""
     for name, kubelet in record.cluster.kubelets.by_node.items():
         existing = [pod for pod in _held(record) if pod.spec.node_name == name]
         used = sum((Counter(pod_requests(pod.spec)) for pod in existing), Counter[str]())
@@ -196,7 +196,7 @@ def nodes_get_back_what_pods_held(record: Record) -> Broken:
 
 
 def nothing_is_left_behind(record: Record) -> Broken:
-    """Deletions complete, and dependents of deleted owners are garbage collected."""
+    """Check that deletions complete, and dependents of deleted owners are garbage collected."""
     kinds = (Node, Pod, ReplicaSet, Deployment, StatefulSet, DaemonSet, Job)
     existing: list[Any] = [obj for kind in kinds for obj in record.now(kind)]
     uids = {obj.metadata.uid for obj in existing}
@@ -208,8 +208,10 @@ def nothing_is_left_behind(record: Record) -> Broken:
 
 
 def workloads_are_what_they_should_be(record: Record) -> Broken:
-    """Every Deployment, StatefulSet and DaemonSet has the pods it asks for, of its newest template, all of them
-    available, and reports this in its status, unless one of its pods is unscheduled.
+    """Check that Deployments, StatefulSets and DaemonSets have and report all pods updated and available.
+
+    Workloads with an unscheduled pod are exempt.
+
     """
     kinds: tuple[type[Any], ...] = (Deployment, StatefulSet, DaemonSet)
     for kind in kinds:
@@ -243,7 +245,7 @@ def _reported_replicas(status: Any) -> tuple[int, int, int]:
 
 
 def jobs_end(record: Record) -> Broken:
-    """Every Job is complete, unless one of its pods is unscheduled."""
+    """Check that every Job is complete, unless one of its pods is unscheduled."""
     for job in record.now(Job):
         waiting = [
             p
@@ -257,7 +259,7 @@ def jobs_end(record: Record) -> Broken:
 
 
 def pods_of_jobs_are_counted_once(record: Record) -> Broken:
-    """A finished Job has counted each pod that ended before it exactly once, under its final phase."""
+    """Check that a finished Job has counted each pod that ended before it exactly once, under its final phase."""
     for history in record.lives(Job):
         job = history[-1].value
         if job is None or finished_condition(job) is None:

@@ -41,7 +41,7 @@ SEEDS = 30
 
 _bound: Callable[..., Pod] = subresources.bound
 _begin_deletion, _counted = deletion.begin_deletion, job_tracking._counted
-_create, _watch, _give_back = Client.create, Cacher.watch, Capacity.give_back
+_create, _watch, _release = Client.create, Cacher.watch, Capacity.release
 
 
 class Mutation(NamedTuple):
@@ -56,7 +56,7 @@ class Mutation(NamedTuple):
     seed: int = 0
 
     @contextmanager
-    def made(self) -> Iterator[None]:
+    def applied(self) -> Iterator[None]:
         """Apply the mutation within a context."""
         with ExitStack() as stack:
             for owner, name, by in self.replaced:
@@ -89,9 +89,9 @@ def watch_from(step: int, self: Cacher, selection: Selection, revision: int, sen
     return _watch(self, selection, max(revision + step, self._forgotten), send)
 
 
-def give_back_twice(self: Capacity, needs: Needs) -> None:
-    _give_back(self, needs)
-    _give_back(self, needs)
+def release_twice(self: Capacity, needs: Needs) -> None:
+    _release(self, needs)
+    _release(self, needs)
 
 
 def count_twice(status: JobStatus, held: set[str | None]) -> JobStatus:
@@ -169,7 +169,7 @@ MUTATIONS = (
     Mutation(
         "a kubelet takes back twice what a pod held",
         invariants.nodes_get_back_what_pods_held,
-        ((Capacity, "give_back", give_back_twice),),
+        ((Capacity, "release", release_twice),),
     ),
     Mutation(
         "kubelets do not remove pods that have stopped",
@@ -200,7 +200,7 @@ MUTATIONS = (
 def hunt(mutation: Mutation, most: int = SEEDS) -> int | None:
     """Return the first seed that violates the mutation's own invariant, or None."""
     seeds = range(mutation.seed, mutation.seed + most)
-    with mutation.made():
+    with mutation.applied():
         return next(filter(partial(_finds, mutation.invariant), seeds), None)
 
 

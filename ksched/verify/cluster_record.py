@@ -35,7 +35,7 @@ class Version(NamedTuple):
     value: Any
 
 
-class Told(NamedTuple):
+class Acknowledgement(NamedTuple):
     """An acknowledged write: ``verb`` succeeded at ``time`` and returned ``result``."""
 
     time: int
@@ -63,11 +63,11 @@ class Ran:
 class Record:
     """An observer of etcd's members that applies committed entries to its own store, once and in order."""
 
-    def __init__(self, cluster: Cluster, inside: Inside) -> None:
+    def __init__(self, cluster: Cluster, spy: ComponentSpy) -> None:
         self.cluster = cluster
-        self.inside = inside
+        self.spy = spy
         self.versions: dict[bytes, list[Version]] = {}
-        self.told: list[Told] = []
+        self.acknowledgements: list[Acknowledgement] = []
         self.ran: list[Ran] = []
         self._running: dict[str, Ran] = {}
         self._samples = 0
@@ -89,7 +89,7 @@ class Record:
                 self.store.apply(entry.data.op)
             except EtcdError:
                 return
-            self.look()
+            self.sample()
 
     def restored(self, member: Member, snapshot: Snapshot) -> None: ...
 
@@ -120,30 +120,30 @@ class Record:
 
     # -- clients and nodes ------------------------------------------------------------------------------------
 
-    def tells(self, verb: str) -> Callable[[Any, Any], None]:
+    def acknowledger(self, verb: str) -> Callable[[Any, Any], None]:
         """Return a client callback that records a successful call."""
 
         def then(result: Any, error: Any) -> None:
             if error is None:
-                self.told.append(Told(self.cluster.kernel.now, verb, result))
+                self.acknowledgements.append(Acknowledgement(self.cluster.kernel.now, verb, result))
 
         return then
 
-    def look(self) -> None:
+    def sample(self) -> None:
         """Sample the running pods."""
-        self._samples = look = self._samples + 1
+        self._samples = sample = self._samples + 1
         before, self._running = self._running, {}
-        for pod in self.inside.running():
+        for pod in self.spy.running():
             uid = pod.metadata.uid or ""
             ran = before.get(uid)
             if ran is None:
-                ran = Ran(pod, look, look)
+                ran = Ran(pod, sample, sample)
                 self.ran.append(ran)
-            ran.last = look
+            ran.last = sample
             self._running[uid] = ran
 
 
-class Inside:
+class ComponentSpy:
     """The internal state of components that are created and run within :meth:`noted`.
 
     ``steps_back``: cases where an informer saw an older version of an object after a newer one.

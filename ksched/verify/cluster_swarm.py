@@ -27,9 +27,9 @@ from ksched.runs.source import Source
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.sim.streams import Streams
 from ksched.verify.cluster_invariants import check
-from ksched.verify.cluster_record import Inside, Record
+from ksched.verify.cluster_record import ComponentSpy, Record
 from ksched.verify.cluster_users import ZONES, Users
-from ksched.verify.swarm import Outcome, tell, violation_of
+from ksched.verify.swarm import Outcome, run_and_report, violation_of
 
 _MEAN_PAUSE = 2 * SECOND
 _MEAN_LENGTH = 5 * SECOND
@@ -134,17 +134,17 @@ def draw_options(rng: np.random.Generator) -> ClusterOptions:
 
 def play(seed: int, counts: Counter[str] | None = None) -> Record:
     """Run the fault and recovery periods and return the record; write statistics to ``counts``."""
-    inside = Inside()
-    with inside.noted():
-        return _play(seed, inside, Counter() if counts is None else counts)
+    spy = ComponentSpy()
+    with spy.noted():
+        return _play(seed, spy, Counter() if counts is None else counts)
 
 
-def _play(seed: int, inside: Inside, counts: Counter[str]) -> Record:
+def _play(seed: int, spy: ComponentSpy, counts: Counter[str]) -> Record:
     streams = Streams(seed)
     options = draw_options(streams.generator("swarm/options"))
     drawn = draw_faults(streams.generator("swarm/faults"), options.etcd.members, _FAULT_PERIOD)
     cluster = AssembledCluster(Setup(options.model_copy(update={"faults": drawn}), load_configuration({}), seed))
-    record = Record(cluster, inside)
+    record = Record(cluster, spy)
     users = Users(cluster, record, streams.generator("swarm/users"), SECOND)
     cluster.populate(Source(()))
     cluster.run(_FAULT_PERIOD)
@@ -170,7 +170,7 @@ def main(
     jobs: Annotated[int, typer.Option(min=1, help="Processes to use.")] = 1,
 ) -> None:
     """Run histories under faults and say what was checked."""
-    tell(run, seeds, jobs, "ksched.verify.cluster_swarm")
+    run_and_report(run, seeds, jobs, "ksched.verify.cluster_swarm")
 
 
 if __name__ == "__main__":

@@ -85,7 +85,7 @@ class Users:
             make: Callable[[Users], Mapping[str, Any]] = self._pick(
                 Users._deployment, Users._deployment, Users._stateful_set, Users._daemon_set, Users._job, Users._pod
             )
-            self._client.create(parse(make(self)), self._record.tells("create"))
+            self._client.create(parse(make(self)), self._record.acknowledger("create"))
 
     def _deployment(self) -> Mapping[str, Any]:
         strategy = self._pick(
@@ -146,7 +146,7 @@ class Users:
         found = self._pick_object(*_SCALED)
         if found is not None:
             replicas = int(self._rng.integers(5))
-            self._client.scale(type(found), found.namespace, found.name, replicas, self._record.tells("scale"))
+            self._client.scale(type(found), found.namespace, found.name, replicas, self._record.acknowledger("scale"))
 
     def _roll(self) -> None:
         found = self._pick_object(*_APPS)
@@ -160,30 +160,30 @@ class Users:
             template = template.replaced(spec=template.spec.replaced(containers=containers))
             return current.replaced(spec=current.spec.replaced(template=template))
 
-        self._client.patch(type(found), found.namespace, found.name, change, self._record.tells("patch"))
+        self._client.patch(type(found), found.namespace, found.name, change, self._record.acknowledger("patch"))
 
     def _delete(self) -> None:
         found = self._pick_object(*_WORKLOADS)
         if found is not None:
             propagation = self._pick("Background", "Background", "Foreground", "Orphan")
-            on_done = self._record.tells("delete")
+            on_done = self._record.acknowledger("delete")
             self._client.delete(type(found), found.namespace, found.name, on_done, propagation=propagation)
 
     def _delete_pod(self) -> None:
         found = self._pick_object(Pod)
         if found is not None:
-            self._client.delete(Pod, found.namespace, found.name, self._record.tells("delete"))
+            self._client.delete(Pod, found.namespace, found.name, self._record.acknowledger("delete"))
 
     def _evict_pod(self) -> None:
         found = self._pick_object(Pod)
         if found is not None:
-            self._client.evict(found.namespace, found.name, self._record.tells("delete"))
+            self._client.evict(found.namespace, found.name, self._record.acknowledger("delete"))
 
     # -- nodes ------------------------------------------------------------------------------------------------
 
     def _add_node(self) -> None:
         node = make_node(self._name("node"), cpu=self._pick(2, 4), labels={ZONE_LABEL: self._pick(*ZONES)})
-        self._client.create(node, self._record.tells("create"))
+        self._client.create(node, self._record.acknowledger("create"))
 
     def _toggle(self) -> None:
         found = self._pick_object(Node)
@@ -194,12 +194,12 @@ class Users:
         def change(current: Node) -> Node:
             return current.replaced(spec=current.spec.replaced(unschedulable=unschedulable or None))
 
-        self._client.patch(Node, None, node.name, change, self._record.tells("patch"))
+        self._client.patch(Node, None, node.name, change, self._record.acknowledger("patch"))
 
     def _delete_node(self) -> None:
         nodes = self._record.now(Node)
         if len(nodes) > 2:
-            self._client.delete(Node, None, self._pick_object(Node).name, self._record.tells("delete"))
+            self._client.delete(Node, None, self._pick_object(Node).name, self._record.acknowledger("delete"))
             self._add_node()
 
     _KINDS = (

@@ -34,7 +34,7 @@ _THINKING_TIME = 25 * MILLISECOND
 
 
 @dataclass(slots=True)
-class Asked:
+class ClientCall:
     """One request. ``call`` and ``end`` are logical times; ``end`` None: the outcome is not known.
 
     ``request`` is in the terms of ``linearizability.Register``, with the key first; ``op`` is what etcd was sent.
@@ -72,7 +72,7 @@ class Clients:
     """``number`` clients of ``etcd``, each with one request at a time, and some watches."""
 
     def __init__(self, kernel: Kernel, etcd: Etcd, rng: np.random.Generator, number: int) -> None:
-        self.asked: list[Asked] = []
+        self.calls: list[ClientCall] = []
         self.watched: list[Watched] = []
         self.active = True
         self._kernel = kernel
@@ -157,8 +157,8 @@ class Clients:
         self._think(client)
 
     def _submit(self, client: int, request: tuple[Any, ...], op: Any, member: int | None, local: bool) -> None:
-        asked = Asked(next(self._logical_clock), request, op, local)
-        self.asked.append(asked)
+        call = ClientCall(next(self._logical_clock), request, op, local)
+        self.calls.append(call)
         waiting = True
 
         def answer(response: Any, error: EtcdError | None) -> None:
@@ -168,9 +168,9 @@ class Clients:
             waiting = False
             impatience.cancel()
             if error is None:
-                asked.answered(next(self._logical_clock), response)
+                call.answered(next(self._logical_clock), response)
                 if request[1] == "read":
-                    self._seen[client][request[0]] = asked.result
+                    self._seen[client][request[0]] = call.result
             self._think(client)
 
         def give_up() -> None:

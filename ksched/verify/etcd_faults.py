@@ -14,7 +14,7 @@ from ksched.sim.network import LinkQuality
 _MOST_MEMBERS = 7
 
 
-class Trouble:
+class FaultInjector:
     """Injects member and link faults at random intervals until :meth:`end`.
 
     It also observes roles, to crash members during elections, when bugs are most likely to show.
@@ -30,7 +30,7 @@ class Trouble:
         self._rng = rng
         self._mean_pause = mean_pause
         # Only in some histories: more members make the worst interleavings rarer.
-        self._kinds = self._KINDS + ((Trouble._add, Trouble._remove) if rng.random() < new_members else ())
+        self._kinds = self._KINDS + ((FaultInjector._add, FaultInjector._remove) if rng.random() < new_members else ())
         self._active = True
         etcd.group.observers.append(self)
         self._schedule_next()

@@ -39,7 +39,7 @@ class Mutation(NamedTuple):
     name: str
     by: Callable[..., Any]
 
-    def made(self) -> AbstractContextManager[Any]:
+    def applied(self) -> AbstractContextManager[Any]:
         """Apply the mutation within a context."""
         return patch.object(self.owner, self.name, self.by)
 
@@ -172,7 +172,7 @@ class Caught(NamedTuple):
 
 def hunt(mutation: Mutation, seeds: range) -> Caught:
     """Run seeds with the mistake until one finds it; then the scenarios, if none did."""
-    with mutation.made():
+    with mutation.applied():
         for number, seed in enumerate(seeds, 1):
             violation = _broken(_swarm, seed)
             if violation is not None:

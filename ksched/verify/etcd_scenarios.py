@@ -20,7 +20,7 @@ from ksched.sim.disk import DiskConfig
 from ksched.sim.kernel import MILLISECOND, MINUTE, SECOND, Kernel
 from ksched.sim.network import LinkQuality
 from ksched.sim.streams import Streams
-from ksched.verify.etcd_clients import KEYS, Asked
+from ksched.verify.etcd_clients import KEYS, ClientCall
 from ksched.verify.etcd_invariants import Invariants
 from ksched.verify.etcd_swarm import check_end
 from ksched.verify.swarm import Violation
@@ -52,7 +52,7 @@ class _ScriptedCluster:
         self.etcd.group.observers.append(self.invariants)
         leader = self.etcd.leader()
         self.members = [leader, *(member for member in self.etcd.group.members if member != leader)]
-        self._asked: list[Asked] = []
+        self._calls: list[ClientCall] = []
         self._logical_clock = count()
 
     # -- what members and the network do ----------------------------------------------------------------------
@@ -108,23 +108,23 @@ class _ScriptedCluster:
 
     def write(self, member: int) -> None:
         """Write a new value through a member."""
-        value = b"%d" % len(self._asked)
+        value = b"%d" % len(self._calls)
         self._submit(("write", value), Put(_KEY, value), member)
 
-    def read(self, member: int) -> Asked:
+    def read(self, member: int) -> ClientCall:
         """Ask a member for a linearizable read."""
         return self._submit(("read",), Range(_KEY), member)
 
-    def _submit(self, request: tuple[object, ...], op: Request, member: int) -> Asked:
-        asked = Asked(next(self._logical_clock), (_KEY, *request), op)
-        self._asked.append(asked)
+    def _submit(self, request: tuple[object, ...], op: Request, member: int) -> ClientCall:
+        call = ClientCall(next(self._logical_clock), (_KEY, *request), op)
+        self._calls.append(call)
 
         def note(response: Response, error: EtcdError | None) -> None:
             if error is None:
-                asked.answered(next(self._logical_clock), response)
+                call.answered(next(self._logical_clock), response)
 
         self.etcd.submit(op, note, member=member)
-        return asked
+        return call
 
     # -- the end ----------------------------------------------------------------------------------------------
 
@@ -138,10 +138,10 @@ class _ScriptedCluster:
         self.kernel.run(self.kernel.now + SECOND)
         if last.end is None:
             raise Violation("recovery", "the cluster does not serve although nothing is wrong with it any more")
-        check_end(self.etcd, self.invariants, self._asked, [])
+        check_end(self.etcd, self.invariants, self._calls, [])
 
 
-def _asked_for_its_vote_again() -> None:
+def _repeated_vote_request() -> None:
     """Crash a voter before it learns the election result, so that only its disk holds its vote."""
     scene = _ScriptedCluster(3)
     late, early, voter = scene.members
@@ -237,7 +237,7 @@ class Scenario(NamedTuple):
 
 
 SCENARIOS = (
-    Scenario("a member that voted, died and is asked again in the same term has one vote", _asked_for_its_vote_again),
+    Scenario("a member that voted, died and is asked again in the same term has one vote", _repeated_vote_request),
     Scenario("an old entry that a majority has can still be replaced", _on_a_majority_and_not_committed),
     Scenario("a long tail that only one member has is never applied", _a_long_tail_of_its_own),
     Scenario("a leader that missed its successor's election serves no reads", _a_read_from_a_stranded_leader),

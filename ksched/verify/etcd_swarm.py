@@ -30,11 +30,11 @@ from ksched.sim.disk import DiskConfig
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
 from ksched.sim.network import LinkQuality
 from ksched.sim.streams import Streams
-from ksched.verify.etcd_clients import KEYS, Asked, Clients, Watched
-from ksched.verify.etcd_faults import Trouble
+from ksched.verify.etcd_clients import KEYS, ClientCall, Clients, Watched
+from ksched.verify.etcd_faults import FaultInjector
 from ksched.verify.etcd_invariants import Invariants
 from ksched.verify.linearizability import Register, is_linearizable
-from ksched.verify.swarm import Outcome, Violation, tell, violation_of
+from ksched.verify.swarm import Outcome, Violation, run_and_report, violation_of
 
 _FAULT_PERIOD = 3 * SECOND
 _RECOVERY = 6 * SECOND
@@ -80,7 +80,7 @@ class _History:
         self.invariants = Invariants(self.kernel)
         self.etcd.group.observers.append(self.invariants)
         self.clients = Clients(self.kernel, self.etcd, streams.generator("swarm/clients"), _CLIENTS)
-        self.trouble = Trouble(self.kernel, self.etcd, streams.generator("swarm/faults"), 120 * MILLISECOND)
+        self.injector = FaultInjector(self.kernel, self.etcd, streams.generator("swarm/faults"), 120 * MILLISECOND)
 
     def play(self) -> None:
         """Run the fault and recovery periods and check the result."""
@@ -90,39 +90,41 @@ class _History:
             self.invariants.check_logs(etcd.group.members.values())
             self.invariants.check_states(etcd.group.members.values())
         self.clients.active = False
-        self.trouble.end()
+        self.injector.end()
         kernel.run(_FAULT_PERIOD + _RECOVERY)
-        before = len(self.clients.asked)
+        before = len(self.clients.calls)
         self.clients.read_all()
         kernel.run(_FAULT_PERIOD + _RECOVERY + SECOND)
-        if any(asked.end is None for asked in self.clients.asked[before:]):
+        if any(call.end is None for call in self.clients.calls[before:]):
             raise Violation("recovery", "the cluster does not serve although nothing is wrong with it any more")
         self._count()
-        check_end(etcd, self.invariants, self.clients.asked, self.clients.watched)
+        check_end(etcd, self.invariants, self.clients.calls, self.clients.watched)
 
     def digest(self) -> str:
-        seen = repr((self.clients.asked, self.clients.watched))
+        seen = repr((self.clients.calls, self.clients.watched))
         return hashlib.blake2b(seen.encode(), digest_size=16).hexdigest()
 
     def _count(self) -> None:
-        self.counts["faults"] = self.trouble.events
+        self.counts["faults"] = self.injector.events
         self.counts["elections"] = self.invariants.elections
         self.counts["entries"] = len(self.invariants.entries)
-        self.counts["requests"] = len(self.clients.asked)
-        self.counts["unanswered"] = sum(asked.end is None for asked in self.clients.asked)
+        self.counts["requests"] = len(self.clients.calls)
+        self.counts["unanswered"] = sum(call.end is None for call in self.clients.calls)
         self.counts["watch batches"] = sum(len(watched.batches) for watched in self.clients.watched)
 
 
-def check_end(etcd: Etcd, invariants: Invariants, asked: list[Asked], watched: list[Watched]) -> None:
+def check_end(etcd: Etcd, invariants: Invariants, calls: list[ClientCall], watched: list[Watched]) -> None:
     """Check members and clients after recovery; raise Violation on failure."""
     invariants.check_logs(etcd.group.members.values())
     invariants.check_states(etcd.group.members.values())
     leader = etcd.group.leader()
     voters = leader.node.raft.tracker.configuration.voters if leader is not None else frozenset[int]()
-    check_history(asked, watched, invariants.entries, voters)
+    check_history(calls, watched, invariants.entries, voters)
 
 
-def check_history(asked: list[Asked], watched: list[Watched], entries: list[object], voters: frozenset[int]) -> None:
+def check_history(
+    calls: list[ClientCall], watched: list[Watched], entries: list[object], voters: frozenset[int]
+) -> None:
     """Check client observations against each other and the applied log; raise Violation on failure.
 
     ``voters`` are the members at the end: a removed one need not have every entry.
@@ -131,12 +133,12 @@ def check_history(asked: list[Asked], watched: list[Watched], entries: list[obje
     # the answers made sense only with one of them, they would still be wrong.
     done = {id(entry.op) for entry in entries if isinstance(entry, Proposal)}
     for key in KEYS:
-        own = [one for one in asked if one.request[0] == key and not one.local]
+        own = [one for one in calls if one.request[0] == key and not one.local]
         operations = [one.operation() for one in own if one.end is not None or id(one.op) in done]
         if not is_linearizable(operations, Register()):
             raise Violation("linearizability", f"no order of the requests for {key!r} explains their answers")
     truth = _Oracle(entries)
-    for one in asked:
+    for one in calls:
         if one.end is not None:
             truth.check_answer(one)
     for one_watch in watched:
@@ -170,19 +172,19 @@ class _Oracle:
         """Return the value of ``key`` at ``revision``."""
         return next(value for at, value in reversed(self.values[key]) if at <= revision)
 
-    def check_answer(self, asked: Asked) -> None:
+    def check_answer(self, call: ClientCall) -> None:
         """Check a read or an acknowledged write against the value at its revision."""
-        key, kind = asked.request[:2]
+        key, kind = call.request[:2]
         if kind == "read":
-            expected = asked.result
-        elif kind == "write" or asked.result:
-            expected = asked.request[-1]
+            expected = call.result
+        elif kind == "write" or call.result:
+            expected = call.request[-1]
         else:
             return
-        found = self.value_at(key, asked.revision) if asked.revision <= self.store.revision else "nothing"
+        found = self.value_at(key, call.revision) if call.revision <= self.store.revision else "nothing"
         if found != expected:
             check = "reads" if kind == "read" else "no acknowledged write lost"
-            raise Violation(check, f"{asked.request} gave {expected!r} at revision {asked.revision}, not {found!r}")
+            raise Violation(check, f"{call.request} gave {expected!r} at revision {call.revision}, not {found!r}")
 
     def check_watch(self, watched: Watched, *, cut_short: bool) -> None:
         """Check that a watch received all events once and in order, with previous values if requested."""
@@ -226,7 +228,7 @@ def main(
     jobs: Annotated[int, typer.Option(min=1, help="Processes to use.")] = 1,
 ) -> None:
     """Run histories under faults and say what was checked."""
-    tell(run, seeds, jobs, "ksched.verify.etcd_swarm")
+    run_and_report(run, seeds, jobs, "ksched.verify.etcd_swarm")
 
 
 if __name__ == "__main__":

@@ -64,7 +64,7 @@ def parse_seeds(text: str) -> range:
         raise typer.BadParameter(f"{text!r} is neither a seed (17) nor a range of seeds (0:10000)") from None
 
 
-def tell(run: Run, seeds: str, jobs: int, module: str) -> None:
+def run_and_report(run: Run, seeds: str, jobs: int, module: str) -> None:
     """Run the seeds and print a summary; exit 1 on a violation. ``module`` appears in the rerun command."""
     start_time, total, failed, ran = time.perf_counter(), Counter[str](), 0, 0
     for outcome in outcomes(run, parse_seeds(seeds), jobs):

@@ -122,7 +122,7 @@ class FreeCapacity:
         The mean over the resources the pod requests, as fractions of the largest node.
         """
         wanted = self.request_of(pod)
-        asked = wanted > 0
-        remaining = (self.free[asked] - wanted[asked, None]) / self._largest[asked, None]
+        requested = wanted > 0
+        remaining = (self.free[requested] - wanted[requested, None]) / self._largest[requested, None]
         left: FloatArray = remaining.mean(axis=0)
         return left

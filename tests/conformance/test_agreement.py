@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from ksched.conformance.deviations import DEVIATIONS
-from ksched.conformance.run import Agreement, Judged, run, select
+from ksched.conformance.run import Agreement, CaseResult, run, select
 from ksched.experiments.executors import default_jobs
 from ksched.framework.kubernetes.version import known_versions
 
@@ -108,7 +108,7 @@ def answers(path: Path) -> Iterator[dict[str, Any]]:
             yield json.loads(line)["expect"]
 
 
-def judged(path: Path, version: str, every: int = 1) -> tuple[Agreement, list[Judged]]:
+def check_recording(path: Path, version: str, every: int = 1) -> tuple[Agreement, list[CaseResult]]:
     totals, wrong = Agreement(), []
     for one in run(select(path)[::every], jobs=JOBS, kubernetes=version):
         totals.note(one)
@@ -118,8 +118,8 @@ def judged(path: Path, version: str, every: int = 1) -> tuple[Agreement, list[Ju
 
 
 @cache
-def decisions(version: str) -> tuple[Agreement, list[Judged]]:
-    return judged(RECORDINGS[version].decisions, version)
+def decisions(version: str) -> tuple[Agreement, list[CaseResult]]:
+    return check_recording(RECORDINGS[version].decisions, version)
 
 
 @cache
@@ -145,7 +145,7 @@ def test_every_recorded_version_is_compared() -> None:
 
 @EVERY
 def test_a_sample_of_the_decisions_agrees(version: str) -> None:
-    totals, wrong = judged(RECORDINGS[version].decisions, version, every=20)
+    totals, wrong = check_recording(RECORDINGS[version].decisions, version, every=20)
     assert wrong[:3] == [] and totals.cases >= RECORDINGS[version].cases // 20
 
 
@@ -202,7 +202,7 @@ def test_the_published_table_says_what_was_compared(version: str) -> None:
 @pytest.mark.slow
 def test_trajectories_never_leave_the_references_path(version: str) -> None:
     recording = RECORDINGS[version]
-    totals, wrong = judged(recording.trajectories, version)
+    totals, wrong = check_recording(recording.trajectories, version)
     assert wrong[:3] == []
     assert totals.agreeing == totals.cases == 30
     steps = sum(len(expected["steps"]) for expected in answers(recording.trajectories))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ksched.conformance.scenarios import judged, read_scenarios
+from ksched.conformance.scenarios import check_scenario, read_scenarios
 
 RECORDED = Path(__file__).parent / "data" / "controllers-1.36.jsonl.gz"
 COMPARED = {"end": 1097, "history": 1236}
@@ -43,7 +43,7 @@ def test_the_modelled_controllers_write_what_the_controller_manager_wrote() -> N
     agreeing: Counter[str] = Counter()
     wrong = []
     for scenario, runs in read_scenarios(RECORDED).items():
-        for one in judged(runs):
+        for one in check_scenario(runs):
             compared[one.part] += 1
             agreeing[one.part] += one.difference is None
             if one.difference is not None and scenario not in TIMED:

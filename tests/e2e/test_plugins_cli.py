@@ -48,7 +48,7 @@ def test_a_strangers_file_is_checked(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "my_policy.py").write_text(STRANGERS_FILE)
     said = cli("plugins", "check", "my_policy.py:MyPolicy")
     assert (said.code, said.err) == (0, "")
-    assert said.out.startswith("MyPolicy keeps the contract: ")
+    assert said.out.startswith("MyPolicy passes all ")
 
 
 @pytest.mark.parametrize(

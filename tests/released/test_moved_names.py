@@ -16,7 +16,6 @@ import ksched
 from ksched import _compat
 from ksched.framework import MinMaxNormalizer, default_configuration
 from ksched.framework.explain.explain import explain
-from ksched.report import Results
 from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table
 
@@ -145,7 +144,7 @@ def results_by_job(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_axes_keep_the_names_of_newer_columns(results_by_job: Path) -> None:
-    pods = Results.open(results_by_job).table("pods")
+    pods = ksched.open_results(results_by_job).table("pods")
     assert set(pods["job"]) == {"BestFit", "NodeResourcesFit"} and set(pods["replica"]) == {"1"}
     assert pods["pods_job"].nunique() > 2
     assert {"job", "replica"} <= set(pq.read_schema(results_by_job / "tables" / "runs.parquet").names)

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver import errors, subresources, updates
-from ksched.cluster.apiserver.admission import Admission, Surroundings
+from ksched.cluster.apiserver.admission import Admission, AdmissionContext
 from ksched.cluster.apiserver.admission.resource_quota import can_grow, charge
 from ksched.cluster.apiserver.beginnings import begin
 from ksched.cluster.apiserver.cacher import Cacher, Watcher, WatchEvent
@@ -114,8 +114,10 @@ class ApiServer:
         self._cachers: dict[str, Cacher] = {}
         self.lookup = Lookup(etcd)
         self._is_strict = self.config.admission == "strict"
-        around = Surroundings(self.lookup, clock, self._names, self.config.default_toleration_seconds, self._is_strict)
-        self._admission = Admission(around, features)
+        context = AdmissionContext(
+            self.lookup, clock, self._names, self.config.default_toleration_seconds, self._is_strict
+        )
+        self._admission = Admission(context, features)
         self._compactor = Compactor(kernel, etcd, self.config.compaction_interval, instant=self.config.is_instant)
         for resource in RESOURCES.values():
             self._serve(resource)
@@ -477,7 +479,7 @@ class ApiServer:
             else:
                 new = updates.updated(resource.kind, current, self._admission.complete(wanted, current))
             if new is not current and type(new) is not Remove:
-                self._admission.judge(new, current)
+                self._admission.validate_update(new, current)
             return self._service_allocator.allocate(new) if type(new) is Service else new
 
         quotas = self.lookup.every("resourcequotas", namespace) if can_grow(resource.name, subresource) else []

@@ -112,7 +112,7 @@ class ControllerManager:
         self.ttl = TTLController(context)  # annotates nodes before the next controller reads their taints
         self.node_lifecycle = NodeLifecycleController(context)
         self.taint_eviction = TaintEvictionController(context)
-        if context.is_whole:
+        if context.is_full_control_plane:
             self.additional = start_additional_controllers(context, usage)
         elif endpoints:
             self.endpoint_slice = OnDemand(context, Service, EndpointSliceController, Node, Pod)

@@ -204,7 +204,7 @@ class Kubelet:
         if worker.sandbox is not None:
             worker.sandbox.pod = pod
             self.runtime.remove_pod_sandbox(worker.sandbox)
-        self.give_back(worker)
+        self.release(worker)
         self.images.forget(pod)
 
     @deferred_while_stalled
@@ -244,10 +244,10 @@ class Kubelet:
         message = "Pod was active on the node longer than the specified deadline"
         worker.end_for("DeadlineExceeded", message, worker.pod.spec.termination_grace_period_seconds or 0)
 
-    def give_back(self, worker: PodWorker) -> None:
+    def release(self, worker: PodWorker) -> None:
         """Release the pod's resources and ports."""
         if worker.needs is not None:
-            self.capacity.give_back(worker.needs)
+            self.capacity.release(worker.needs)
             worker.needs = None
 
     def _drop(self, worker: PodWorker) -> None:

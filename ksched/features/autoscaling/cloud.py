@@ -110,7 +110,7 @@ class Cloud:
         self._notify()
         return names
 
-    def give_back(self, name: str) -> None:
+    def release(self, name: str) -> None:
         """Return a machine, or cancel its order. It is paid for up to now."""
         machine = self._returned(name)
         if machine.joining is not None:

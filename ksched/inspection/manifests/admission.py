@@ -8,7 +8,7 @@ from typing import Any
 
 from ksched.cluster.apiserver.admission.admission import PLUGINS
 from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLifecycle
-from ksched.cluster.apiserver.admission.plugin import Plugin, Surroundings
+from ksched.cluster.apiserver.admission.plugin import AdmissionContext, Plugin
 from ksched.cluster.apiserver.admission.priority import Priority
 from ksched.cluster.apiserver.admission.resource_quota import check_quotas
 from ksched.cluster.apiserver.errors import ApiError
@@ -64,11 +64,11 @@ def _plugins(lookup: _ManifestLookup) -> Iterator[Plugin]:
     """Yield the plugins whose input is in the manifests. A kind that is absent may still exist in the cluster."""
     clock, names = Clock(Kernel(), EPOCH), Names(Streams(0))
     if lookup.every(Namespace.PLURAL):
-        yield NamespaceLifecycle(Surroundings(lookup, clock, names, None, is_strict=True))
+        yield NamespaceLifecycle(AdmissionContext(lookup, clock, names, None, is_strict=True))
     for plugin in PLUGINS:
         if "pods" in plugin.resources and not plugin.only_strict and any(map(lookup.every, plugin.reads)):
             # Manifests, like traces, may give a priority without a class.
-            yield plugin(Surroundings(lookup, clock, names, None, is_strict=plugin is not Priority))
+            yield plugin(AdmissionContext(lookup, clock, names, None, is_strict=plugin is not Priority))
 
 
 @contextmanager

@@ -99,16 +99,16 @@ def explain_objects(
     kubernetes = kubernetes or kubernetes_of(given.every(Node))
     configuration = configuration or default_configuration(kubernetes)
     features = configuration.kubernetes.features
-    asked = find(given, pod_name)
+    target = find(given, pod_name)
     added: tuple[str, ...] = ()
     refused = None
-    if not asked.pod.metadata.uid:
-        asked, added, refused = _admitted(given, asked)
-    given.put(asked.beside)
-    pod = PodView(given.admitted(asked.pod, features))
-    framework = given.framework(_profile_of(pod, configuration), asked.instead_of, seed)
-    explanation = _explain_unbound(given, framework, asked, pod, tuple(fit_on))
-    bound = given.get(Pod, pod.key) if asked.workload is None else None
+    if not target.pod.metadata.uid:
+        target, added, refused = _admitted(given, target)
+    given.put(target.beside)
+    pod = PodView(given.admitted(target.pod, features))
+    framework = given.framework(_profile_of(pod, configuration), target.instead_of, seed)
+    explanation = _explain_unbound(given, framework, target, pod, tuple(fit_on))
+    bound = given.get(Pod, pod.key) if target.workload is None else None
     if bound is not None and bound.spec.node_name:
         explanation = replace(explanation, bound_to=bound.spec.node_name, not_started=why_not_started(given, bound))
         if bound.status.phase in FINISHED:
@@ -116,18 +116,18 @@ def explain_objects(
     else:
         explanation = replace(explanation, refused=refused)
     coming: Iterable[str] = ()
-    if asked.workload is not None and refused is None:
-        coming = find_replicas(given, framework, pod, asked.workload)
+    if target.workload is not None and refused is None:
+        coming = find_replicas(given, framework, pod, target.workload)
     return replace(
         explanation, remarks=(*added, *coming, *explanation.remarks, *find_warnings(given, framework, explanation))
     )
 
 
 def _explain_unbound(
-    given: Manifests, framework: Framework, asked: Target, pod: PodView, fit_on: tuple[str, ...]
+    given: Manifests, framework: Framework, target: Target, pod: PodView, fit_on: tuple[str, ...]
 ) -> Explanation:
     """Explain the scheduling of an unbound pod, including preemption and remedies."""
-    cycle, daemon_set = framework.new_cycle(pod), isinstance(asked.workload, DaemonSet)
+    cycle, daemon_set = framework.new_cycle(pod), isinstance(target.workload, DaemonSet)
     explanation = explain(framework, pod, cycle, fit_on=fit_on)
     if daemon_set and explanation.decision.feasible:
         rejected = explanation.rejections().drop_duplicates(["plugin", "reason"])["node"]
@@ -140,22 +140,22 @@ def _explain_unbound(
     if explanation.decision.node is None:
         nodes = dict.fromkeys((*fit_on, *explanation.nearest))
         explanation = replace(explanation, another_node=another_node(framework, pod, nodes))
-    stateful_set = asked.workload if isinstance(asked.workload, StatefulSet) else None
+    stateful_set = target.workload if isinstance(target.workload, StatefulSet) else None
     return replace(
         explanation,
         notes=tuple(given.notes),
-        title=asked.title,
+        title=target.title,
         on_every_node=daemon_set,
         gated=framework.pre_enqueue(pod),
         missing=tuple(find_missing(given, pod, explanation.decision, stateful_set)),
     )
 
 
-def _admitted(given: Manifests, asked: Target) -> tuple[Target, tuple[str, ...], str | None]:
+def _admitted(given: Manifests, target: Target) -> tuple[Target, tuple[str, ...], str | None]:
     """Admit a new pod; return it with warnings and the rejection reason, if any."""
-    new, refused = admit(given, asked.pod)
+    new, refused = admit(given, target.pod)
     settle_ephemeral(given, new)
-    return replace(asked, pod=new), tuple(find_additions(asked.pod, new)), refused
+    return replace(target, pod=new), tuple(find_additions(target.pod, new)), refused
 
 
 def _profile_of(pod: PodView, configuration: SchedulerConfiguration) -> Profile:

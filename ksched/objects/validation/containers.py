@@ -28,7 +28,7 @@ _MAX_RESTART_RULES: Final = 20
 _MAX_EXIT_CODES: Final = 255
 
 
-class Surroundings(NamedTuple):
+class PodContext(NamedTuple):
     """The pod-level context needed to validate a container."""
 
     volumes: Mapping[str, Volume]
@@ -50,7 +50,7 @@ def all_containers(path: str, spec: PodSpec) -> Iterator[tuple[str, Container]]:
             yield f"{path}.{field}[{index}]", container
 
 
-def check_containers(errors: FieldErrors, path: str, containers: tuple[Container, ...], pod: Surroundings) -> None:
+def check_containers(errors: FieldErrors, path: str, containers: tuple[Container, ...], pod: PodContext) -> None:
     """Validate the regular containers; there must be one."""
     if not containers:
         errors.required(path)
@@ -68,7 +68,7 @@ def check_containers(errors: FieldErrors, path: str, containers: tuple[Container
     _check_host_ports(errors, path, containers)
 
 
-def check_init_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: Surroundings) -> None:
+def check_init_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: PodContext) -> None:
     """Validate the init containers, sidecars among them."""
     seen = {container.name or "" for container in spec.containers}
     for index, container in enumerate(spec.init_containers):
@@ -106,7 +106,7 @@ def _check_ends(errors: FieldErrors, path: str, container: Container) -> None:
             errors.invalid(f"{at}.restartPolicy", policy.restart_policy, detail)
 
 
-def check_ephemeral_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: Surroundings) -> None:
+def check_ephemeral_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: PodContext) -> None:
     """Validate ephemeral containers, which support fewer fields."""
     others = {container.name or "" for container in (*spec.containers, *spec.init_containers)}
     seen = set(others)
@@ -145,7 +145,7 @@ def _check_ephemeral(errors: FieldErrors, path: str, container: EphemeralContain
             errors.forbidden(f"{path}.volumeMounts[{index}].subPathExpr", detail)
 
 
-def _check_container(errors: FieldErrors, path: str, container: Container, pod: Surroundings) -> None:
+def _check_container(errors: FieldErrors, path: str, container: Container, pod: PodContext) -> None:
     """Apply the rules common to all containers."""
     if not container.name:
         errors.required(f"{path}.name")

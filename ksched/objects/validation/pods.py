@@ -13,7 +13,7 @@ from ksched.objects.resources import HUGE_PAGES, containers_limits, containers_n
 from ksched.objects.validation import names
 from ksched.objects.validation.affinity import check_affinity, check_spread_constraints, check_tolerations
 from ksched.objects.validation.containers import (
-    Surroundings,
+    PodContext,
     all_containers,
     check_containers,
     check_ephemeral_containers,
@@ -88,7 +88,7 @@ def check_pod_spec(errors: FieldErrors, path: str, spec: PodSpec) -> None:
     containers = dict(all_containers(path, spec))
     volumes = check_volumes(errors, f"{path}.volumes", spec.volumes)
     _check_resource_claims(errors, f"{path}.resourceClaims", spec.resource_claims)
-    pod = Surroundings(
+    pod = PodContext(
         volumes,
         frozenset(claim.name for claim in spec.resource_claims if claim.name),
         spec.termination_grace_period_seconds,

@@ -138,8 +138,8 @@ def _requested(pod: Pod) -> Usage:
         for container in pod.spec.containers
     }
     return {
-        name: {resource: asked[resource].milli_value() if resource in asked else 0 for resource in _RESOURCES}
-        for name, asked in requests.items()
+        name: {resource: requested[resource].milli_value() if resource in requested else 0 for resource in _RESOURCES}
+        for name, requested in requests.items()
     }
 
 

@@ -245,7 +245,7 @@ _SOURCES = {
 
 
 def _metric(metric: Object, measured: Object) -> str:
-    """``cpu: 20%/80%``: what is measured, and what is wanted."""
+    """Format a metric's current and target values: ``cpu: 20%/80%``."""
     source = _SOURCES.get(metric.get("type", ""))
     if source is None:
         return "<unknown type>"

@@ -63,7 +63,7 @@ class Forecast:
     def _free_during(self, first: int, length: float) -> Int64Array:
         """Return the minimum free resources over ``length`` seconds from step ``first``."""
         end, capacity = self._times[first] + length, self._free[first]
-        self._look_to(end)
+        self._extend_to(end)
         for time, free in zip(self._times[first + 1 :], self._free[first + 1 :], strict=True):
             if time >= end:
                 break
@@ -75,7 +75,7 @@ class Forecast:
         end = start.time + length
         first = self._step_at(start.time)
         if math.isinf(end):
-            self._look_to(end)
+            self._extend_to(end)
             last = len(self._times)
         else:
             last = self._step_at(end)
@@ -87,14 +87,14 @@ class Forecast:
 
     def _step_at(self, time: float) -> int:
         """Return the step that begins at ``time``, inserting it if needed."""
-        self._look_to(time)
+        self._extend_to(time)
         step = int(np.searchsorted(self._times, time))
         if step == len(self._times) or self._times[step] != time:
             self._times.insert(step, time)
             self._free.insert(step, self._free[step - 1])
         return step
 
-    def _look_to(self, time: float) -> None:
+    def _extend_to(self, time: float) -> None:
         while self._ahead and self._ahead[-1].time <= time and self._next_step():
             pass
 

@@ -65,7 +65,7 @@ class Utilization:
                     break
                 if not cycle.may_evict(pod) or not tolerated(pod, self.nodes)[targets].any():
                     continue
-                asked = np.array([1 if name == PODS else pod.requests.get(name, 0) for name in self.resources])
-                headroom -= asked
-                used -= asked
+                requested = np.array([1 if name == PODS else pod.requests.get(name, 0) for name in self.resources])
+                headroom -= requested
+                used -= requested
                 yield pod

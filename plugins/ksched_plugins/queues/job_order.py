@@ -26,7 +26,7 @@ Job = tuple[str | int, ...]
 Place = tuple[Any, ...]
 """Smaller is earlier."""
 
-_PATIENCE = 60 * SECOND
+_RESERVATION_TIMEOUT = 60 * SECOND
 """How long preempted capacity stays reserved for the preemptor."""
 _BLOCKED = "JobOrder: kept back"
 PREEMPT = "running jobs make room for a waiting one that comes before them"
@@ -213,7 +213,7 @@ class JobOrder:
             return None
         evicted = {job_of(victim) for victim in victims}
         self._ran |= {job.job: job.ran_s for job in behind if job.job in evicted}
-        self._claim = _Claim(own, place, cycle.now + _PATIENCE)
+        self._claim = _Claim(own, place, cycle.now + _RESERVATION_TIMEOUT)
         return PostFilterResult(nominated_node=helper.name(eviction.row), victims=victims, for_whole_job=True)
 
     def _running_jobs(self, cycle: Cycle) -> list[_Placed]:

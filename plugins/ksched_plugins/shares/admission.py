@@ -134,7 +134,7 @@ class Admission:
 
     def _cycle(self, admitted: list[Workload], preempting: dict[str, list[Target]]) -> bool:
         """Evaluate the head of every queue and return whether anything changed."""
-        heads = [self._judged(line, one) for line in self._lines.values() if (one := line.first()) is not None]
+        heads = [self._evaluate(line, one) for line in self._lines.values() if (one := line.first()) is not None]
         goes_on = False
         chosen: set[str] = set()
         reserved: list[tuple[ClusterQueue, Amounts]] = []
@@ -171,7 +171,7 @@ class Admission:
             queue.add(kept, -1)
         return goes_on
 
-    def _judged(self, line: _Line, workload: Workload) -> _Head:
+    def _evaluate(self, line: _Line, workload: Workload) -> _Head:
         queue = line.queue
         if queue.fits(workload.requests):
             return _Head(line, workload, True)

@@ -17,7 +17,7 @@ from ksched.cli.conformance import conformance
 from ksched.conformance import run as conformance_run
 from ksched.conformance.agreement import compare
 from ksched.conformance.deviations import Deviation, deviation_of
-from ksched.conformance.run import judge, run, select
+from ksched.conformance.run import check_case, run, select
 from ksched.errors import InputError
 
 DATA = Path(__file__).parents[2] / "conformance" / "data"
@@ -136,25 +136,25 @@ def test_differences_are_laid_at_a_plugins_door(lines: list[dict[str, Any]]) -> 
     line = copy.deepcopy(next(c for c in lines if "fit-least" in c["case"]["tags"]))
     node = next(iter(line["expect"]["scoreRaw"]["NodeResourcesFit"]))
     line["expect"]["scoreRaw"]["NodeResourcesFit"][node] += 1
-    judged = judge(line, RECORDED)
-    assert [(d.plugin, d.part, d.where) for d in judged.differences] == [("NodeResourcesFit", "scoreRaw", node)]
-    values, agreeing = judged.counts["scoreRaw", "NodeResourcesFit"]
+    result = check_case(line, RECORDED)
+    assert [(d.plugin, d.part, d.where) for d in result.differences] == [("NodeResourcesFit", "scoreRaw", node)]
+    values, agreeing = result.counts["scoreRaw", "NodeResourcesFit"]
     assert values - agreeing == 1
 
 
 def test_the_recorded_cases_agree_and_results_have_the_form_of_expect(lines: list[dict[str, Any]]) -> None:
     for line in lines:
-        judged = judge(line, RECORDED)
-        assert judged.agrees, judged.differences or judged.error
+        result = check_case(line, RECORDED)
+        assert result.agrees, result.differences or result.error
         # The text of the condition was not recorded of v1.30.
-        assert json.loads(judged.line).keys() - {"message"} <= line["expect"].keys()
+        assert json.loads(result.line).keys() - {"message"} <= line["expect"].keys()
 
 
 def test_a_trajectory_is_told_by_its_content(trajectory: dict[str, Any]) -> None:
-    judged = judge(trajectory, RECORDED)
-    assert judged.agrees, judged.differences or judged.error
-    assert json.loads(judged.line) == trajectory["expect"]
-    assert judged.counts["steps", ""] == (5, 5)
+    result = check_case(trajectory, RECORDED)
+    assert result.agrees, result.differences or result.error
+    assert json.loads(result.line) == trajectory["expect"]
+    assert result.counts["steps", ""] == (5, 5)
 
 
 def broken(line: dict[str, Any]) -> dict[str, Any]:
@@ -166,20 +166,20 @@ def broken(line: dict[str, Any]) -> dict[str, Any]:
 
 def test_a_case_that_cannot_be_evaluated_is_a_disagreement_in_everything(lines: list[dict[str, Any]]) -> None:
     line = broken(lines[-1])
-    judged = judge(line, RECORDED)
-    assert not judged.agrees
-    assert json.loads(judged.line) == {"id": "broken", "error": judged.error}
-    assert "lots" in judged.error
-    right = sum(values for values, _ in judge(lines[-1], RECORDED).counts.values())
-    assert sum(values for values, _ in judged.counts.values()) == right
-    assert all(agreeing == 0 for _, agreeing in judged.counts.values())
+    result = check_case(line, RECORDED)
+    assert not result.agrees
+    assert json.loads(result.line) == {"id": "broken", "error": result.error}
+    assert "lots" in result.error
+    right = sum(values for values, _ in check_case(lines[-1], RECORDED).counts.values())
+    assert sum(values for values, _ in result.counts.values()) == right
+    assert all(agreeing == 0 for _, agreeing in result.counts.values())
 
 
 def test_a_case_without_expectation_is_a_disagreement(lines: list[dict[str, Any]]) -> None:
-    judged = judge({"case": lines[0]["case"]})
-    assert not judged.agrees
-    assert "no expect" in judged.error
-    assert "error" not in json.loads(judged.line)
+    result = check_case({"case": lines[0]["case"]})
+    assert not result.agrees
+    assert "no expect" in result.error
+    assert "error" not in json.loads(result.line)
 
 
 @pytest.mark.slow
@@ -199,9 +199,9 @@ def test_cases_lost_with_their_process_are_disagreements(
     lines: list[dict[str, Any]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(conformance_run, "judge", dies)
-    judged = list(run(lines, jobs=2))
-    assert [j.case for j in judged] == [line["case"]["id"] for line in lines]
-    assert all("died" in j.error and not j.agrees for j in judged)
+    result = list(run(lines, jobs=2))
+    assert [j.case for j in result] == [line["case"]["id"] for line in lines]
+    assert all("died" in j.error and not j.agrees for j in result)
 
 
 def test_a_known_deviation_is_named() -> None:

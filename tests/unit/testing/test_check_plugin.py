@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 from pydantic import BaseModel, ConfigDict
 
-from ksched.contract import probe as patience
+from ksched.contract import probe as watchdog
 from ksched.contract.check import plugin_warnings
 from ksched.contract.warnings import printing
 from ksched.errors import InputError
@@ -600,7 +600,7 @@ class NeverEnds(Scores):
 
 
 def test_an_endless_loop_is_told_with_its_line(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(patience, "TOO_LONG_S", 0.5)
+    monkeypatch.setattr(watchdog, "TOO_LONG_S", 0.5)
     with pytest.raises(PluginContractError, match=r"an endless loop\? \(test_check_plugin.py:\d+\)") as raised:
         check_plugin(NeverEnds)
     assert str(raised.value).count("rule:") == 1, "it is not asked again"
@@ -616,7 +616,7 @@ def test_a_plugin_that_prints_shows_its_first_lines(capsys: pytest.CaptureFixtur
     with printing(lines=2) as printed:
         check_plugin(Chatty)
     assert capsys.readouterr().out == "scoring\nscoring\n"
-    assert "it prints (Chatty.score, test_check_plugin.py:" in (printed.doubt() or "")
+    assert "it prints (Chatty.score, test_check_plugin.py:" in (printed.warning() or "")
 
 
 class Swapped(Scores):

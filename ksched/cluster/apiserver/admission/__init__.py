@@ -1,6 +1,6 @@
 """Admission: defaults, admission plugins and validation of an object before it is stored."""
 
 from ksched.cluster.apiserver.admission.admission import Admission
-from ksched.cluster.apiserver.admission.plugin import Surroundings
+from ksched.cluster.apiserver.admission.plugin import AdmissionContext
 
-__all__ = ["Admission", "Surroundings"]
+__all__ = ["Admission", "AdmissionContext"]

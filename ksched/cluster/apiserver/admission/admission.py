@@ -19,7 +19,7 @@ from ksched.cluster.apiserver.admission.defaults import (
 from ksched.cluster.apiserver.admission.limit_ranger import LimitRanger
 from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLifecycle
 from ksched.cluster.apiserver.admission.persistent_volume_claim_resize import PersistentVolumeClaimResize
-from ksched.cluster.apiserver.admission.plugin import ObjectSource, Plugin, Surroundings
+from ksched.cluster.apiserver.admission.plugin import AdmissionContext, ObjectSource, Plugin
 from ksched.cluster.apiserver.admission.priority import Priority
 from ksched.cluster.apiserver.admission.runtime_class import RuntimeClasses
 from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
@@ -89,9 +89,9 @@ class _Steps(NamedTuple):
 class Admission:
     """Admission of creations, updates and deletions."""
 
-    def __init__(self, around: Surroundings, features: Features) -> None:
-        self._around = around
-        plugins = [plugin(around) for plugin in PLUGINS if around.is_strict or not plugin.only_strict]
+    def __init__(self, context: AdmissionContext, features: Features) -> None:
+        self._around = context
+        plugins = [plugin(context) for plugin in PLUGINS if context.is_strict or not plugin.only_strict]
         self._of_all = [plugin for plugin in plugins if not plugin.resources]
         self._of_some = [plugin for plugin in plugins if plugin.resources]
         self._steps: dict[type[KubeObject], _Steps] = {}
@@ -198,7 +198,7 @@ class Admission:
             obj = update(obj, old)
         return obj
 
-    def judge(self, obj: Any, old: Any) -> None:
+    def validate_update(self, obj: Any, old: Any) -> None:
         """Run the validating plugins on an update. Raise ApiError 403."""
         for refuse in self._steps_of(type(obj)).check:
             refuse(obj, old)

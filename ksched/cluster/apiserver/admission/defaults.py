@@ -21,7 +21,7 @@ class DefaultStorageClass(Plugin):
     resources = ("persistentvolumeclaims",)
 
     def create(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        return with_default_class(claim, self.around.objects.every("storageclasses.storage.k8s.io"))
+        return with_default_class(claim, self.context.objects.every("storageclasses.storage.k8s.io"))
 
 
 def with_default_class(claim: PersistentVolumeClaim, classes: Iterable[StorageClass]) -> PersistentVolumeClaim:
@@ -57,7 +57,7 @@ class DefaultIngressClass(Plugin):
         spec = ingress.spec or {}
         if spec.get("ingressClassName") is not None or _CLASS_AS_ANNOTATION in ingress.metadata.annotations:
             return ingress
-        chosen = default_of(self.around.objects.every("ingressclasses.networking.k8s.io"), _MARK)
+        chosen = default_of(self.context.objects.every("ingressclasses.networking.k8s.io"), _MARK)
         return ingress if chosen is None else ingress.replaced(spec={**spec, "ingressClassName": chosen.name})
 
 
@@ -70,7 +70,7 @@ class DefaultTolerationSeconds(Plugin):
     resources = ("pods",)
 
     def create(self, pod: Pod) -> Pod:
-        seconds, spec = self.around.toleration_seconds, pod.spec
+        seconds, spec = self.context.toleration_seconds, pod.spec
         if seconds is None:
             return pod
         added = tuple(

@@ -40,7 +40,7 @@ class LimitRanger(Plugin):
                 raise refused(obj, next(iter(broken)) if len(broken) == 1 else f"[{', '.join(broken)}]")
 
     def _ranges(self, obj: Any) -> list[LimitRange]:
-        return self.around.objects.every("limitranges", obj.namespace)
+        return self.context.objects.every("limitranges", obj.namespace)
 
 
 def _amounts(obj: Pod | PersistentVolumeClaim) -> list[Any]:

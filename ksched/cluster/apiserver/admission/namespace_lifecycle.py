@@ -44,7 +44,7 @@ class NamespaceLifecycle(Plugin):
             raise refused(obj, "this namespace may not be deleted")
 
     def _namespace(self, obj: KubeObject) -> Namespace:
-        found: Namespace | None = self.around.objects.find("namespaces", None, obj.namespace)
+        found: Namespace | None = self.context.objects.find("namespaces", None, obj.namespace)
         if found is None:
             raise errors.not_found("namespaces", obj.namespace)
         return found

@@ -21,7 +21,7 @@ class PersistentVolumeClaimResize(Plugin):
             raise refused(claim, "Only bound persistent volume claims can be expanded")
         chosen: StorageClass | None = None
         if claim.spec.storage_class_name:
-            chosen = self.around.objects.find(_CLASSES, None, claim.spec.storage_class_name)
+            chosen = self.context.objects.find(_CLASSES, None, claim.spec.storage_class_name)
         if chosen is None or not chosen.allow_volume_expansion:
             why = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must"
             raise refused(claim, f"{why} support resize")

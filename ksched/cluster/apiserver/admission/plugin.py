@@ -19,7 +19,7 @@ class ObjectSource(Protocol):
     def every(self, resource_name: str, namespace: str | None = None) -> list[Any]: ...
 
 
-class Surroundings(NamedTuple):
+class AdmissionContext(NamedTuple):
     """The context of admission plugins. For ``is_strict``, see ``ApiServerConfig.admission``."""
 
     objects: ObjectSource
@@ -39,8 +39,8 @@ class Plugin:
     only_strict: ClassVar[bool] = False
     """It runs only where ``ApiServerConfig.admission`` is strict."""
 
-    def __init__(self, around: Surroundings) -> None:
-        self.around = around
+    def __init__(self, context: AdmissionContext) -> None:
+        self.context = context
 
     def create(self, obj: Any) -> Any:
         """Mutate a new object."""

@@ -27,13 +27,13 @@ class Priority(Plugin):
     def _prioritized(self, pod: Pod) -> PodSpec:
         spec = pod.spec
         named = spec.priority_class_name
-        chosen = priority_class(named, self.around.objects.every(_CLASSES))
+        chosen = priority_class(named, self.context.objects.every(_CLASSES))
         if named and chosen is None:  # the watch cache may lag behind a class that was just created
-            chosen = self.around.objects.find(_CLASSES, None, named)
+            chosen = self.context.objects.find(_CLASSES, None, named)
         if named and chosen is None:
             raise refused(pod, f"no PriorityClass with name {named} was found")
         value, policy = (chosen.value or 0, chosen.preemption_policy or _PREEMPTS) if chosen else (0, _PREEMPTS)
-        if chosen is None and not self.around.is_strict:
+        if chosen is None and not self.context.is_strict:
             value = value if spec.priority is None else spec.priority
             policy = spec.preemption_policy or policy
         if spec.priority not in (None, value):
@@ -57,9 +57,9 @@ class Priority(Plugin):
         return obj.replaced(spec=obj.spec.replaced(**kept)) if kept else obj
 
     def check(self, obj: Any, old: Any | None) -> None:
-        if not self.around.is_strict or not isinstance(obj, PriorityClass) or not obj.global_default:
+        if not self.context.is_strict or not isinstance(obj, PriorityClass) or not obj.global_default:
             return
-        default = priority_class(None, self.around.objects.every(_CLASSES))
+        default = priority_class(None, self.context.objects.every(_CLASSES))
         if default is not None and (old is None or default.name != obj.name):
             why = f"PriorityClass {default.name} is already marked as default. Only one default can exist"
             raise refused(obj, why)

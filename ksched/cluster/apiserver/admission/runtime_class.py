@@ -39,7 +39,7 @@ class RuntimeClasses(Plugin):
         return pod.replaced(spec=spec)
 
     def check(self, pod: Pod, old: Pod | None) -> None:
-        if old is not None or not self.around.is_strict:
+        if old is not None or not self.context.is_strict:
             return
         runtime, overhead = self._class_of(pod), pod.spec.overhead
         if runtime is not None and runtime.overhead is not None:
@@ -52,8 +52,8 @@ class RuntimeClasses(Plugin):
         name = pod.spec.runtime_class_name
         if name is None:
             return None
-        found: RuntimeClass | None = self.around.objects.find(_CLASSES, None, name)
-        if found is None and self.around.is_strict:
+        found: RuntimeClass | None = self.context.objects.find(_CLASSES, None, name)
+        if found is None and self.context.is_strict:
             raise refused(pod, f'pod rejected: RuntimeClass "{name}" not found')
         return found
 

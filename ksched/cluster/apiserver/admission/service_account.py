@@ -44,7 +44,7 @@ class ServiceAccounts(Plugin):
             _check_mirror(pod)
             return pod
         name = pod.spec.service_account_name or _DEFAULT
-        account: ServiceAccount | None = self.around.objects.find("serviceaccounts", pod.namespace, name)
+        account: ServiceAccount | None = self.context.objects.find("serviceaccounts", pod.namespace, name)
         if account is None:
             where = f"{pod.namespace}/{name}"
             raise refused(pod, f'error looking up service account {where}: serviceaccount "{name}" not found')
@@ -60,7 +60,7 @@ class ServiceAccounts(Plugin):
 
     def _with_token(self, spec: PodSpec) -> PodSpec:
         existing = next((volume.name for volume in spec.volumes if (volume.name or "").startswith(_VOLUME)), None)
-        name = existing or self.around.names.generate(_VOLUME)
+        name = existing or self.context.names.generate(_VOLUME)
         mount = VolumeMount(name=name, read_only=True, mount_path=_MOUNT_PATH)
         containers = tuple(_mounting(container, mount) for container in spec.containers)
         init_containers = tuple(_mounting(container, mount) for container in spec.init_containers)

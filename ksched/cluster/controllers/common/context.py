@@ -22,7 +22,7 @@ from ksched.sim.kernel import Kernel
 class Context:
     """Shared controller dependencies. Informers start on first use.
 
-    ``is_whole`` marks a full control plane. In trace runs it is false, and kubelets do not report node status.
+    ``is_full_control_plane`` is false in trace runs, where kubelets do not report node status.
     """
 
     def __init__(self, kernel: Kernel, clock: Clock, client: Client, config: ControllersConfig) -> None:
@@ -30,8 +30,8 @@ class Context:
         self.clock = clock
         self.client = client
         self.config = config
-        self.is_whole = client.api.config.admission == "strict"
-        self.events = Recorder(client, clock, enabled=self.is_whole)
+        self.is_full_control_plane = client.api.config.admission == "strict"
+        self.events = Recorder(client, clock, enabled=self.is_full_control_plane)
         self._informers: dict[str, Informer[Any]] = {}
         self._dependents: dict[str, Dependents] = {}
 
@@ -51,7 +51,7 @@ class Context:
 
     def manages(self, node: Node) -> bool:
         """Return whether controllers manage the node's taints, labels and annotations."""
-        return self.is_whole or any(condition.type == "Ready" for condition in node.status.conditions)
+        return self.is_full_control_plane or any(condition.type == "Ready" for condition in node.status.conditions)
 
     def kinds(self) -> list[Kind[Any]]:
         """Serve and return all stored built-in kinds."""

@@ -56,7 +56,7 @@ class JobController:
         self._clock = context.clock
         self._events = context.events
         self._config = context.config
-        self._is_whole = context.is_whole
+        self._is_full_control_plane = context.is_full_control_plane
         self._jobs = context.informer(Job)
         self._all_pods = context.informer(Pod)
         self._failures: dict[str, Failures] = {}
@@ -339,7 +339,7 @@ class JobController:
                 labels=template.metadata.labels | mark,
                 annotations=annotations,
             )
-            if self._is_whole:
+            if self._is_full_control_plane:
                 spec = indexes.with_index_variable(pod.spec)
                 pod = pod.replaced(spec=spec.replaced(hostname=f"{job.name}-{index}"))
             new_pods.append(pod)

@@ -31,7 +31,7 @@ class GarbageCollector:
         self._known: dict[str, Any] = {}  # possible owners, by uid
         self._dependents: dict[str, dict[str, Any]] = {}  # by owner uid
         self.queue = WorkQueue(context.kernel, self.sync, context.config, context.config.garbage_collector_workers)
-        if context.is_whole:
+        if context.is_full_control_plane:
             context.kernel.call_later(0, self._watch_everything)
         else:
             for resource in RESOURCES.values():

@@ -70,7 +70,7 @@ class TopologyHints:
 
     def _counts(self, node: Node) -> bool:
         ready = next((one.status for one in node.status.conditions if one.type == "Ready"), None)
-        is_ready = ready == "True" or (ready is None and not self._context.is_whole)
+        is_ready = ready == "True" or (ready is None and not self._context.is_full_control_plane)
         return is_ready and not any(label in node.metadata.labels for label in _CONTROL_PLANE)
 
     def divide(

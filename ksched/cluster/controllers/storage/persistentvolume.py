@@ -109,7 +109,7 @@ class PersistentVolumeController:
     def __init__(self, context: Context) -> None:
         self._client = context.client
         self._events = context.events
-        self._is_whole = context.is_whole
+        self._is_full_control_plane = context.is_full_control_plane
         self._kernel = context.kernel
         self._delay = context.config.provisioning
         self._volumes = context.informer(PersistentVolume)
@@ -154,7 +154,7 @@ class PersistentVolumeController:
 
     def _requeue(self) -> None:
         """Resync pending claims, each of which records an event."""
-        if self._is_whole and not self._is_requeued:
+        if self._is_full_control_plane and not self._is_requeued:
             self._is_requeued = True
             now = self._kernel.now
             self._kernel.call_background(now + RESYNC - now % RESYNC, self._enqueue_pending, priority=PERIODIC)
@@ -257,7 +257,7 @@ class PersistentVolumeController:
             message = f'storageclass.storage.k8s.io "{name}" not found' if found is None else no_plugin
             self._record(claim, "ProvisioningFailed", message, WARNING)
             return
-        if self._is_whole:
+        if self._is_full_control_plane:
             claim = yield from self._request_provisioning(found.provisioner or "", claim)
         now = self._kernel.now
         left = self._provisioning.setdefault(claim.metadata.uid or "", now + self._delay) - now

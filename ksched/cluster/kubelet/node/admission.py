@@ -83,7 +83,7 @@ class Capacity:
         if needs.ports:
             self._ports.update(needs.ports)
 
-    def give_back(self, needs: Needs) -> None:
+    def release(self, needs: Needs) -> None:
         """Release a pod's resources and ports."""
         self._pods -= 1
         for name, requested in needs.requests.items():

@@ -41,7 +41,7 @@ class _Kubelet(KubeletContext, Protocol):
 
     @property
     def statuses(self) -> _StatusManager: ...
-    def give_back(self, worker: PodWorker) -> None: ...
+    def release(self, worker: PodWorker) -> None: ...
 
 
 class PodWorker:
@@ -280,7 +280,7 @@ class PodWorker:
     @deferred_while_stalled
     def _end(self) -> None:
         self.is_over = True
-        self.kubelet.give_back(self)
+        self.kubelet.release(self)
         self.kubelet.statuses.report(self)
 
 

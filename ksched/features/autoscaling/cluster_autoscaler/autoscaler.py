@@ -107,7 +107,7 @@ class ClusterAutoscaler:
         now, options = self._kernel.now, self._options
         late = [one for one in self._cloud.upcoming() if one.ordered + options.max_node_provision_time <= now]
         for machine in late:
-            self._cloud.give_back(machine.name)
+            self._cloud.release(machine.name)
         for group in dict.fromkeys(machine.group for machine in late):
             until, wait = self._backoff.get(group, (0, 0))
             if not wait or until - wait + _BACKOFF_RESET < now:

@@ -231,7 +231,7 @@ class ScaleDown:
         if self._cloud.group_of(name) is None:
             return
         if gone:
-            self._cloud.give_back(name)
+            self._cloud.release(name)
             return
         taint(PersistentClient(self._client), name, TO_BE_DELETED, on=False)
         delay = self._options.scale_down_delay_after_failure

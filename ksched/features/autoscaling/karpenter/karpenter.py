@@ -176,4 +176,4 @@ class Karpenter:
     def _emptied(self, name: str, gone: bool) -> None:
         self._going.discard(name)
         if self._cloud.group_of(name) is not None:
-            self._cloud.give_back(name)
+            self._cloud.release(name)
