@@ -14,8 +14,8 @@ from ksched.cluster.priorities import END, SCHEDULE, SUBMIT
 from ksched.objects import Deployment, ReplicaSet
 from ksched.objects.core.pod import Pod
 
+from .controllers.test_controllers import deployment, with_image
 from .harness import SECOND, Answers, History, cluster, job, pod
-from .test_controllers import deployment, with_image
 
 _SLOW: dict[str, Any] = {
     "etcd": {"network": "100us", "commit": {"kind": "lognormal", "median": "2ms", "sigma": 0.5}},

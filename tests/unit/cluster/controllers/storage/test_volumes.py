@@ -18,8 +18,7 @@ from ksched.testing.storage_factories import (
     make_storage_class,
     make_volume,
 )
-
-from . import harness
+from tests.unit.cluster import harness
 
 ZONE = "topology.kubernetes.io/zone"
 WAITS = make_storage_class("w")

@@ -9,9 +9,8 @@ import pytest
 from ksched.objects import Pod
 from ksched.objects.apis.apps import ControllerRevision, StatefulSet
 from ksched.objects.core.storage import PersistentVolumeClaim
-
-from .harness import SECOND, History, cluster
-from .workloads import change_image, change_spec, listed, moves, names, workload
+from tests.unit.cluster.harness import SECOND, History, cluster
+from tests.unit.cluster.workloads import change_image, change_spec, listed, moves, names, workload
 
 
 def stateful_set(replicas: int, **spec: Any) -> Any:

@@ -9,9 +9,8 @@ from ksched.objects import Node, Pod
 from ksched.objects.apis.apps import DaemonSet
 from ksched.objects.core.node import Taint
 from ksched.testing import make_node
-
-from .harness import SECOND, History, cluster
-from .workloads import change_image, listed, workload
+from tests.unit.cluster.harness import SECOND, History, cluster
+from tests.unit.cluster.workloads import change_image, listed, workload
 
 
 class ByAffinity:

@@ -8,9 +8,8 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.experiments.sweep import run_experiment
+from tests.unit.cluster.kubelet.stories import Story
 from tests.unit.experiments.small import experiment_file, make_trace
-
-from .stories import Story
 
 SLOW = """
 from ksched.cluster.kubelet import Containerd

@@ -6,8 +6,7 @@ import numpy as np
 
 from ksched.cluster.kubelet.pods.probes import Answers, next_result
 from ksched.objects.core.pod import Pod
-
-from .stories import Story
+from tests.unit.cluster.kubelet.stories import Story
 
 
 def asked_one_by_one(fails, begin, period, thresholds, result, until):

@@ -11,9 +11,8 @@ from ksched.cluster.controllers.jobs.cronjob import parse_timetable
 from ksched.objects import Job
 from ksched.objects.apis.batch import CronJob
 from ksched.objects.manifests import parse
-
-from .harness import SECOND, History, cluster, pod_spec
-from .workloads import change_spec, listed, moves
+from tests.unit.cluster.harness import SECOND, History, cluster, pod_spec
+from tests.unit.cluster.workloads import change_spec, listed, moves
 
 MINUTE = 60 * SECOND
 

@@ -11,8 +11,7 @@ from ksched.cluster.kubelet.runtime.registry import Catalog, ImagesConfig
 from ksched.sim import SECOND
 from ksched.testing import make_node
 from tests.unit.cluster.harness import History, cluster
-
-from .stories import Story, manifest, state
+from tests.unit.cluster.kubelet.stories import Story, manifest, state
 
 MB = 10**6
 SAME_SIZE = {"median": 100 * MB, "sigma": 0, "bases": 1}

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from ksched.objects.core.pod import Pod
-
-from .stories import Story
+from tests.unit.cluster.kubelet.stories import Story
 
 INIT = """
 initContainers: [{name: one}, {name: side, restartPolicy: Always}, {name: two}]

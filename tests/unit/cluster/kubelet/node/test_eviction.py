@@ -9,8 +9,7 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.sim import SECOND
 from ksched.testing import make_node
 from tests.unit.cluster.harness import History, cluster
-
-from .stories import manifest
+from tests.unit.cluster.kubelet.stories import manifest
 
 
 class Crowd:

@@ -7,9 +7,8 @@ from typing import Any
 from ksched.cluster.controllers.jobs.failures import Failures, verdict
 from ksched.objects import Job, Pod
 from ksched.objects.core.pod import ContainerState, ContainerStateTerminated, ContainerStatus, PodStatus
-
-from .harness import SECOND, History, cluster, job, pod
-from .workloads import listed, moves
+from tests.unit.cluster.harness import SECOND, History, cluster, job, pod
+from tests.unit.cluster.workloads import listed, moves
 
 
 def ended(exit_code: int) -> Any:

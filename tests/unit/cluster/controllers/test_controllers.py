@@ -18,8 +18,7 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.manifests import parse
 from ksched.objects.wellknown import REVISION_ANNOTATION, TEMPLATE_HASH_LABEL
 from ksched.sim import MILLISECOND, Kernel
-
-from .harness import SECOND, Answers, History, cluster, job, pod
+from tests.unit.cluster.harness import SECOND, Answers, History, cluster, job, pod
 
 
 def listed(made: Any, cls: Any) -> list[Any]:
