@@ -52,7 +52,7 @@ class Compared(NamedTuple):
         return "", self.expected, self.got
 
     def pairs(self) -> Iterator[tuple[str, Any, Any]]:
-        """(where, expected, got) of every single value."""
+        """Yield (position, expected, actual) for each value."""
         left, right = self.expected, self.got
         if isinstance(left, Mapping) and (right is None or right is _MISSING or isinstance(right, Mapping)) and left:
             right = right if isinstance(right, Mapping) else {}

@@ -137,7 +137,7 @@ class Expected(NamedTuple):
         return Expected(tuple(self.states[here] for here, _ in shared), tuple(opened))
 
     def difference(self, states: Sequence[State]) -> tuple[State | None, State | None] | None:
-        """None if an object with these states went the same way, else (the state awaited, the one that came)."""
+        """Return the first mismatch as (expected state, actual state), or None."""
         reached = {0}
         for awaited, may_wait in zip(self.states, self.open, strict=False):
             starts = range(min(reached), len(states)) if may_wait else reached

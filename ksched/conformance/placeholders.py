@@ -28,7 +28,7 @@ _TOLERANCE = timedelta(seconds=3)
 _SHOWN = 100
 _MANAGED = "${managedFields:"
 _OF_LIST = ("metadata", "resourceVersion")
-"""Where a list or a bookmark has a revision of its own."""
+"""The location of a list's or bookmark's own revision."""
 
 
 class Placeholders:

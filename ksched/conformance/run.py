@@ -95,7 +95,7 @@ class Agreement:
         self.deviations.update({difference.deviation for difference in result.differences} - {""})
 
     def by_plugin(self) -> dict[str, tuple[int, int]]:
-        """(values that agree, values compared) by plugin; under "" what all plugins decide together."""
+        """Count (agreeing, compared) values by plugin; joint results are under the empty name."""
         found: dict[str, tuple[int, int]] = {}
         for (part, plugin), values in sorted(self.values.items(), key=lambda item: item[0][1]):
             agreeing, compared = found.get(plugin, (0, 0))
@@ -147,7 +147,7 @@ def check_case(line: Mapping[str, Any], kubernetes: str | None = None) -> CaseRe
 
 
 def run(lines: Iterable[Mapping[str, Any]], *, jobs: int = 1, kubernetes: str | None = None) -> Iterator[CaseResult]:
-    """Judge ``lines`` in ``jobs`` processes; results come in the order of the lines."""
+    """Check ``lines`` in ``jobs`` processes; results come in the order of the lines."""
     if jobs <= 1:
         yield from (check_case(line, kubernetes) for line in lines)
         return

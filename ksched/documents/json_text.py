@@ -89,7 +89,7 @@ class JsonPlaces:
 
 
 def _members(text: str, start: int) -> Iterator[tuple[str | int, tuple[int, int]]]:
-    """(key or position, (offset of the key, offset of the value)) of everything in the map or list at ``start``."""
+    """Yield (key or index, (key offset, value offset)) for each member of the map or list at ``start``."""
     if text[start] not in "[{":
         return
     decode = json.JSONDecoder().raw_decode

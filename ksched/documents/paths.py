@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 KeyPath = tuple[str | int, ...]
-"""Where a value stands in a document: map keys and list positions from the top."""
+"""The path of a value in a document: map keys and list positions from the top."""
 
 _KEY: Final = re.compile(r"[A-Za-z_$][A-Za-z0-9_${}-]*", re.ASCII)
 

@@ -62,7 +62,7 @@ for _class in (_Loader, _Dumper):
 
 
 def load(text: str) -> Iterator[tuple[Any, YamlPlaces]]:
-    """Data and places of every document that is not empty. Raises yaml.YAMLError."""
+    """Parse the data and positions of every document that is not empty. Raises yaml.YAMLError."""
     roots = _Roots(text)
     try:
         _refuse_depth(text)
@@ -77,7 +77,7 @@ def load(text: str) -> Iterator[tuple[Any, YamlPlaces]]:
 
 
 def dump(documents: Sequence[Any]) -> str:
-    """YAML text of plain data, one document each, keys in the order given."""
+    """Serialize plain data as YAML, one document each, keys in the order given."""
     return yaml.dump_all(
         documents, Dumper=_Dumper, sort_keys=False, default_flow_style=False, allow_unicode=True, width=2**30
     )
@@ -126,7 +126,7 @@ class YamlPlaces:
 
 
 def _child(node: yaml.Node, step: str | int) -> tuple[yaml.Node, yaml.Node] | None:
-    """(key, value) of a map's entry, own or merged; an item of a list is its own key."""
+    """Return (key, value) of a map's entry, own or merged; an item of a list is its own key."""
     if isinstance(node, yaml.SequenceNode) and isinstance(step, int):
         return (node.value[step], node.value[step]) if step < len(node.value) else None
     if not isinstance(node, yaml.MappingNode):

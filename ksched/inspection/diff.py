@@ -47,7 +47,7 @@ class DecisionDiff:
     notes: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Everything as plain values, by side."""
+        """Convert to JSON values, by side."""
         return {
             "a": self.a and {"decision": self.numbers[0], **self.a._asdict()},
             "b": self.b and {"decision": self.numbers[1], **self.b._asdict()},
@@ -74,7 +74,7 @@ class RunDiff:
     counts: Mapping[str, int]
 
     def to_json(self, pods: int | None = None) -> dict[str, Any]:
-        """Everything as plain values; at most so many ``pods``."""
+        """Convert to JSON values, listing at most ``pods`` pods."""
         return {
             "a": {"run": self.a.run_id, "axes": dict(self.a.axes)},
             "b": {"run": self.b.run_id, "axes": dict(self.b.axes)},

@@ -200,7 +200,7 @@ def _choice(number: int, mine: Choice | None, other: Choice | None) -> dict[str,
 
 
 def first_difference(a: RecordedChoices, b: RecordedChoices) -> int | None:
-    """Number of the first decision that is not the same in both, None if all are."""
+    """Return the number of the first differing decision, or None."""
     if a.rows == b.rows:
         return None
     same = (x == y for x, y in zip(a.rows, b.rows, strict=False))

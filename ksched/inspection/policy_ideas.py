@@ -52,7 +52,7 @@ def write_policy_ideas(results: Path | ResultDirectory, specs: Iterable[RunSpec]
 
 
 def _classes(specs: Iterable[RunSpec]) -> dict[str, type]:
-    """Plugin -> its class, of all schedulers of these runs."""
+    """Map plugin names to classes for all schedulers of these runs."""
     sources = {canonical_json(spec.scheduler.data): spec.scheduler for spec in specs if spec.scheduler is not None}
     return {
         plugin.name: plugin.cls

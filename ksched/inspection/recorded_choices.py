@@ -44,11 +44,11 @@ class RecordedChoices:
         return cls(table.to_pydict(), str(folder / "decisions.parquet"), _clock_offset(folder))
 
     def at(self, number: int) -> Choice | None:
-        """Choice ``number``, None behind the last."""
+        """Return choice ``number``, or None past the end."""
         return self.rows[number] if number < len(self.rows) else None
 
     def find(self, pod: str, attempt: int | None, start: int = 0) -> int:
-        """Number of the next decision about a pod from ``start`` on, or of an ``attempt`` anywhere."""
+        """Return the number of the next decision about a pod from ``start`` on, or of an ``attempt`` anywhere."""
         mine = [i for i, row in enumerate(self.rows) if row.pod == pod]
         if not mine:
             guess = nearest(pod, {row.pod for row in self.rows})
@@ -68,12 +68,12 @@ class RecordedChoices:
         return next((i for i in found if i >= start), found[0])
 
     def last(self, pod: str) -> int:
-        """Number of the last decision about a pod."""
+        """Return the number of the last decision about a pod."""
         self.find(pod, None)
         return max(i for i, row in enumerate(self.rows) if row.pod == pod)
 
     def check(self, number: int, decision: Decision) -> None:
-        """InputError if decision ``number`` is not what was recorded."""
+        """Raise InputError if decision ``number`` is not what was recorded."""
         simulated = Choice(
             decision.time_ns // 1000 + self.offset_us,
             decision.pod.key,
@@ -97,7 +97,7 @@ class RecordedChoices:
         )
 
     def check_end(self, simulated: int) -> None:
-        """InputError if more decisions were recorded than were ``simulated``."""
+        """Raise InputError if more decisions were recorded than were ``simulated``."""
         if simulated < len(self.rows):
             raise InputError(
                 f"the run ends after {simulated} decisions, recorded were {len(self.rows)}", where=self._where

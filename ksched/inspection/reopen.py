@@ -110,7 +110,7 @@ def cells_of(directory: ResultDirectory, *, planned_only: bool = False) -> list[
 
 
 def check_known(directory: ResultDirectory, wanted: Mapping[str, str], cells: list[RecordedRun]) -> None:
-    """InputError, with the nearest name, for an axis or a value that no cell has."""
+    """Raise InputError, with the nearest name, for an axis or a value that no cell has."""
     where = str(directory.root)
     for axis, value in wanted.items():
         check_axis({name: None for cell in cells for name in cell.axes}, axis, where=where)

@@ -50,7 +50,7 @@ class Row:
 
 
 def compared(policy: Explanation, baseline: Explanation, most: int = MOST_ROWS) -> Iterator[Row]:
-    """Both choices first, then each one's next best in turn; nodes that neither can use only to fill up."""
+    """List both chosen nodes, then each policy's next best in turn, then infeasible nodes."""
     chosen = [explanation.decision.node for explanation in (policy, baseline)]
     turns = zip_longest(policy.ranking()["node"], baseline.ranking()["node"])
     ordered = dict.fromkeys(name for name in chain(chosen, *turns, policy.nodes) if name is not None)

@@ -77,7 +77,7 @@ class RemoteApi:
     # -- reading ----------------------------------------------------------------------------------------------
 
     def list_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
-        """Answer all lists asked for at once together: a scheduler that begins decides nothing before it knows all."""
+        """Answer concurrent list requests together, so that a starting scheduler never decides on a partial view."""
         if not self._pending_lists:
             self._tasks.create_task(self._answer_lists())
         self._pending_lists.append((cls, then))

@@ -93,7 +93,7 @@ class Extender:
 
     @ignoring_division_by_zero
     def filter(self, args: Mapping[str, Any]) -> dict[str, Any]:
-        """ExtenderFilterResult for ExtenderArgs."""
+        """Return the ExtenderFilterResult for ExtenderArgs."""
         call = self._call(args)
         rejected = self._rejected(call)
         failed: dict[Code, dict[str, str]] = {Code.UNSCHEDULABLE: {}, Code.UNSCHEDULABLE_AND_UNRESOLVABLE: {}}
@@ -113,7 +113,7 @@ class Extender:
 
     @ignoring_division_by_zero
     def prioritize(self, args: Mapping[str, Any]) -> list[dict[str, Any]]:
-        """HostPriorityList for ExtenderArgs: 10 for the nodes that the policy would choose, less for all others."""
+        """Return the HostPriorityList: 10 for the nodes that the policy would choose, less for all others."""
         call = self._call(args)
         call.evaluation.pre_filter()
         priorities = dict.fromkeys(call.names, 0)

@@ -51,11 +51,11 @@ class Rehearsal(RemoteApi):
         return cast(K, pod)
 
     def create(self, obj: KubeObject, then: Then) -> None:
-        """Nothing is created."""
+        """Skip the creation."""
         self._clock.call(then, obj, None)
 
     def update(self, obj: KubeObject, then: Then) -> None:
-        """Nothing is updated."""
+        """Skip the update."""
         self._clock.call(then, obj, None)
 
     def patch(

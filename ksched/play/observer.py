@@ -58,7 +58,7 @@ class Observer:
 
 
 def _turn(spells: Spells, now: int) -> None:
-    """End the spell that lasts, or begin one."""
+    """Close the open interval, or open one."""
     if spells and spells[-1][1] is None:
         spells[-1] = (spells[-1][0], now)
     else:

@@ -21,7 +21,7 @@ def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
 
 
 def never_ending(cluster: AssembledCluster) -> Iterator[str]:
-    """Work that has no end, as a manifest does not say how long a program runs."""
+    """Warn of Jobs that never finish because their containers have no run time."""
     reported: set[str] = set()
     for key, pod in cluster.pods().items():
         job = pod.metadata.controller

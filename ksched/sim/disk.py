@@ -86,7 +86,7 @@ class Disk:
         self._synced = len(self._records)
 
     def records(self) -> Sequence[Any]:
-        """Everything there is, in the order written; the last may be ``TORN``."""
+        """Return all records, in the order written; the last may be ``TORN``."""
         return self._records
 
     def cut(self, length: int) -> None:

@@ -42,7 +42,7 @@ class LoggedKernel(Kernel):
 
 
 def name_of(fn: Callable[..., object]) -> str:
-    """Module and qualified name of a function, method or partial."""
+    """Return the module and qualified name of a function, method or partial."""
     while isinstance(fn, partial):
         fn = fn.func
     named = fn if hasattr(fn, "__qualname__") else type(fn)

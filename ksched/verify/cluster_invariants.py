@@ -76,7 +76,7 @@ def within_capacity(record: Record) -> Broken:
 
 
 def one_pod_an_identity(record: Record) -> Broken:
-    """Two StatefulSet pods with the same name never run at once."""
+    """Check that two StatefulSet pods with the same name never run at once."""
     for one, other in combinations(record.ran, 2):
         owner = one.pod.metadata.controller
         is_stateful = owner is not None and owner.kind == StatefulSet.KIND
