@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from functools import lru_cache
-from typing import NamedTuple
+from typing import NamedTuple, overload
 
 from ksched.framework.decide.verdicts import Rejection, Verdicts
 from ksched.tables import PodView
@@ -40,6 +40,69 @@ class Candidate:
     scores: dict[str, int]
 
 
+class Ranking(Sequence[Candidate]):
+    """The best nodes of a decision as columns. It acts as a tuple of candidates, which are created on first use.
+
+    ``scores`` are unweighted: those of the first of ``plugins`` (name, weight) for all ``nodes``, then the second's.
+    """
+
+    __slots__ = ("_candidates", "nodes", "plugins", "scores", "totals")
+
+    def __init__(
+        self, nodes: list[str], totals: list[int], plugins: tuple[tuple[str, int], ...], scores: list[int]
+    ) -> None:
+        self.nodes = nodes
+        self.totals = totals
+        self.plugins = plugins
+        self.scores = scores
+        self._candidates: tuple[Candidate, ...] | None = None
+
+    @classmethod
+    def of(cls, candidates: Sequence[Candidate]) -> Ranking:
+        """Convert the candidates of one decision to columns."""
+        names = candidates[0].scores if candidates else {}
+        return cls(
+            [candidate.node for candidate in candidates],
+            [candidate.total for candidate in candidates],
+            tuple((name, 1) for name in names),
+            [candidate.scores[name] for name in names for candidate in candidates],
+        )
+
+    def _tuple(self) -> tuple[Candidate, ...]:
+        if self._candidates is None:
+            self._candidates = tuple(map(self._candidate, range(len(self))))
+        return self._candidates
+
+    def _candidate(self, rank: int) -> Candidate:
+        scores = zip(self.plugins, self.scores[rank :: len(self)], strict=True)
+        return Candidate(self.nodes[rank], self.totals[rank], {name: weight * one for (name, weight), one in scores})
+
+    def __len__(self) -> int:
+        return len(self.nodes)
+
+    @overload
+    def __getitem__(self, index: int) -> Candidate: ...
+    @overload
+    def __getitem__(self, index: slice) -> tuple[Candidate, ...]: ...
+    def __getitem__(self, index: int | slice) -> Candidate | tuple[Candidate, ...]:
+        return self._tuple()[index]
+
+    def __iter__(self) -> Iterator[Candidate]:
+        return iter(self._tuple())
+
+    def __eq__(self, other: object) -> bool:
+        return self._tuple() == other
+
+    def __add__(self, other: Sequence[Candidate]) -> tuple[Candidate, ...]:
+        return (*self, *other)
+
+    def __radd__(self, other: Sequence[Candidate]) -> tuple[Candidate, ...]:
+        return (*other, *self)
+
+    def __repr__(self) -> str:
+        return repr(self._tuple())
+
+
 @dataclass(slots=True)
 class Decision:
     """The scheduling decision for a pod, with its reasons.
@@ -58,7 +121,7 @@ class Decision:
     node: str | None = None
     score: int | None = None
     tied: int = 0
-    top: tuple[Candidate, ...] = ()
+    top: Sequence[Candidate] = ()
     tally: Tally | None = None
     """Filter results, None if filters did not run. ``rejections`` are derived from it lazily."""
     nominated_node: str | None = None

@@ -22,7 +22,6 @@ from ksched.framework.decide.evaluation import (
     DecidingPlugins,
     Evaluation,
     Filtered,
-    PluginScores,
     Scored,
     ScoresOfRows,
     counts_of,
@@ -34,7 +33,7 @@ from ksched.framework.decide.plain import best
 from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
-from ksched.framework.decisions import Candidate, Decision, Outcome, Tally
+from ksched.framework.decisions import Decision, Outcome, Ranking, Tally
 from ksched.framework.events import EventToRegister
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import EXTENDER
@@ -51,7 +50,7 @@ from ksched.framework.status import Code, Status
 from ksched.objects import Node
 from ksched.objects.machinery.meta import condition_of
 from ksched.tables import ExpectedPod, Memo, NodeTable, PodView
-from ksched.tables.arrays import Int32Array, Int64Array, IntArray
+from ksched.tables.arrays import Int32Array, IntArray
 
 _MAX_SHARED_CACHES = 8
 """Maximum PostFilter caches shared between signatures; each may hold an eviction order for every node."""
@@ -211,7 +210,7 @@ class Framework(ReleasedFramework):
             ids = self.nominated_verdicts(evaluation, rows)
             if ids.any():
                 filtered = Filtered.of(rows, np.where(ids == PASSES, filtered.first, ids))
-        if rows is None:
+        if rows is None and self.profile.percentage_of_nodes_to_score < 100:
             wanted = selection.nodes_to_find(self.table.n, self.profile.percentage_of_nodes_to_score)
             if wanted < filtered.count:
                 filtered = self._sample(filtered, wanted)
@@ -302,35 +301,35 @@ class Framework(ReleasedFramework):
 
     def _choose(self, decision: Decision, scored: Scored, cycle: Cycle, top: int) -> None:
         """Record the best node in ``decision``, and the ``top`` best with their scores."""
-        rows, totals, parts = scored
+        rows, totals = scored.rows, scored.totals
         tied = best(totals)
-        place = tied.item(0 if len(tied) == 1 else self._break_tie(rows[tied], cycle))
+        place = tied.item(0 if len(tied) == 1 else self._break_tie(rows, cycle, tied))
         decision.outcome = Outcome.SCHEDULED
-        decision.node = self.table.nodes[rows.item(place)].metadata.name or ""
+        decision.node = self.table.node_names[rows.item(place)]
         decision.score = totals.item(place)
         decision.tied = len(tied)
-        if top:
+        if top > 0:
             places = selection.top(totals, tied, top).tolist()
             # The chosen node leads its record even when more than ``top`` nodes were as good.
-            chosen = np.array([place, *(other for other in places if other != place)][:top])
-            decision.top = self._candidates(rows[chosen], totals[chosen], parts)
+            places.remove(place if place in places else places[-1])
+            decision.top = self._ranking(scored, [place, *places])
 
-    def _candidates(self, rows: IntArray, totals: Int64Array, parts: Sequence[PluginScores]) -> tuple[Candidate, ...]:
-        names = [part.name for part in parts]
-        scores = [(part.of(rows) * part.weight).tolist() for part in parts]
-        return tuple(
-            [
-                Candidate(self.table.nodes[row].metadata.name or "", total, dict(zip(names, of_node, strict=True)))
-                for row, total, *of_node in zip(rows.tolist(), totals.tolist(), *scores, strict=True)
-            ]
-        )
+    def _ranking(self, scored: Scored, places: list[int]) -> Ranking:
+        rows = places if len(scored.rows) == self.table.n else [*map(scored.rows.item, places)]
+        plugins = []
+        scores: list[int] = []
+        for part in scored.parts:
+            plugins.append((part.name, part.weight))
+            scores += part.of_few(rows)
+        nodes = [*map(self.table.node_names.__getitem__, rows)]
+        return Ranking(nodes, [*map(scored.totals.item, places)], tuple(plugins), scores)
 
-    def _break_tie(self, rows: IntArray, cycle: Cycle) -> int:
-        """Choose among tied ``rows`` and return an index into them."""
+    def _break_tie(self, rows: IntArray, cycle: Cycle, tied: IntArray | None = None) -> int:
+        """Choose among ``rows[tied]`` (default: all ``rows``) and return an index into them."""
         if self.tie_break is TieBreak.NAME:
-            return int(self.table.name_ranks()[rows].argmin())
+            return int(self.table.name_ranks()[rows if tied is None else rows[tied]].argmin())
         cycle.plugin = "selectHost"
-        return cycle.random() % len(rows)
+        return cycle.random() % len(rows if tied is None else tied)
 
     # -- post filter ----------------------------------------------------------------------------------------
 

@@ -8,13 +8,22 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.tables.arrays import IntArray
+from ksched.tables.arrays import BoolArray, IntArray
+
+Rows = list[int] | IntArray
+"""Row numbers: a list if there are few, since loops are then faster than NumPy calls."""
 
 _KEEP = 1 << 15
 """Entries kept; a reader older than that recomputes everything, which is cheaper by then."""
 _FEW = 24
 """Up to this many rows are returned as a list: 6 % of a decision in SchedulingBasic
 (tests/benchmarks/test_scheduler_perf.py)."""
+
+
+def rows_where(mask: BoolArray) -> Rows:
+    """Return the rows in which ``mask`` is true."""
+    rows: IntArray = mask.nonzero()[0]
+    return rows if len(rows) > _FEW else rows.tolist()
 
 
 class ChangeLog:
@@ -48,21 +57,22 @@ class ChangeLog:
         self.position += 1
         self._start = self.position
 
-    def touched(self, position: int) -> list[int] | IntArray | None:
+    def touched(self, position: int) -> Rows | None:
         """Return the distinct rows changed after ``position``, unordered: a list if few, otherwise intp[k].
 
         None means all rows.
         """
         if position < self._start:
             return None
+        if position + 1 == self.position:
+            return [self._rows.item(position - self._start)]
         tail = self._rows[position - self._start : self.position - self._start]
         if len(tail) <= 3 * _FEW:
             rows = list(dict.fromkeys(tail.tolist()))
             return rows if len(rows) <= _FEW else np.array(rows, dtype=np.intp)
         touched = np.zeros(self._highest + 1, dtype=np.bool_)
         touched[tail] = True
-        distinct: IntArray = touched.nonzero()[0]
-        return distinct if len(distinct) > _FEW else distinct.tolist()
+        return rows_where(touched)
 
     def since(self, position: int) -> IntArray | None:
         """Return :meth:`touched` as an array, intp[k]."""

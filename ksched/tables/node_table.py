@@ -30,6 +30,7 @@ from ksched.tables.namespaces import Namespaces
 from ksched.tables.pod_counts import CountColumn, PodCounts, PodSelector, SelectorColumn
 from ksched.tables.pod_view import PodView, SpecInfo
 from ksched.tables.ports import PortColumns
+from ksched.tables.resource_states import ResourceStates, packed
 from ksched.tables.taints import TaintColumn
 from ksched.tables.volumes import VolumeColumns
 
@@ -43,6 +44,12 @@ ELSEWHERE = 8
 """Flag, not a column group: other nodes were read, which a node-local plugin must not do."""
 COUNTED = 16
 """Flag, not a column group: counts of pods by selector were read. :meth:`NodeTable.shift` does not update those."""
+RESOURCES = 32
+"""Flag for what was read: allocatable and requested amounts, which ``NodeTable.states`` identifies."""
+DEVICE_STATE = 64
+"""Flag for what was read: what follows from a node's :class:`~ksched.tables.devices.DeviceState`."""
+SPECIFIC = 128
+"""Flag for what was read: anything else that distinguishes nodes, such as labels, ports or row numbers."""
 GROUPS = (NODE, USAGE, IMAGES)
 ALL_GROUPS = NODE | USAGE | IMAGES
 
@@ -117,9 +124,11 @@ class NodeTable:
         """Number of pods on nodes of the table by priority; may have entries of 0."""
         self.index: dict[str, int] = {}
         self.nodes: list[Node] = []
+        self.node_names: list[str] = []
         self.resources: Interner[str] = Interner(_FIXED_RESOURCES)
         self._resource_rows: dict[tuple[str, ...], IntArray | slice] = {}
         self._neighbours: dict[tuple[str, ...], tuple[Int64Array, Int64Array] | None] = {}
+        self.states = ResourceStates()
         self.labels = LabelColumns(capacity)
         self.images = ImageColumns(capacity)
         self.ports = PortColumns()
@@ -143,7 +152,7 @@ class NodeTable:
         self._fork: Fork | None = None
         self._set_allocatable(np.zeros((len(_FIXED_RESOURCES), capacity), dtype=np.int64))
         self._set_held(np.zeros((_NONZERO + len(_FIXED_RESOURCES), capacity), dtype=np.int64))
-        self._held_by: Memo[SpecInfo, Int64Array] = Memo()
+        self._held_by: Memo[SpecInfo, tuple[Int64Array, int]] = Memo()
 
     # -- arrays behind views --------------------------------------------------------------------------------
 
@@ -207,7 +216,7 @@ class NodeTable:
     def names(self) -> StrArray:
         """Return node names, U[n], in row order."""
         if self._names[0] != self.structure:
-            names = np.array([node.metadata.name for node in self.nodes], dtype=np.str_)
+            names = np.array(self.node_names, dtype=np.str_)
             self._names = (self.structure, readonly(names))
         return self._names[1]
 
@@ -233,6 +242,7 @@ class NodeTable:
         self.n += 1
         self.index[name] = row
         self.nodes.append(node)
+        self.node_names.append(name)
         self._write_row(row, node)
         self.images.add(row, node)
         for uid, placed in self._pods.get(name, {}).items():
@@ -273,7 +283,8 @@ class NodeTable:
         if not self._pods.get(name):
             self._pods.pop(name, None)
         self.images.remove(row)
-        del self.nodes[row]
+        del self.nodes[row], self.node_names[row]
+        del self.states.by_row[row]
         count = self.n
         for array in (self._allocatable, self._held):
             array[:, row : count - 1] = array[:, row + 1 : count]
@@ -288,7 +299,7 @@ class NodeTable:
         self.volumes.delete_row(row)
         self.n -= 1
         for position in range(row, self.n):
-            self.index[_name(self.nodes[position])] = position
+            self.index[self.node_names[position]] = position
         self._structure_changed()
 
     def _write_row(self, row: int, node: Node) -> None:
@@ -297,6 +308,7 @@ class NodeTable:
         self._allocatable[:, row] = 0
         for resource_row, value in rows:
             self._allocatable[resource_row, row] = value
+        self.states.set_allocatable(row, amounts)
         self.labels.set_row(row, node.metadata.labels)
         self.taints.set_row(row, node.spec.taints)
         self.unschedulable[row] = bool(node.spec.unschedulable)
@@ -428,14 +440,14 @@ class NodeTable:
     def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
         pod, devices = placed
         info = pod.info
-        held = self._held_by.get(info)
-        if held is None:
-            held = self.held_by(pod)
+        held, step = self._held_by.get(info) or self._contribution(info)
         column = self._held[: len(held), row]
         if sign > 0:
             column += held
+            self.states.by_row[row] += step
         else:
             column -= held
+            self.states.by_row[row] -= step
         self.priorities[info.priority] += sign
         if info.host_ports:
             self.ports.hold(row, info.host_ports, sign)
@@ -505,16 +517,23 @@ class NodeTable:
 
     def held_by(self, pod: PodView) -> Int64Array:
         """Return a pod's contribution to the first rows of ``held``, int64[h]; treat it as read-only."""
-        info = pod.info
-        held = self._held_by.get(info)
-        if held is None:
+        return self._contribution(pod.info)[0]
+
+    def state_step(self, pod: PodView) -> int:
+        """Return what a pod adds to the resource state of its node."""
+        return self._contribution(pod.info)[1]
+
+    def _contribution(self, info: SpecInfo) -> tuple[Int64Array, int]:
+        found = self._held_by.get(info)
+        if found is None:
             rows = {_NONZERO + self.resource_row(resource): value for resource, value in info.requests.items()}
-            held = self._held_by[info] = np.zeros(max([_POD_SLOTS, *rows]) + 1, dtype=np.int64)
+            held = np.zeros(max([_POD_SLOTS, *rows]) + 1, dtype=np.int64)
             nonzero = info.held_nonzero if self._sidecar_requests else info.held_without_sidecars
             held[:_NONZERO] = nonzero[CPU], nonzero[MEMORY]
             held[list(rows)] = list(rows.values())
             held[_POD_SLOTS] += 1
-        return held
+            found = self._held_by[info] = held, packed(held.tolist())
+        return found
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:
         """Return the total contribution of each group of pods, in the form that :meth:`shift` takes."""

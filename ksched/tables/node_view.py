@@ -20,7 +20,17 @@ from ksched.tables.domains import Domains
 from ksched.tables.images import NO_IMAGE, ImageState
 from ksched.tables.label_columns import map_distinct
 from ksched.tables.namespaces import Namespaces
-from ksched.tables.node_table import COUNTED, ELSEWHERE, IMAGES, NODE, USAGE, NodeTable
+from ksched.tables.node_table import (
+    COUNTED,
+    DEVICE_STATE,
+    ELSEWHERE,
+    IMAGES,
+    NODE,
+    RESOURCES,
+    SPECIFIC,
+    USAGE,
+    NodeTable,
+)
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind
 from ksched.tables.pod_view import HostPort, PodView
 from ksched.tables.unknown_names import note
@@ -35,7 +45,7 @@ _INTP = np.dtype(np.intp)
 class NodeView:
     """Columns over ``rows`` of a table (all rows for None). ``len(view)`` is n in every accessor's docstring."""
 
-    __slots__ = ("_rows", "_table", "everything", "n", "reads", "select")
+    __slots__ = ("_rows", "_select", "_table", "everything", "n", "reads")
 
     def __init__(self, table: NodeTable, rows: IntArray | list[int] | None = None) -> None:
         self._table = table
@@ -44,25 +54,31 @@ class NodeView:
         """Whether these are all nodes of the cluster, in the order of the table."""
         self.n: int
         """``len(view)``."""
-        self.select: IntArray | slice
-        """Picks this view's rows out of an array over all nodes of the cluster."""
+        self._select: IntArray | slice
         if rows is None:
-            self.n, self.select = table.n, slice(0, table.n)
+            self.n, self._select = table.n, slice(0, table.n)
         elif len(rows) == 1:
             # Slices are cheaper than index arrays: 2 % of a decision in SchedulingBasic (test_scheduler_perf.py).
             row = int(rows[0])
-            self.n, self.select = 1, slice(row, row + 1)
+            self.n, self._select = 1, slice(row, row + 1)
         else:
-            self.n, self.select = len(rows), np.array(rows, dtype=_INTP) if isinstance(rows, list) else rows
+            self.n, self._select = len(rows), np.array(rows, dtype=_INTP) if isinstance(rows, list) else rows
         self.reads = 0
-        """Bit set of the column groups read through this view so far."""
+        """Bit set of the column groups read through this view so far, and the flags of :mod:`.node_table`."""
 
     def __len__(self) -> int:
         return self.n
 
     @property
+    def select(self) -> IntArray | slice:
+        """An index that picks this view's rows out of an array over all nodes of the cluster."""
+        self.reads |= SPECIFIC
+        return self._select
+
+    @property
     def rows(self) -> IntArray:
         """Row numbers in the table, intp[n]; for keeping per-node state of one's own."""
+        self.reads |= SPECIFIC
         if isinstance(self._rows, np.ndarray):
             return self._rows
         return np.arange(self.n, dtype=np.intp) if self._rows is None else np.array(self._rows, dtype=np.intp)
@@ -70,6 +86,10 @@ class NodeView:
     @property
     def numbers(self) -> Sequence[int]:
         """:attr:`rows` as Python integers, which iterate faster when there are few."""
+        self.reads |= SPECIFIC
+        return self._numbers()
+
+    def _numbers(self) -> Sequence[int]:
         rows = self._rows
         if isinstance(rows, np.ndarray):
             numbers: list[int] = rows.tolist()
@@ -79,19 +99,19 @@ class NodeView:
     @property
     def names(self) -> StrArray:
         """Node names, U[n]."""
-        self.reads |= NODE
-        return self._table.names()[self.select]
+        self.reads |= NODE | SPECIFIC
+        return self._table.names()[self._select]
 
     @property
     def name_ranks(self) -> IntArray:
         """Each node's rank by name in the cluster, intp[n]; faster than names."""
         self.reads |= ELSEWHERE
-        return self._table.name_ranks()[self.select]
+        return self._table.name_ranks()[self._select]
 
     @property
     def objects(self) -> list[Node]:
         """The Node objects, for fields that have no column; slower than any column."""
-        self.reads |= NODE
+        self.reads |= NODE | SPECIFIC
         nodes = self._table.nodes
         return list(nodes) if self._rows is None else [nodes[row] for row in self.numbers]
 
@@ -113,8 +133,8 @@ class NodeView:
 
     def label(self, key: str) -> StrArray:
         """Return the value of label ``key``, U[n]; "" where the node has none."""
-        self.reads |= NODE
-        return self._table.labels[key].text(self.select)
+        self.reads |= NODE | SPECIFIC
+        return self._table.labels[key].text(self._select)
 
     @property
     def label_keys(self) -> frozenset[str]:
@@ -124,32 +144,32 @@ class NodeView:
 
     def per_label(self, key: str, fn: Callable[[str | None], object], dtype: npt.DTypeLike) -> AnyArray:
         """Return ``fn(value)`` per node, called once per distinct value of label ``key`` (None: absent); dtype[n]."""
-        self.reads |= NODE
-        return self._table.labels[key].map(self.select, fn, dtype)
+        self.reads |= NODE | SPECIFIC
+        return self._table.labels[key].map(self._select, fn, dtype)
 
     def per_taints(self, fn: Callable[[tuple[Taint, ...]], object], dtype: npt.DTypeLike) -> AnyArray:
         """Return ``fn(taints)`` per node, called once per distinct tuple of taints; dtype[n]."""
-        self.reads |= NODE
+        self.reads |= NODE | SPECIFIC
         taints = self._table.taints
-        return map_distinct(taints.ids[self.select], taints.lists, fn, dtype)
+        return map_distinct(taints.ids[self._select], taints.lists, fn, dtype)
 
     @property
     def unschedulable(self) -> BoolArray:
         """spec.unschedulable (cordoned), bool[n]."""
-        self.reads |= NODE
-        return readonly(self._table.unschedulable[self.select])
+        self.reads |= NODE | SPECIFIC
+        return readonly(self._table.unschedulable[self._select])
 
     def per_labels(
         self, keys: Sequence[str], fn: Callable[[tuple[str | None, ...]], object], dtype: npt.DTypeLike
     ) -> AnyArray:
         """Return ``fn(values of keys)`` per node, called once per distinct combination of values (None: absent);
         dtype[n]."""
-        self.reads |= NODE
+        self.reads |= NODE | SPECIFIC
         ids = np.zeros(self.n, dtype=np.int64)
         columns = [self._table.labels[key] for key in keys]
         for column in columns:
             # Renumbered at each step: the product of many keys' sizes would not fit an integer.
-            combined = ids * len(column.values) + column.ids[self.select]
+            combined = ids * len(column.values) + column.ids[self._select]
             ids = np.unique(combined, return_inverse=True)[1]
         _, first = np.unique(ids, return_index=True)
         rows = self.rows[first].tolist()
@@ -172,17 +192,17 @@ class NodeView:
     def allocatable(self, resource: str) -> Int64Array:
         """Return status.allocatable, int64[n]: cpu in millicores, memory and storage in bytes, else units; 0 where
         absent."""
-        self.reads |= NODE
+        self.reads |= NODE | RESOURCES
         row = self._table.resources.get(resource)
-        return self._unknown(resource) if row is None else self._table.allocatable[row][self.select]
+        return self._unknown(resource) if row is None else self._table.allocatable[row][self._select]
 
     def declares(self, resource: str) -> BoolArray:
         """Return whether status.allocatable lists ``resource``, even as 0, bool[n]."""
-        self.reads |= NODE
+        self.reads |= NODE | SPECIFIC
         row = self._table.resources.get(resource)
         if row is None:
             return np.zeros(self.n, dtype=np.bool_)
-        declared = self._table.allocatable[row, self.select] > 0
+        declared = self._table.allocatable[row, self._select] > 0
         for position in np.flatnonzero(~declared).tolist():
             declared[position] = resource in self._table.nodes[int(self.rows[position])].status.allocatable
         return declared
@@ -195,21 +215,21 @@ class NodeView:
 
     def devices_serving(self, resource: str) -> Int64Array:
         """Return the total and allocated numbers of devices that back a resource, int64[2, n]."""
-        self.reads |= NODE | USAGE
+        self.reads |= NODE | USAGE | SPECIFIC
         served = self._table.served
         assert served is not None, "ask served() first"
         return self._selected(served.devices(resource))
 
     def requested(self, resource: str) -> Int64Array:
         """Return the sum of the requests of the pods on the node, int64[n]; "pods" is their number."""
-        self.reads |= USAGE
+        self.reads |= USAGE | RESOURCES
         row = self._table.resources.get(resource)
-        return self._unknown(resource) if row is None else self._table.requested[row][self.select]
+        return self._unknown(resource) if row is None else self._table.requested[row][self._select]
 
     def free(self, resource: str) -> Int64Array:
         """Return allocatable - requested, int64[n]: without the incoming pod; negative on an overcommitted node."""
-        self.reads |= NODE | USAGE
-        table, select = self._table, self.select
+        self.reads |= NODE | USAGE | RESOURCES
+        table, select = self._table, self._select
         row = table.resources.get(resource)
         if row is None:
             return self._unknown(resource)
@@ -218,13 +238,13 @@ class NodeView:
 
     def nonzero_requested(self, resource: str) -> Int64Array:
         """Return requested cpu or memory, counting 100m / 200 MiB for containers without requests, int64[n]."""
-        self.reads |= USAGE
-        requested: Int64Array = self._table.nonzero[_NONZERO_ROW[resource]][self.select]
+        self.reads |= USAGE | RESOURCES
+        requested: Int64Array = self._table.nonzero[_NONZERO_ROW[resource]][self._select]
         return requested
 
     def allocatable_of(self, resources: tuple[str, ...]) -> Int64Array:
         """Return :meth:`allocatable` of each of ``resources``, int64[k, n]."""
-        self.reads |= NODE
+        self.reads |= NODE | RESOURCES
         rows = self._table.resource_rows(resources)
         if rows is None:
             return np.array([self.allocatable(resource) for resource in resources])
@@ -232,7 +252,7 @@ class NodeView:
 
     def requested_of(self, resources: tuple[str, ...]) -> Int64Array:
         """Return :meth:`requested` of each of ``resources``, int64[k, n]."""
-        self.reads |= USAGE
+        self.reads |= USAGE | RESOURCES
         rows = self._table.resource_rows(resources)
         if rows is None:
             return np.array([self.requested(resource) for resource in resources])
@@ -240,8 +260,8 @@ class NodeView:
 
     def free_of(self, resources: tuple[str, ...]) -> Int64Array:
         """Return :meth:`free` of each of ``resources``, int64[k, n]."""
-        self.reads |= NODE | USAGE
-        table, select = self._table, self.select
+        self.reads |= NODE | USAGE | RESOURCES
+        table, select = self._table, self._select
         adjacent = table.neighbours(resources)
         if adjacent is not None:
             allocatable, requested = adjacent
@@ -256,7 +276,7 @@ class NodeView:
 
     def nonzero_requested_of(self, resources: tuple[str, ...]) -> Int64Array:
         """Return :meth:`nonzero_requested` of cpu and memory, :meth:`requested` of others, int64[k, n]."""
-        self.reads |= USAGE
+        self.reads |= USAGE | RESOURCES
         if resources == _NONZERO_RESOURCES:
             return self._selected(self._table.nonzero)
         each = [self.nonzero_requested(r) if r in _NONZERO_ROW else self.requested(r) for r in resources]
@@ -292,13 +312,13 @@ class NodeView:
             note("usage", resource)
             return np.full(self.n, np.nan)
         found: FloatArray = getattr(metrics, what)(resource, self._table.names())
-        return found[self.select]
+        return found[self._select]
 
     def _selected(self, amounts: Int64Array) -> Int64Array:
         """Return the part of int64[k, capacity] that belongs to this view's rows."""
-        if isinstance(self.select, slice):
-            return amounts[:, self.select]
-        return amounts.take(self.select, 1)  # much faster than an index in the second place
+        if isinstance(self._select, slice):
+            return amounts[:, self._select]
+        return amounts.take(self._select, 1)  # much faster than an index in the second place
 
     def _unknown(self, resource: str) -> Int64Array:
         note("resource", resource)
@@ -308,8 +328,8 @@ class NodeView:
 
     def pods_matching(self, selector: PodSelector) -> Int32Array:
         """Count the pods on the node that ``selector`` matches, int32[n]."""
-        self.reads |= USAGE | COUNTED
-        return readonly(self._table.pods_matching(selector).counts[self.select])
+        self.reads |= USAGE | COUNTED | SPECIFIC
+        return readonly(self._table.pods_matching(selector).counts[self._select])
 
     def pods_per_domain(self, selector: PodSelector, domains: Domains) -> Int64Array:
         """Count the pods that ``selector`` matches per domain of the whole cluster, int64[domains.size]."""
@@ -339,7 +359,8 @@ class NodeView:
 
     def of_rows(self, per_node: AnyArray) -> AnyArray:
         """Return the part of an array over all nodes of the cluster that belongs to this view's rows."""
-        return per_node if self._rows is None else per_node[self.select]
+        self.reads |= SPECIFIC
+        return per_node if self._rows is None else per_node[self._select]
 
     @property
     def namespaces(self) -> Namespaces:
@@ -351,7 +372,7 @@ class NodeView:
 
     def port_conflicts(self, ports: Iterable[HostPort]) -> BoolArray:
         """Return whether any of ``ports`` is in use, bool[n]."""
-        self.reads |= USAGE
+        self.reads |= USAGE | SPECIFIC
         return self._table.ports.conflicts(ports, None if self._rows is None else self.rows, self.n)
 
     @property
@@ -362,19 +383,19 @@ class NodeView:
 
     def image(self, name: str) -> ImageState:
         """Return an image's size in bytes and the number of nodes that have it; (0, 0) if unknown."""
-        self.reads |= IMAGES
+        self.reads |= IMAGES | SPECIFIC
         return self._table.images.states.get(name, NO_IMAGE)
 
     def per_image_set(self, fn: Callable[[frozenset[str]], object], dtype: npt.DTypeLike) -> AnyArray:
         """Return ``fn(image names)`` per node, called once per distinct set of images; dtype[n]."""
-        self.reads |= IMAGES
+        self.reads |= IMAGES | SPECIFIC
         images = self._table.images
-        return map_distinct(images.ids[self.select], images.sets.values, fn, dtype)
+        return map_distinct(images.ids[self._select], images.sets.values, fn, dtype)
 
     @property
     def total_nodes(self) -> int:
         """Number of nodes in the whole cluster."""
-        self.reads |= IMAGES
+        self.reads |= IMAGES | SPECIFIC
         return self._table.n
 
     @property
@@ -398,7 +419,7 @@ class DeviceView:
     @property
     def free(self) -> Int64Array:
         """Free milli of each device, int64[n, slots]; -1 in slots without a device."""
-        self._view.reads |= USAGE | NODE
+        self._view.reads |= USAGE | NODE | SPECIFIC
         return self._view._selected(self._columns.free).T
 
     @property
@@ -418,15 +439,15 @@ class DeviceView:
 
     def _summary(self, what: int) -> Int64Array:
         view = self._view
-        view.reads |= USAGE | NODE
-        summary: Int64Array = view._table.devices.summary[what][view.select]
+        view.reads |= USAGE | NODE | DEVICE_STATE
+        summary: Int64Array = view._table.devices.summary[what][view._select]
         return summary
 
     @property
     def states(self) -> list[DeviceState]:
         """Model and free milli of each node's devices; nodes with equal device states share one object."""
-        self._view.reads |= USAGE | NODE
-        return self._columns.states(self._view.numbers)
+        self._view.reads |= USAGE | NODE | DEVICE_STATE
+        return self._columns.states(self._view._numbers())
 
     @property
     def holders(self) -> Int32Array:
@@ -434,14 +455,14 @@ class DeviceView:
 
         Pods without GPUs are in no column.
         """
-        self._view.reads |= USAGE | NODE
-        return self._columns.holders[:, self._view.select].T
+        self._view.reads |= USAGE | NODE | SPECIFIC
+        return self._columns.holders[:, self._view._select].T
 
     @property
     def count(self) -> Int64Array:
         """Number of devices, int64[n]."""
-        self._view.reads |= NODE
-        return readonly(self._columns.count[self._view.select])
+        self._view.reads |= NODE | DEVICE_STATE
+        return readonly(self._columns.count[self._view._select])
 
     @property
     def capacity(self) -> Int64Array:
@@ -451,11 +472,11 @@ class DeviceView:
     @property
     def memory(self) -> Int64Array:
         """Memory of one device in bytes, int64[n]; 0 where unknown."""
-        self._view.reads |= NODE
-        return readonly(self._columns.memory[self._view.select])
+        self._view.reads |= NODE | SPECIFIC
+        return readonly(self._columns.memory[self._view._select])
 
     @property
     def model(self) -> StrArray:
         """Device model, U[n]; "" where there is none."""
-        self._view.reads |= NODE
-        return np.array(self._columns.models.values)[self._columns.model_ids[self._view.select]]
+        self._view.reads |= NODE | DEVICE_STATE
+        return np.array(self._columns.models.values)[self._columns.model_ids[self._view._select]]

@@ -104,7 +104,7 @@ class CachedEvaluation(PlainEvaluation):
             first = self._join(first, uncached)
         if first is not entry.first:
             return Filtered.of(None, first)
-        return Filtered(None, first, entry.feasible, entry.count, dict(entry.nodes_by_verdict))
+        return Filtered(None, first, entry.feasible, entry.count, entry.nodes_by_verdict.copy())
 
     def _join(self, first: Int32Array, filters: list[tuple[int, Any]]) -> Int32Array:
         """Merge the verdicts of ``filters`` into ``first``; the earliest rejection in profile order wins."""
@@ -144,19 +144,20 @@ class CachedEvaluation(PlainEvaluation):
     def _score(self, feasible: BoolArray) -> Scored:
         if not self.kept.count:
             self.kept.filter()  # the entry is new, see _reset_cache
-        rows, totals, parts = self.kept.score(feasible)
+        scored = self.kept.score(feasible)
         if not self.kept.uncached_scores:
-            return Scored(rows, totals, parts)
-        parts = [*parts]
+            return scored
+        rows = scored.rows
+        scored.parts = parts = [*scored.parts]
         # A view of all nodes copies nothing: 3 % of a decision in SchedulingBasic (test_scheduler_perf.py).
         nodes = NodeView(self.plugins.table, None if len(rows) == len(feasible) else rows)
-        for plugin, weight, silent in self.kept.uncached_scores:
-            if silent:
-                parts.append(ScoresOfRows(plugin.name, weight, rows, np.zeros(len(rows), dtype=np.int64)))
+        for plugin, weight, zeros in self.kept.uncached_scores:
+            if zeros is not None:
+                parts.append(zeros)
                 continue
             args = self.args(plugin)
             if wants_score(plugin, args, nodes):
                 scores = normalized(plugin, args, nodes, raw_scores_of(plugin, args, nodes))
-                totals = totals + (scores if weight == 1 else weight * scores)
+                scored.totals = scored.totals + (scores if weight == 1 else weight * scores)
                 parts.append(ScoresOfRows(plugin.name, weight, rows, scores))
-        return Scored(rows, totals, parts)
+        return scored

@@ -1,23 +1,29 @@
 """Cached results of node-local plugins, one column per plugin and signature, refreshed row by row.
 
 A column tracks the column groups its plugin read and the change log positions. A refresh calls the plugin only for
-rows that have changed since in one of those groups.
+rows that have changed since in one of those groups. If the plugin reads only resources or device states, results are
+also memoised by those states: a node that reaches a state seen before, on any node, costs a dictionary lookup.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from itertools import repeat
 from typing import Any
 
 import numpy as np
 
-from ksched.errors import KschedError, PluginError
+from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod
-from ksched.framework.decide.invoke import Raw, raw_scores
-from ksched.framework.decide.verdicts import PASSES, Verdicts
-from ksched.framework.mistakes import blamed
+from ksched.framework.decide.invoke import Raw, call_plugin, raw_scores
+from ksched.framework.decide.verdicts import Verdicts
 from ksched.tables import ALL_GROUPS, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, NodeView
-from ksched.tables.arrays import BoolArray, Int32Array, IntArray
+from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, IntArray
+from ksched.tables.changes import Rows, rows_where
+from ksched.tables.node_table import DEVICE_STATE, RESOURCES, SPECIFIC
+
+_INPUTS = RESOURCES | DEVICE_STATE | SPECIFIC
+_MEMO_SIZE = 1 << 16
 
 Positions = tuple[int, int, int]
 """Change log positions of all column groups, in the order of GROUPS."""
@@ -27,11 +33,11 @@ class Watermark:
     """The change log positions at which a result was computed.
 
     ``groups``: bit set of the groups watched. ``moved``: those that had changed at the last :meth:`changed_rows`.
-    ``before`` and ``positions``: log positions before and after the last time any of them moved. ``nodes``: the
-    nodes touched in between; a signature's entry keeps them for its columns.
+    ``before`` and ``positions``: log positions before and after the last time any of them moved. ``rows``: the
+    rows touched in between; a signature's entry keeps them for its columns.
     """
 
-    __slots__ = ("_logs", "before", "groups", "moved", "nodes", "positions")
+    __slots__ = ("_logs", "before", "groups", "moved", "positions", "rows")
 
     def __init__(self, table: NodeTable, groups: int = ALL_GROUPS) -> None:
         self.groups = groups
@@ -39,9 +45,9 @@ class Watermark:
         self._logs = (table.logs[NODE], table.logs[USAGE], table.logs[IMAGES])
         self.before: Positions = (-1, -1, -1)
         self.positions: Positions = (-1, -1, -1)
-        self.nodes: NodeView
+        self.rows: Rows | None = None
 
-    def changed_rows(self) -> list[int] | IntArray | None:
+    def changed_rows(self) -> Rows | None:
         """Return the rows changed in the watched groups since the last call; None means all rows."""
         node, usage, images = self._logs
         before, after = self.positions, (node.position, usage.position, images.position)
@@ -53,7 +59,7 @@ class Watermark:
             # Fast path when only usage changed: 19 % of a decision in SchedulingBasic (test_scheduler_perf.py).
             self.moved = USAGE & self.groups
             return usage.touched(before[1]) if self.moved else []
-        rows: list[int] | IntArray | None = []
+        rows: Rows | None = []
         for group, log, then, now in zip(GROUPS, self._logs, before, after, strict=True):
             if then == now or not group & self.groups:
                 continue
@@ -68,15 +74,34 @@ class Watermark:
         return None if rows is None else np.asarray(rows, dtype=np.intp)
 
 
+class StateMemo:
+    """Plugin results by (column token, node state). The columns of a cache share one, which bounds its memory."""
+
+    __slots__ = ("misses", "results")
+
+    def __init__(self) -> None:
+        self.results: dict[tuple[object, Hashable], float] = {}
+        self.misses = 0
+
+    def store(self, token: object, states: Iterable[Hashable], results: AnyArray) -> None:
+        """Store the results of one plugin call."""
+        if len(self.results) > _MEMO_SIZE:
+            self.results.clear()
+        self.results.update(zip(zip(repeat(token), states), results.tolist(), strict=True))
+        self.misses += 1
+
+
 class CachedColumn(Watermark):
     """Base class of filter and score columns; tracks the rows to recompute.
 
     ``groups`` are the column groups the plugin read: no refresh is needed until one changes.
     """
 
-    __slots__ = ("_reads", "cycle", "plugin", "pod", "table")
+    __slots__ = ("_memo", "_reads", "_state_of", "_token", "cycle", "plugin", "pod", "table")
 
-    def __init__(self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle) -> None:
+    def __init__(
+        self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle, memo: StateMemo | None
+    ) -> None:
         # A plugin that reads no column is a constant; NODE resizes it when rows are added or removed.
         super().__init__(table, NODE)
         self.plugin = plugin
@@ -84,17 +109,56 @@ class CachedColumn(Watermark):
         self.cycle = cycle
         self.table = table
         self._reads = 0
+        self._memo = memo or StateMemo()
+        self._token = object()
+        """Replacing it discards this column's memoised results."""
+        self._state_of: Callable[[int], Hashable] | None = None
+        """Maps a row to all that the plugin reads of it; None if results are not memoised."""
 
-    def _changed(self, entry: Watermark | None) -> NodeView:
-        """Return the nodes that changed since the last call.
+    @property
+    def reads_only_resources(self) -> bool:
+        """Whether results are memoised by the table's resource states."""
+        return self._state_of is not None and self._reads & _INPUTS == RESOURCES
 
-        Usually these are the rows that the signature's ``entry`` just found, and its view of them is reused: 8 % of a
-        decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
-        """
+    def prefetch(self, rows: IntArray, states: Iterable[int]) -> AnyArray:
+        """Memoise and return the results of ``rows``, which are temporarily shifted to the resource ``states``."""
+        results = self._compute(NodeView(self.table, rows))
+        if self.reads_only_resources:
+            self._memo.store(self._token, states, results)
+        return results
+
+    def _compute(self, nodes: NodeView) -> AnyArray:
+        raise NotImplementedError
+
+    def _changed(self, entry: Watermark | None) -> Rows | None:
+        """Return the rows that changed since the last call: usually those that the signature's ``entry`` found."""
         if entry is not None and self.positions == entry.before and not entry.moved & ~self.groups:
             self.positions = entry.positions
-            return entry.nodes
-        return NodeView(self.table, self.changed_rows())
+            return entry.rows
+        return self.changed_rows()
+
+    def _recall(self, rows: Rows, values: AnyArray) -> Rows:
+        """Write the memoised results of ``rows`` to ``values`` and return the remaining rows."""
+        state_of = self._state_of
+        if state_of is None or not isinstance(rows, list):
+            return rows
+        results, token, missing = self._memo.results, self._token, []
+        for row in rows:
+            result = results.get((token, state_of(row)))
+            if result is None:
+                missing.append(row)
+            else:
+                values[row] = result
+        return missing
+
+    def _evaluate(self, rows: Rows) -> tuple[IntArray | slice, AnyArray]:
+        """Call the plugin for ``rows``; return their index and results, which are memoised if they are few."""
+        is_all = not isinstance(rows, list) and len(rows) == self.table.n
+        nodes = NodeView(self.table, None if is_all else rows)
+        results = self._compute(nodes)
+        if self._state_of is not None and isinstance(rows, list):
+            self._memo.store(self._token, map(self._state_of, rows), results)
+        return nodes.select, results
 
     def _note_reads(self, reads: int) -> None:
         if reads & ELSEWHERE:
@@ -104,13 +168,23 @@ class CachedColumn(Watermark):
             )
         self._reads |= reads
         self.groups |= reads & ALL_GROUPS
+        self._state_of = _state_function(self.table, self._reads)
+
+
+def _state_function(table: NodeTable, reads: int) -> Callable[[int], Hashable] | None:
+    """Return a function from a row to a key that covers ``reads``; None if there is none or pods cannot change it."""
+    if reads & SPECIFIC or not reads & USAGE:
+        return None
+    resources, devices = table.states.by_row.__getitem__, table.devices.state
+    if not reads & DEVICE_STATE:
+        return resources
+    return (lambda row: (resources(row), devices(row))) if reads & RESOURCES else devices
 
 
 class FilterColumn(CachedColumn):
     """Verdict ids int32[n] of one Filter for one signature.
 
-    ``rejects`` is False while every row is known to pass; then the codes are not read: 2 % of a decision with all pods
-    distinct and 5000 nodes (tests/benchmarks/test_node_count.py).
+    ``rejects`` is False while every result, memoised ones included, is a pass; then the codes need not be read.
     """
 
     __slots__ = ("_order", "_verdicts", "codes", "rejects")
@@ -123,8 +197,9 @@ class FilterColumn(CachedColumn):
         cycle: NodeLocalCycle,
         verdicts: Verdicts,
         order: int,
+        memo: StateMemo | None = None,
     ) -> None:
-        super().__init__(table, plugin, pod, cycle)
+        super().__init__(table, plugin, pod, cycle, memo)
         self._verdicts = verdicts
         self._order = order
         self.codes: Int32Array = np.array([], dtype=np.int32)
@@ -132,26 +207,25 @@ class FilterColumn(CachedColumn):
 
     def refresh(self, entry: Watermark | None = None) -> None:
         """Filter the changed nodes again; see :meth:`_changed` for ``entry``."""
-        nodes = self._changed(entry)
-        if not nodes.n:
-            return
-        nodes.reads = 0
-        try:
-            result = self.plugin.filter(self.cycle, self.pod, nodes)
-        except KschedError:
-            raise
-        except Exception as error:
-            raise blamed(self.plugin, "filter", (self.pod,), error) from error
-        codes = None if result is None else self._verdicts.encode(self.plugin, self._order, result, nodes.n)
-        if nodes.everything:
-            self.codes = np.zeros(nodes.n, dtype=np.int32) if codes is None else codes
-            self.rejects = codes is not None
-        elif codes is not None:
-            self.codes[nodes.select], self.rejects = codes, True
-        elif self.rejects:
-            self.codes[nodes.select] = PASSES
+        rows = self._changed(entry)
+        if rows is None:
+            self._token, self.rejects = object(), False
+            if self.table.n:
+                self.codes = self._compute(NodeView(self.table))
+        elif len(rows := self._recall(rows, self.codes)):
+            index, codes = self._evaluate(rows)
+            if self.rejects:
+                self.codes[index] = codes
+
+    def _compute(self, nodes: NodeView) -> Int32Array:
+        result = call_plugin(self.plugin, "filter", self.cycle, self.pod, nodes)
+        codes = self._verdicts.encode(self.plugin, self._order, result, nodes.n)
         if nodes.reads & ~self._reads:
             self._note_reads(nodes.reads)
+        if codes is None:
+            return np.zeros(nodes.n, dtype=np.int32)
+        self.rejects = True
+        return codes
 
 
 class ScoreColumn(CachedColumn):
@@ -159,32 +233,31 @@ class ScoreColumn(CachedColumn):
 
     The plugin is called for feasible rows only. Signatures may share a column and differ in which rows are feasible: a
     changed row is stale until :meth:`refresh_where` is called by one for which it is feasible. ``uniform`` is True
-    while all values of ``raw`` are equal, those of stale rows included.
+    while all results are equal, stale and memoised ones included.
     """
 
-    __slots__ = ("_stale", "raw", "shared", "uniform")
+    __slots__ = ("_stale", "_stale_flags", "raw", "uniform")
 
-    def __init__(self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle) -> None:
-        super().__init__(table, plugin, pod, cycle)
-        self.shared = False
-        """Whether several signatures have this column."""
+    def __init__(
+        self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle, memo: StateMemo | None = None
+    ) -> None:
+        super().__init__(table, plugin, pod, cycle, memo)
         self._start()
 
     def _start(self) -> None:
+        self._token = object()
         self.raw: Raw = np.array([], dtype=np.int64)
         self.uniform = False
-        self._stale: BoolArray = np.ones(self.table.n, dtype=np.bool_)
+        self._stale_flags = bytearray(b"\1") * self.table.n
+        """The memory of ``_stale``, for faster access to single rows."""
+        self._stale: BoolArray = np.frombuffer(self._stale_flags, dtype=np.bool_)
 
     def refresh(self) -> None:
         """Bring all rows up to the table's present state."""
         self.refresh_where(np.ones(self.table.n, dtype=np.bool_))
 
     def refresh_where(
-        self,
-        feasible: BoolArray,
-        entry: Watermark | None = None,
-        moved: int = ALL_GROUPS,
-        among: NodeView | None = None,
+        self, feasible: BoolArray, entry: Watermark | None = None, moved: int = ALL_GROUPS, among: Rows | None = None
     ) -> None:
         """Rescore ``feasible`` rows that changed; only the groups ``moved`` can have changed.
 
@@ -192,38 +265,38 @@ class ScoreColumn(CachedColumn):
         """
         if self.groups & moved:
             changed = self._changed(entry)
-            if changed.everything:
+            if changed is None:
                 self._start()
                 among = None
-            elif changed.n:
-                self._stale[changed.select] = True
-        stale = self._stale
-        if among is None:
-            among = NodeView(self.table, (stale & feasible).nonzero()[0])
-        elif self.shared or moved & ~self.groups:  # else all of them have just become stale
-            among = NodeView(self.table, [row for row in among.numbers if stale[row]])
-        if among.n:
-            self._score(among)
-            stale[among.select] = False
+            elif isinstance(changed, list):
+                for row in changed:
+                    self._stale_flags[row] = True
+            else:
+                self._stale[changed] = True
+        rows: Rows
+        if isinstance(among, list):
+            flags, rows = self._stale_flags, []
+            for row in among:
+                if flags[row]:
+                    flags[row] = False
+                    rows.append(row)
+        else:
+            rows = rows_where(self._stale & feasible)
+            self._stale &= ~feasible
+        if len(rows) and len(rows := self._recall(rows, self.raw)):
+            index, raw = self._evaluate(rows)
+            self.raw[index] = raw
 
-    def _score(self, nodes: NodeView) -> None:
-        nodes.reads = 0
-        try:
-            given = self.plugin.score(self.cycle, self.pod, nodes)
-        except KschedError:
-            raise
-        except Exception as error:
-            raise blamed(self.plugin, "score", (self.pod,), error) from error
-        raw = raw_scores(self.plugin, given, nodes.n)
+    def _compute(self, nodes: NodeView) -> Raw:
+        raw = raw_scores(self.plugin, call_plugin(self.plugin, "score", self.cycle, self.pod, nodes), nodes.n)
+        if nodes.reads & ~self._reads:
+            self._note_reads(nodes.reads)
         if not len(self.raw):
             self.raw, self.uniform = np.full(self.table.n, raw[0]), True
         elif raw.dtype != self.raw.dtype:
             self.raw = self.raw.astype(np.float64)
-        # Before the new values are written: row 0 may be one of them.
         self.uniform = self.uniform and bool((raw == self.raw[0]).all())
-        self.raw[nodes.select] = raw
-        if nodes.reads & ~self._reads:
-            self._note_reads(nodes.reads)
+        return raw
 
 
 def relevant_labels(labels: Mapping[str, str], read: LabelsRead) -> tuple[tuple[str, str], ...]:

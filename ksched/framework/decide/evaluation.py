@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias
 
@@ -85,6 +85,22 @@ class PluginScores(Protocol):
     def of(self, rows: IntArray) -> AnyArray:
         """Return the normalised scores of some feasible ``rows`` of the table."""
 
+    def of_few(self, rows: list[int]) -> Iterable[int]:
+        """Return :meth:`of` as Python integers, to be consumed before the next evaluation."""
+
+
+class ZeroScores(NamedTuple):
+    """:class:`PluginScores` of a plugin that skips the pod without having a PreScore."""
+
+    name: str
+    weight: int
+
+    def of(self, rows: IntArray) -> AnyArray:
+        return np.zeros(len(rows), dtype=np.int64)
+
+    def of_few(self, rows: list[int]) -> Iterable[int]:
+        return [0] * len(rows)
+
 
 class ScoresOfRows(NamedTuple):
     """:class:`PluginScores` as ``scores`` of ascending ``rows``."""
@@ -100,11 +116,15 @@ class ScoresOfRows(NamedTuple):
         """Return the scores of some of the rows."""
         return self.scores if rows is self.rows else self.scores[np.searchsorted(self.rows, rows)]
 
+    def of_few(self, rows: list[int]) -> Iterable[int]:
+        return map(self.scores.item, self.rows.searchsorted(rows).tolist())
 
-class Scored(NamedTuple):
+
+@dataclass(slots=True)
+class Scored:
     """Weighted sums of all scores: ``totals`` int64 of the feasible ``rows`` of the table, ascending.
 
-    ``parts`` are the per-plugin scores. The arrays must not be written to.
+    ``parts`` are the per-plugin scores. The arrays are read-only and valid until the next evaluation.
     """
 
     rows: IntArray

@@ -125,5 +125,5 @@ def normalized(plugin: Any, args: CallArgs, nodes: NodeView, raw: AnyArray) -> I
 
 def best(totals: Int64Array) -> IntArray:
     """Return the indexes of the highest total, of which the caller picks one (upstream: selectHost)."""
-    places: IntArray = (totals == totals[totals.argmax()]).nonzero()[0]  # faster than max
+    places: IntArray = (totals == totals.item(totals.argmax())).nonzero()[0]  # faster than max
     return places

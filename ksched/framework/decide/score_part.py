@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 import numpy as np
@@ -11,9 +12,10 @@ from ksched.framework.decide.columns import ScoreColumn
 from ksched.framework.decide.evaluation import CallArgs
 from ksched.framework.decide.invoke import Raw, check_bounds
 from ksched.framework.decide.plain import normalized
-from ksched.framework.normalizers import Normalizer
+from ksched.framework.normalizers import MAX_NODE_SCORE, Normalizer
 from ksched.tables import NodeView
 from ksched.tables.arrays import Int64Array, IntArray
+from ksched.tables.changes import Rows
 
 _UNSET: Any = object()
 
@@ -53,13 +55,13 @@ class ScorePart:
         self._normalizes_itself = self._normalizer is None and hasattr(plugin, "normalize_score")
         self._inputs: Any = _UNSET
         """The normaliser's inputs, or the raw score behind ``constant``."""
-        self._kept: npt.NDArray[np.int8] = np.array([], dtype=np.int8)
-        """Scores of all nodes; 0..100 fits into int8, and there is an array per signature."""
+        self._kept = bytearray()
+        """Scores of all nodes; 0..100 fits into a byte."""
         self._latest: tuple[IntArray, Int64Array] | None = None
         """Rows and scores that are not yet in ``_kept``. Often all change again before one is looked up there: 3 % of a
         decision with 500 signatures (tests/benchmarks/test_node_count.py)."""
 
-    def refresh(self, changed: NodeView | None, rows: IntArray) -> bool:
+    def refresh(self, changed: Rows | None, rows: IntArray) -> bool:
         """Bring the scores of ``rows``, all that pass the filters, up to date.
 
         Since the last call raw scores changed only in ``changed``, a part of them (None: anywhere). Returns True if
@@ -70,7 +72,7 @@ class ScorePart:
             self._latest = rows, self.of_some(NodeView(self.column.table, rows))
             return True
         before = self.constant
-        if self.refresh_constant(rows):
+        if self.column.uniform and self.refresh_constant(rows):
             return self.constant != before
         of_rows, inputs = None, None
         if self._normalizer is not None:
@@ -81,9 +83,19 @@ class ScorePart:
             scores = self._normalized(raw.take(rows) if of_rows is None else of_rows, NodeView(self.column.table, rows))
             self._latest = rows, scores.astype(np.int64, copy=False)
             return True
-        if changed.n:
+        if self._latest is not None:
             self._keep_latest()
-            self._kept[changed.select] = self._normalized(raw[changed.select], changed)
+        if self._normalizer is None and isinstance(changed, list):
+            for row in changed:
+                score = raw.item(row)
+                if not 0 <= score <= MAX_NODE_SCORE:
+                    break  # reported below
+                self._kept[row] = int(score)
+            else:
+                return False
+        if len(changed):
+            nodes = NodeView(self.column.table, changed)
+            self._scores()[nodes.select] = self._normalized(raw[nodes.select], nodes)
         return False
 
     def refresh_constant(self, rows: IntArray) -> bool:
@@ -104,8 +116,27 @@ class ScorePart:
         if self._latest is not None:
             rows, scores = self._latest
             self._latest = None
-            self._kept = np.zeros(len(self.column.raw), dtype=np.int8)
-            self._kept[rows] = scores
+            self._kept = bytearray(len(self.column.raw))
+            self._scores()[rows] = scores
+
+    def _scores(self) -> npt.NDArray[np.int8]:
+        return np.frombuffer(self._kept, dtype=np.int8)
+
+    def at(self, row: int) -> int:
+        """Return :meth:`of` for one row."""
+        if self.constant is not None:
+            return self.constant
+        if self._latest is not None:
+            self._keep_latest()
+        return self._kept[row]
+
+    def of_few(self, rows: list[int]) -> Iterable[int]:
+        """Return :meth:`of` without arrays."""
+        if self.constant is not None:
+            return [self.constant] * len(rows)
+        if self._latest is not None:
+            self._keep_latest()
+        return map(self._kept.__getitem__, rows)
 
     def of(self, rows: IntArray) -> Int64Array:
         """Return the normalised scores of some of the nodes last given to :meth:`refresh`; must not be written to."""
@@ -114,7 +145,7 @@ class ScorePart:
         if self._latest is not None and self._latest[0] is rows:
             return self._latest[1]
         self._keep_latest()
-        return self._kept.take(rows).astype(np.int64)
+        return self._scores().take(rows).astype(np.int64)
 
     def of_some(self, nodes: NodeView) -> Int64Array:
         """Normalise over ``nodes`` only, a subset of those that pass the filters."""

@@ -9,6 +9,8 @@ import numpy as np
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 
 MIN_FEASIBLE_NODES = 100
+_SORT_ALL = 256
+"""Up to this many totals, sorting is faster than partitioning first."""
 _MIN_PERCENTAGE = 5
 _BASE_PERCENTAGE = 50
 _NODES_PER_PERCENT = 125
@@ -27,6 +29,8 @@ def top(totals: Int64Array, first: IntArray, count: int) -> IntArray:
     """Return the ``count`` best rows, best first, ties in row order. ``first`` are the rows with the best total."""
     if len(first) >= count:
         return first[:count]
+    if len(totals) <= _SORT_ALL:
+        return (-totals).argsort(kind="stable")[:count]
     size = min(count, len(totals))
     # The boundary total may be shared: take every row at or above it before cutting.
     boundary = np.partition(totals, len(totals) - size)[len(totals) - size]

@@ -6,47 +6,51 @@ node selection scans all rows.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 import numpy as np
 
-from ksched.framework.decide.columns import FilterColumn, Watermark
+from ksched.framework.decide.columns import FilterColumn, StateMemo, Watermark
 from ksched.framework.decide.evaluation import (
     CallArgs,
     DecidingPlugins,
     Kept,
     Scored,
     ScoresOfRows,
+    ZeroScores,
     counts_of,
 )
+from ksched.framework.decide.lookahead import Lookahead
 from ksched.framework.decide.plain import NO_OPINION
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.verdicts import PASSES, Verdicts
-from ksched.tables import ALL_GROUPS, NodeView
+from ksched.tables import ALL_GROUPS, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
+from ksched.tables.changes import Rows
 
 
 class SignatureEntry(Kept):
     """Cached results of the node-local plugins for one signature, and the list of uncached plugins.
 
     ``node_local``: call arguments by plugin. ``pre_filter_answers``: by plugin, answers that follow from the signature.
-    ``uncached_scores``: (plugin, weight, silent) of the other Score plugins: called every time, or ``silent`` for pods
-    of this signature, which then get 0 points everywhere.
+    ``uncached_scores``: (plugin, weight, zeros) of the other Score plugins, which are called every time unless they
+    have ``zeros`` for this signature.
     """
 
     def __init__(
         self,
         plugins: DecidingPlugins,
+        pod: PodView,
         node_local: Mapping[str, CallArgs],
         pre_filter_answers: Mapping[str, Any],
         columns: Sequence[FilterColumn],
         parts: Sequence[ScorePart],
-        uncached_scores: Sequence[tuple[Any, int, bool]],
+        uncached_scores: Sequence[tuple[Any, int, ZeroScores | None]],
         shared: dict[Hashable, Any],
+        memo: StateMemo,
     ) -> None:
         super().__init__(columns, parts, shared)
         self.table = plugins.table
@@ -66,17 +70,21 @@ class SignatureEntry(Kept):
         self._rows: IntArray | None = None
         """The numbers of the feasible rows, if they were needed since these changed."""
         self.count = 0
-        self.nodes_by_verdict: Counter[int] = Counter()
+        self.nodes_by_verdict: dict[int, int] = {}
         self._totals: Int64Array = np.array([], dtype=np.int64)
         """Weighted sums of the feasible rows, int64[n]."""
         self._latest: tuple[IntArray, Int64Array] | None = None
         """Feasible rows and their totals that are not yet in ``_totals``. Often all change again before: 4 % with all
         pods distinct and 5000 nodes, 8 % with one Score plugin (tests/benchmarks/test_node_count.py)."""
-        self._totals_hold = False
+        self._scored_rows: IntArray | None = None
+        """The feasible rows when the totals were last refreshed; None if the totals are invalid."""
+        self._memo = memo
+        self._misses_before = 0
+        self._lookahead = Lookahead(self.table, pod, columns, [part.column for part in parts])
         self._watermark = Watermark(self.table)
         self._unscored_groups = ALL_GROUPS
         """Column groups that changed since the last :meth:`score`."""
-        self._unscored: list[int] | IntArray | None = None
+        self._unscored: Rows | None = None
         """Feasible rows that changed since then; None if any may have."""
 
     def outcome_without(self, skipping: tuple[str, ...]) -> PreFilterOutcome:
@@ -95,11 +103,13 @@ class SignatureEntry(Kept):
         rows, moved = watermark.changed_rows(), watermark.moved
         if not moved:
             return
-        watermark.nodes = NodeView(self.table, rows)
+        watermark.rows = rows
+        self._misses_before = self._memo.misses
+        self._lookahead.streak = self._lookahead.streak + 1 if rows is not None and len(rows) == 1 else 0
         for column in self.columns:
             if column.groups & moved:
                 column.refresh(watermark)
-        feasible: list[int] | IntArray | None = None
+        feasible: Rows | None = None
         if rows is None or len(self.first) != self.table.n:
             self._filter_all()
         elif isinstance(rows, list):
@@ -114,8 +124,8 @@ class SignatureEntry(Kept):
         self.first = self._first_verdicts(slice(None), self.table.n)
         self.feasible = self.first == PASSES
         self._rows = None
-        self.nodes_by_verdict = Counter(counts_of(self.first))
-        self.count = self.nodes_by_verdict[PASSES]
+        self.nodes_by_verdict = counts_of(self.first)
+        self.count = self.nodes_by_verdict.get(PASSES, 0)
 
     def _filter_rows(self, rows: IntArray) -> IntArray:
         """Update the verdicts of ``rows`` and return the feasible ones."""
@@ -129,8 +139,8 @@ class SignatureEntry(Kept):
             for verdict, count in counts_of(before.take(moved)).items():
                 self.nodes_by_verdict[verdict] -= count
             for verdict, count in counts_of(first.take(moved)).items():
-                self.nodes_by_verdict[verdict] += count
-            self.count = self.nodes_by_verdict[PASSES]
+                self.nodes_by_verdict[verdict] = self.nodes_by_verdict.get(verdict, 0) + count
+            self.count = self.nodes_by_verdict.get(PASSES, 0)
         feasible: IntArray = rows[passes]
         return feasible
 
@@ -145,14 +155,12 @@ class SignatureEntry(Kept):
 
     def _filter_few(self, rows: list[int]) -> list[int]:
         """Do :meth:`_filter_rows` without arrays: 6 % of a decision in SchedulingBasic (test_scheduler_perf.py)."""
-        verdicts = [column.codes.item for column in self.columns if column.rejects]
         numbers = self.nodes_by_verdict
         feasible = []
         for row in rows:
             verdict = PASSES
-            for verdict_of in verdicts:
-                verdict = verdict_of(row)
-                if verdict != PASSES:
+            for column in self.columns:
+                if column.rejects and (verdict := column.codes.item(row)) != PASSES:
                     break
             else:
                 feasible.append(row)
@@ -162,8 +170,8 @@ class SignatureEntry(Kept):
                 self.feasible[row] = verdict == PASSES
                 self._rows = None
                 numbers[before] -= 1
-                numbers[verdict] += 1
-        self.count = numbers[PASSES]
+                numbers[verdict] = numbers.get(verdict, 0) + 1
+        self.count = numbers.get(PASSES, 0)
         return feasible
 
     def latest_filter(self, verdicts: Verdicts) -> int:
@@ -176,35 +184,47 @@ class SignatureEntry(Kept):
 
     def score(self, feasible: BoolArray) -> Scored:
         """Score ``feasible``: either ``self.feasible`` itself or a non-empty subset of it."""
-        changed = self._refresh_raw_scores()
-        if feasible is not self.feasible:
-            self._totals_hold = False
-            return self._score_some(feasible.nonzero()[0])
-        if not self._totals_hold:
-            changed, self._totals_hold = None, True
-        rows = self._feasible_rows()
-        anywhere = changed is None or not self.parts
-        for part in self.parts:
-            anywhere |= part.refresh(changed, rows)
-        if anywhere or changed is None:
-            self._latest = rows, self._sum(rows, self.parts)
-        elif changed.n:
-            self._keep_latest()
-            self._totals[changed.select] = self._sum(changed.rows, self.parts)
-        if self._latest is not None and self._latest[0] is rows:
-            return Scored(rows, self._latest[1], self.parts)
-        self._keep_latest()
-        return Scored(rows, self._totals.take(rows), self.parts)
-
-    def _refresh_raw_scores(self) -> NodeView | None:
-        """Refresh raw scores and return the feasible nodes that changed; None if any may have."""
         moved, self._unscored_groups = self._unscored_groups, 0
-        if not moved:
-            return NodeView(self.table, [])
-        changed = None if self._unscored is None else NodeView(self.table, self._unscored)
+        changed = self._unscored if moved else []
+        if feasible is not self.feasible:
+            for part in self.parts if moved else ():
+                part.column.refresh_where(self.feasible, self._watermark, moved, changed)
+            self._scored_rows = None
+            return self._score_some(feasible.nonzero()[0])
+        if self._rows is None:
+            self._rows = feasible.nonzero()[0]
+        scored = Scored(self._rows, self._refresh_totals(self._rows, moved, changed), self.parts)
+        if self._memo.misses != self._misses_before and isinstance(changed, list) and len(changed) == 1:
+            self._lookahead.record_miss(changed[0], scored)
+        return scored
+
+    def _refresh_totals(self, rows: IntArray, moved: int, changed: Rows | None) -> Int64Array:
+        """Return the totals of the feasible ``rows``, of which ``changed`` (None: any) changed in groups ``moved``."""
+        if self._scored_rows is None:
+            changed = None
+        other_rows, self._scored_rows = rows is not self._scored_rows, rows
+        rescaled = False
         for part in self.parts:
-            part.column.refresh_where(self.feasible, self._watermark, moved, changed)
-        return changed
+            if other_rows or part.column.groups & moved:
+                part.column.refresh_where(self.feasible, self._watermark, moved, changed)
+                rescaled |= part.refresh(changed, rows)
+        if rescaled or changed is None:
+            self._latest = rows, self._sum(rows, self.parts)
+            return self._latest[1]
+        if self._latest is not None:
+            self._totals = np.zeros(self.table.n, dtype=np.int64)
+            self._totals[self._latest[0]] = self._latest[1]
+            self._latest = None
+        totals = self._totals
+        if isinstance(changed, list):
+            for row in changed:
+                total = self._base
+                for part in self.parts:
+                    total += part.weight * part.at(row)
+                totals[row] = total
+        else:
+            totals[changed] = self._sum(changed, self.parts)
+        return totals if len(rows) == len(totals) else totals[rows]
 
     def _score_some(self, rows: IntArray) -> Scored:
         nodes = NodeView(self.table, rows)
@@ -213,18 +233,6 @@ class SignatureEntry(Kept):
             for part in self.parts
         ]
         return Scored(rows, self._sum(rows, parts), parts)
-
-    def _keep_latest(self) -> None:
-        if self._latest is not None:
-            rows, totals = self._latest
-            self._latest = None
-            self._totals = np.zeros(self.table.n, dtype=np.int64)
-            self._totals[rows] = totals
-
-    def _feasible_rows(self) -> IntArray:
-        if self._rows is None:
-            self._rows = self.feasible.nonzero()[0]
-        return self._rows
 
     def _sum(self, rows: IntArray, parts: Sequence[ScorePart | ScoresOfRows]) -> Int64Array:
         """Compute the totals of ``rows``. Constant parts are added up as numbers."""

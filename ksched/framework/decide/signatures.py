@@ -11,14 +11,14 @@ from typing import Any
 
 from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod, NotedLabels
-from ksched.framework.decide.columns import CachedColumn, FilterColumn, ScoreColumn, relevant_labels
-from ksched.framework.decide.evaluation import DecidingPlugins
+from ksched.framework.decide.columns import CachedColumn, FilterColumn, ScoreColumn, StateMemo, relevant_labels
+from ksched.framework.decide.evaluation import DecidingPlugins, ZeroScores
 from ksched.framework.decide.invoke import always_skips, call_plugin
 from ksched.framework.decide.plain import wants_score
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.status import Code, Status
-from ksched.tables import NodeTable, NodeView, PodView
+from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
 
 _CACHE_BYTES = 256 << 20
 _BYTES_PER_ROW = 48
@@ -36,6 +36,7 @@ class SignatureCache:
         self.columns: OrderedDict[Hashable, CachedColumn] = OrderedDict()
         self._shared: dict[Hashable, Any] = {}
         self._uncached_filters: dict[frozenset[str], list[tuple[int, Any]]] = {}
+        self._memo = StateMemo()
         self._table = plugins.table
 
     def entry(self, pod: PodView) -> SignatureEntry:
@@ -104,8 +105,8 @@ class SignatureCache:
             if plugin.name not in local:
                 silent = always_skips(plugin, "preScore", pod)
                 if not silent or not hasattr(plugin, "pre_score"):
-                    uncached_scores.append((plugin, weight, silent))
-        return SignatureEntry(plugins, local, results, columns, parts, uncached_scores, self._shared)
+                    uncached_scores.append((plugin, weight, ZeroScores(plugin.name, weight) if silent else None))
+        return SignatureEntry(plugins, pod, local, results, columns, parts, uncached_scores, self._shared, self._memo)
 
     def _filter_column(
         self, key: Hashable, plugin: Any, order: int, cycle: NodeLocalCycle, pod: NodeLocalPod
@@ -114,7 +115,7 @@ class SignatureCache:
         column = self.columns.get(column_key)
         if column is None:
             column = self.columns[column_key] = FilterColumn(
-                self._table, plugin, pod, cycle, self.plugins.verdicts, order
+                self._table, plugin, pod, cycle, self.plugins.verdicts, order, self._memo
             )
         self.columns.move_to_end(column_key)
         assert isinstance(column, FilterColumn)
@@ -124,11 +125,9 @@ class SignatureCache:
         column_key = ("score", plugin.name, _column_key(plugin, pod, key))
         column = self.columns.get(column_key)
         if column is None:
-            column = self.columns[column_key] = ScoreColumn(self._table, plugin, pod, cycle)
-            return column
+            column = self.columns[column_key] = ScoreColumn(self._table, plugin, pod, cycle, self._memo)
         self.columns.move_to_end(column_key)
         assert isinstance(column, ScoreColumn)
-        column.shared = True
         return column
 
 
@@ -136,7 +135,7 @@ def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, tab
     """Run PreScore of a node-local plugin. The result is cached, so it may depend only on the pod."""
     nodes = NodeView(table)
     wanted = wants_score(plugin, (cycle, pod), nodes)
-    if nodes.reads:
+    if nodes.reads & (ALL_GROUPS | ELSEWHERE):
         raise PluginError(
             f"plugin {plugin.name} is node_local but its pre_score reads the nodes",
             hint="what it computes is kept for the signature; move it to score, or drop node_local = True",

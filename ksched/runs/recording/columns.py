@@ -113,23 +113,6 @@ class Labels:
         return self.to_arrow(rows).dictionary_decode()
 
 
-class Lengths:
-    """Lengths of variable-length entries, for list and map columns."""
-
-    __slots__ = ("_lengths", "extend")
-
-    def __init__(self) -> None:
-        self._lengths = array("i")
-        self.extend = self._lengths.extend
-        """``extend(lengths)`` appends entries."""
-
-    def offsets(self) -> pa.Array:
-        """Return the entry boundaries, int32[n + 1]."""
-        offsets = np.zeros(len(self._lengths) + 1, dtype=np.int32)
-        np.cumsum(self._lengths, out=offsets[1:])
-        return pa.array(offsets)
-
-
 ROWS = 1 << 16
 """Row group size of tables that are streamed to disk."""
 

@@ -12,8 +12,8 @@ import pyarrow as pa
 
 from ksched.framework import Decision, Rejection
 from ksched.framework.decide.verdicts import Verdicts
-from ksched.framework.decisions import Tally
-from ksched.runs.recording.columns import Labels, Lengths, integers
+from ksched.framework.decisions import Ranking, Tally
+from ksched.runs.recording.columns import integers, numbers
 
 REJECTION_TYPE = pa.struct(
     [pa.field("plugin", pa.string()), pa.field("reason", pa.string()), pa.field("nodes", pa.int32())]
@@ -22,6 +22,7 @@ REJECTION_TYPE = pa.struct(
 Ints = npt.NDArray[np.int64]
 
 _TALLIED = -1
+_UNRANKED = Ranking.of(())
 
 
 class RejectionLog:
@@ -150,29 +151,52 @@ class TopLog:
     """Column ``top`` of the table ``decisions``: the best nodes with their scores."""
 
     def __init__(self) -> None:
-        self._top = Lengths()
-        self._top_node = Labels()
-        self._top_total = array("q")
-        self._scores = Lengths()
-        self._score_plugin = Labels()
-        self._score_value = array("q")
+        self._layouts: dict[tuple[tuple[str, int], ...], int] = {(): 0}
+        """The distinct ``plugins`` of the rankings, numbered."""
+        self._layout_of = array("q")
+        self._lengths = array("q")
+        self._nodes: list[str] = []
+        self._totals = array("q")
+        self._scores = array("q")
 
     def extend(self, decisions: Iterable[Decision]) -> None:
         """Record the best nodes of some decisions."""
-        tops = [decision.top[:TOP] for decision in decisions]
-        candidates = list(chain.from_iterable(tops))
-        scores = [candidate.scores for candidate in candidates]
-        self._top.extend(map(len, tops))
-        self._top_node.extend([candidate.node for candidate in candidates])
-        self._top_total.extend([candidate.total for candidate in candidates])
-        self._scores.extend(map(len, scores))
-        self._score_plugin.extend(chain.from_iterable(scores))
-        self._score_value.extend(chain.from_iterable([of_plugins.values() for of_plugins in scores]))
+        layouts = self._layouts
+        for decision in decisions:
+            top = decision.top
+            if type(top) is not Ranking or len(top.nodes) > TOP:
+                top = Ranking.of(top[:TOP]) if top else _UNRANKED
+            self._layout_of.append(layouts.setdefault(top.plugins, len(layouts)))
+            self._lengths.append(len(top.nodes))
+            self._nodes += top.nodes
+            self._totals.fromlist(top.totals)
+            self._scores.fromlist(top.scores)
 
     def to_arrow(self) -> pa.Array:
         """Return list<struct<node, total, scores>> by decision."""
-        scores = pa.MapArray.from_arrays(
-            self._scores.offsets(), self._score_plugin.to_strings(), integers(self._score_value)
-        )
-        columns = [self._top_node.to_strings(), integers(self._top_total), scores]
-        return pa.ListArray.from_arrays(self._top.offsets(), pa.StructArray.from_arrays(columns, fields=list(TOP_TYPE)))
+        columns = [pa.array(self._nodes, pa.string()), integers(self._totals), self._score_maps()]
+        candidates = pa.StructArray.from_arrays(columns, fields=list(TOP_TYPE))
+        return pa.ListArray.from_arrays(pa.array(_offsets(numbers(self._lengths)), pa.int32()), candidates)
+
+    def _score_maps(self) -> pa.Array:
+        """Return map<plugin, weighted score> by candidate, transposing each ranking's plugin-major scores."""
+        plugins = list(chain.from_iterable(self._layouts))
+        names = pa.array([name for name, _ in plugins], pa.string())
+        weights = np.array([weight for _, weight in plugins], dtype=np.int64)
+        sizes = np.array([len(layout) for layout in self._layouts], dtype=np.int64)
+        layout, lengths = numbers(self._layout_of), numbers(self._lengths)
+        # By candidate:
+        decision = np.repeat(np.arange(len(lengths)), lengths)
+        widths = sizes[layout][decision]
+        first_score = _offsets(lengths * sizes[layout])[decision] + _repeat_indexes(lengths)
+        # By map entry:
+        position = _repeat_indexes(widths)
+        plugin = np.repeat(_offsets(sizes)[layout][decision], widths) + position
+        scores = numbers(self._scores)[np.repeat(first_score, widths) + position * np.repeat(lengths[decision], widths)]
+        offsets = pa.array(_offsets(widths), pa.int32())
+        return pa.MapArray.from_arrays(offsets, names.take(pa.array(plugin)), pa.array(scores * weights[plugin]))
+
+
+def _offsets(lengths: Ints) -> Ints:
+    """Return the boundaries of consecutive entries with these lengths, int64[n + 1]."""
+    return np.concatenate([[0], np.cumsum(lengths)])

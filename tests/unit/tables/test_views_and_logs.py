@@ -44,7 +44,7 @@ READS = [
 def test_a_view_notes_which_groups_were_read(what: str, read, groups: int) -> None:
     nodes = NodeView(table_of("a"))
     read(nodes)
-    assert nodes.reads == groups
+    assert nodes.reads & (NODE | USAGE | IMAGES) == groups
 
 
 CHANGES = [

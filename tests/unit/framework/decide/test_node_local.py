@@ -219,10 +219,10 @@ def test_local_plugins_are_asked_again_only_about_rows_that_changed() -> None:
     for i in range(10):
         node = fw.schedule(view).node
         table.add_pod(pod(f"q{i}", cpu=1), node)
-    assert asked == [50] + [1] * 9
+    assert asked == [50] + [1] * 4, "later nodes repeat the states of the first"
     for _ in range(3):
         fw.schedule(view)
-    assert asked == [50] + [1] * 10, "nothing changed, nobody was asked"
+    assert asked == [50] + [1] * 4, "nothing changed, nobody was asked"
 
 
 def test_a_score_is_asked_only_about_feasible_rows_each_once_it_is() -> None:
