@@ -208,11 +208,10 @@ class Cycle:
         """Return the free milli of each GPU of a node, like ``node(name).devices.free``; intended for Reserve."""
         return self._table.devices.free_on(self._table.index[node_name])
 
-    @property
-    def _stream(self) -> int:
+    def _key(self, *counter: int) -> int:
         pod = self._pod
         start = randomness.stream_of(self._seed, self.plugin)
-        return randomness.extended(start, pod.workload, pod.index, self.incarnation, self.attempt)
+        return randomness.extended(start, pod.workload, pod.index, self.incarnation, self.attempt, *counter)
 
     @overload
     def random(self, counter: int = 0) -> int: ...
@@ -220,12 +219,12 @@ class Cycle:
     def random(self, counter: randomness.Counters) -> randomness.Draws: ...
     def random(self, counter: int | randomness.Counters = 0) -> int | randomness.Draws:
         """Return 64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``."""
-        return randomness.draw(self._stream, counter)
+        return self._key(counter) if isinstance(counter, int) else randomness.draw(self._key(), counter)
 
     @property
     def rng(self) -> np.random.Generator:
         """A numpy Generator from the same key; slower to build than ``random`` is to call."""
-        return np.random.Generator(np.random.PCG64(self._stream))
+        return np.random.Generator(np.random.PCG64(self._key()))
 
 
 class NodeLocalCycle(Cycle):

@@ -30,6 +30,8 @@ class Listers:
         self._kinds: dict[_Kind, dict[str, dict[str, KubeObject]]] = {}
         self._changes: dict[_Kind, _Changes] = {}
         self._indexes: dict[_Kind, dict[IndexKey, _Index]] = {}
+        self.kinds_seen: frozenset[type] = frozenset()
+        """The kinds of which an object was ever added."""
         self.pod_groups: PodGroups | None = None
         """Pods by group, if a plugin requested them."""
         self.gangs = Gangs()
@@ -100,6 +102,7 @@ class Listers:
         changes = self._changes.get(cls)
         if changes is None:
             changes = self._changes[cls] = _Changes()
+            self.kinds_seen |= {cls}
         changes.note(key)
 
     def _reindex(self, cls: _Kind, key: Key, old: KubeObject | None, new: KubeObject | None) -> None:

@@ -450,6 +450,17 @@ class SkippingPlugin(Protocol):
 
 
 @runtime_checkable
+class DormantPlugin(Protocol):
+    """Declares that PreFilter and PreScore skip pods of this spec because the cluster has nothing that concerns them.
+
+    ``kinds`` are the classes of the objects that ``cycle.objects`` has ever held, and ``affinity_terms`` is whether a
+    placed pod has one. The plugin is asked again when either changes. Subclasses do not inherit the declaration.
+    """
+
+    def is_dormant(self, pod: PodView, kinds: frozenset[type], affinity_terms: bool) -> bool: ...
+
+
+@runtime_checkable
 class ObservingPlugin(Protocol):
     """Receives the listers behind ``cycle.objects`` before any other call, because PreEnqueue has no cycle."""
 
@@ -517,6 +528,7 @@ _LATER: dict[str, tuple[str, ...]] = {
     "sign_pod": ("pod",),
     "pod_ended": ("pod", "node_name", "phase"),
     "pod_gone": ("pod", "now"),
+    "is_dormant": ("pod", "kinds", "affinity_terms"),
     "observe": ("objects",),
 }
 """ksched 0.1.0 left these names to authors. A method is meant for ksched only if its parameters have these names."""

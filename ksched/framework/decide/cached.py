@@ -18,6 +18,7 @@ from ksched.framework.decide.plain import PlainEvaluation, normalized, raw_score
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
+from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeView, PodView
@@ -32,15 +33,19 @@ class CachedEvaluation(PlainEvaluation):
 
     kept: SignatureEntry
 
-    __slots__ = ("_cache", "_labels_read")
+    __slots__ = ("_cache", "_labels_read", "_uncached")
 
     def __init__(self, cache: SignatureCache, pod: PodView, cycle: Cycle) -> None:
         self.plugins = cache.plugins
         self.pod = pod
         self.cycle = cycle
         self._cache = cache
-        self.kept = cache.entry(pod)
-        self._node_local = self.kept.node_local
+        self.kept = entry = cache.entry(pod)
+        contents = cycle.objects.kinds_seen, entry.table.counts.any_terms
+        if entry.uncached is None or entry.uncached.contents != contents:
+            entry.uncached = UncachedCalls(self.plugins, pod, entry.pre_filter_answers, cache.may_be_dormant, contents)
+        self._uncached = entry.uncached
+        self._node_local = entry.node_local
         self._labels_read = cache.labels_read.version
 
     def _reset_cache(self) -> None:
@@ -58,20 +63,20 @@ class CachedEvaluation(PlainEvaluation):
         The merged result is cached as long as plugins only skip: 5 % of a decision in SchedulingBasic
         (tests/benchmarks/test_scheduler_perf.py).
         """
-        entry = self.kept
+        calls = self._uncached
         results: dict[str, Any] = {}
         skipping: tuple[str, ...] = ()
-        if entry.outcome.status is None:
-            for plugin in entry.uncached_pre_filters:
+        if calls.outcome.status is None:
+            for plugin in calls.pre_filters:
                 result = results[plugin.name] = call_plugin(plugin, "pre_filter", *self.args(plugin))
                 if isinstance(result, Status) and result.code is Code.SKIP:
                     skipping += (plugin.name,)
                 elif result is not None:
                     break
             else:
-                self.outcome = entry.outcome_without(skipping)
+                self.outcome = calls.outcome_without(skipping) if skipping else calls.outcome
                 return self.outcome
-        self.outcome = merge(self._pre_filter_answers(entry.pre_filter_answers | results))
+        self.outcome = merge(self._pre_filter_answers(calls.answers | results))
         return self.outcome
 
     def _pre_filter_answers(self, known: dict[str, Any]) -> Iterator[tuple[Any, Any]]:
@@ -99,7 +104,7 @@ class CachedEvaluation(PlainEvaluation):
         entry = self.kept
         entry.filter()
         first = entry.first
-        uncached = self._cache.uncached_filters(self.outcome.skipped)
+        uncached = self._uncached.filters(self.outcome.skipped)
         if uncached:
             first = self._join(first, uncached)
         if first is not entry.first:
@@ -145,16 +150,17 @@ class CachedEvaluation(PlainEvaluation):
         if not self.kept.count:
             self.kept.filter()  # the entry is new, see _reset_cache
         scored = self.kept.score(feasible)
-        if not self.kept.uncached_scores:
+        if not self._uncached.scores:
             return scored
         rows = scored.rows
         scored.parts = parts = [*scored.parts]
-        # A view of all nodes copies nothing: 3 % of a decision in SchedulingBasic (test_scheduler_perf.py).
-        nodes = NodeView(self.plugins.table, None if len(rows) == len(feasible) else rows)
-        for plugin, weight, zeros in self.kept.uncached_scores:
+        nodes = None
+        for plugin, weight, zeros in self._uncached.scores:
             if zeros is not None:
                 parts.append(zeros)
                 continue
+            if nodes is None:  # a view of all nodes copies nothing
+                nodes = NodeView(self.plugins.table, None if len(rows) == len(feasible) else rows)
             args = self.args(plugin)
             if wants_score(plugin, args, nodes):
                 scores = normalized(plugin, args, nodes, raw_scores_of(plugin, args, nodes))

@@ -7,7 +7,6 @@ node selection scans all rows.
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, Sequence
-from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -19,13 +18,12 @@ from ksched.framework.decide.evaluation import (
     Kept,
     Scored,
     ScoresOfRows,
-    ZeroScores,
     counts_of,
 )
 from ksched.framework.decide.lookahead import Lookahead
 from ksched.framework.decide.plain import NO_OPINION
-from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.score_part import ScorePart
+from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.tables import ALL_GROUPS, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
@@ -33,11 +31,9 @@ from ksched.tables.changes import Rows
 
 
 class SignatureEntry(Kept):
-    """Cached results of the node-local plugins for one signature, and the list of uncached plugins.
+    """Cached results of the node-local plugins for one signature.
 
-    ``node_local``: call arguments by plugin. ``pre_filter_answers``: by plugin, answers that follow from the signature.
-    ``uncached_scores``: (plugin, weight, zeros) of the other Score plugins, which are called every time unless they
-    have ``zeros`` for this signature.
+    ``node_local``: call arguments by plugin. ``pre_filter_answers``: their PreFilter results.
     """
 
     def __init__(
@@ -48,7 +44,6 @@ class SignatureEntry(Kept):
         pre_filter_answers: Mapping[str, Any],
         columns: Sequence[FilterColumn],
         parts: Sequence[ScorePart],
-        uncached_scores: Sequence[tuple[Any, int, ZeroScores | None]],
         shared: dict[Hashable, Any],
         memo: StateMemo,
     ) -> None:
@@ -56,15 +51,8 @@ class SignatureEntry(Kept):
         self.table = plugins.table
         self._base = 0 if plugins.scores else NO_OPINION
         self.node_local = node_local
-        self.pre_filter_answers = dict(pre_filter_answers)
-        self.uncached_pre_filters = [p for p in plugins.pre_filters if p.name not in pre_filter_answers]
-        """The PreFilter plugins to call every time."""
-        self.uncached_scores = uncached_scores
-        self.outcome = merge(
-            (p, pre_filter_answers[p.name]) for p in plugins.pre_filters if p.name in pre_filter_answers
-        )
-        """The merged result of the cached PreFilters."""
-        self._outcomes: dict[tuple[str, ...], PreFilterOutcome] = {(): self.outcome}
+        self.pre_filter_answers = pre_filter_answers
+        self.uncached: UncachedCalls | None = None
         self.first: Int32Array = np.array([], dtype=np.int32)
         self.feasible: BoolArray = np.array([], dtype=np.bool_)
         self._rows: IntArray | None = None
@@ -86,14 +74,6 @@ class SignatureEntry(Kept):
         """Column groups that changed since the last :meth:`score`."""
         self._unscored: Rows | None = None
         """Feasible rows that changed since then; None if any may have."""
-
-    def outcome_without(self, skipping: tuple[str, ...]) -> PreFilterOutcome:
-        """Return the outcome where the filters of these plugins are skipped too."""
-        found = self._outcomes.get(skipping)
-        if found is None:
-            skipped = self.outcome.skipped | set(skipping)
-            found = self._outcomes[skipping] = replace(self.outcome, skipped=skipped)
-        return found
 
     # -- filter ---------------------------------------------------------------------------------------------
 

@@ -12,11 +12,12 @@ from typing import Any
 from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod, NotedLabels
 from ksched.framework.decide.columns import CachedColumn, FilterColumn, ScoreColumn, StateMemo, relevant_labels
-from ksched.framework.decide.evaluation import DecidingPlugins, ZeroScores
-from ksched.framework.decide.invoke import always_skips, call_plugin
+from ksched.framework.decide.evaluation import DecidingPlugins
+from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import wants_score
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.signature_entry import SignatureEntry
+from ksched.framework.decide.uncached import with_dormancy
 from ksched.framework.status import Code, Status
 from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
 
@@ -35,7 +36,7 @@ class SignatureCache:
         self.entries: OrderedDict[Hashable, SignatureEntry] = OrderedDict()
         self.columns: OrderedDict[Hashable, CachedColumn] = OrderedDict()
         self._shared: dict[Hashable, Any] = {}
-        self._uncached_filters: dict[frozenset[str], list[tuple[int, Any]]] = {}
+        self.may_be_dormant = with_dormancy(plugins)
         self._memo = StateMemo()
         self._table = plugins.table
 
@@ -56,19 +57,6 @@ class SignatureCache:
             self.entries.move_to_end(key)
             return entry
 
-    def uncached_filters(self, skipped: frozenset[str]) -> list[tuple[int, Any]]:
-        """Return (order, plugin) of the Filter plugins that are called every time, without those that PreFilter
-        ``skipped``.
-
-        Caching saves 3 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
-        """
-        found = self._uncached_filters.get(skipped)
-        if found is None:
-            left_out = self.plugins.node_local | skipped
-            found = [(order, plugin) for order, plugin in self.plugins.filters if plugin.name not in left_out]
-            self._uncached_filters[skipped] = found
-        return found
-
     def forget(self) -> None:
         self.entries.clear()
         self.columns.clear()
@@ -83,12 +71,7 @@ class SignatureCache:
     def _new_entry(self, pod: PodView, key: Hashable) -> SignatureEntry:
         plugins, labels = self.plugins, NotedLabels(pod.labels, self.labels_read)
         local = {name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local}
-        results: dict[str, Any] = {}
-        for plugin in plugins.pre_filters:
-            if plugin.name in local:
-                results[plugin.name] = call_plugin(plugin, "pre_filter", *local[plugin.name])
-            elif always_skips(plugin, "preFilter", pod):
-                results[plugin.name] = Status.skip()
+        results = {p.name: call_plugin(p, "pre_filter", *local[p.name]) for p in plugins.pre_filters if p.name in local}
         skipped = {n for n, result in results.items() if isinstance(result, Status) and result.code is Code.SKIP}
         columns = [
             self._filter_column(key, plugin, order, *local[plugin.name])
@@ -100,13 +83,7 @@ class SignatureCache:
             for plugin, weight in plugins.scores
             if plugin.name in local and local_wants_score(plugin, *local[plugin.name], self._table)
         ]
-        uncached_scores = []
-        for plugin, weight in plugins.scores:
-            if plugin.name not in local:
-                silent = always_skips(plugin, "preScore", pod)
-                if not silent or not hasattr(plugin, "pre_score"):
-                    uncached_scores.append((plugin, weight, ZeroScores(plugin.name, weight) if silent else None))
-        return SignatureEntry(plugins, pod, local, results, columns, parts, uncached_scores, self._shared, self._memo)
+        return SignatureEntry(plugins, pod, local, results, columns, parts, self._shared, self._memo)
 
     def _filter_column(
         self, key: Hashable, plugin: Any, order: int, cycle: NodeLocalCycle, pod: NodeLocalPod

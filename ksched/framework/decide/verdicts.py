@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import compress
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -24,6 +25,7 @@ PASSES = 0
 _BOOL = np.dtype(np.bool_)
 """Comparing with a dtype is three times as fast as comparing with the type."""
 _BYTE = np.dtype(np.uint8)
+_FEW_ROWS = 32
 _MAX_LOOKUP_BITS = 6
 """Up to so many reasons a row's combination is looked up by its bits: 9 % of a decision where most nodes are full
 (tests/benchmarks/test_node_count.py)."""
@@ -146,6 +148,11 @@ class Verdicts:
         ids = self._combinations.get(key)
         if ids is None:
             ids = self._combinations[key] = _Combinations(self, plugin.name, order, reasons)
+        if len(reasons) > _MAX_LOOKUP_BITS and n > _FEW_ROWS:
+            # Most reasons apply to no row, and the others are usually few enough for a table.
+            occurring = masks.any(axis=1)
+            if np.count_nonzero(occurring) <= _MAX_LOOKUP_BITS:
+                return self.encode(plugin, order, Rejections(tuple(compress(reasons, occurring)), masks[occurring]), n)
         if len(reasons) > _MAX_LOOKUP_BITS:
             return np.fromiter(map(ids.__getitem__, zip(*masks.tolist(), strict=True)), np.int32, n)
         bits = masks.view(_BYTE)

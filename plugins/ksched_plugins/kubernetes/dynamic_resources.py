@@ -102,6 +102,10 @@ class DynamicResources:
         """Store the listers, which PreEnqueue needs."""
         self._objects = objects
 
+    def is_dormant(self, pod: PodView, kinds: frozenset[type], affinity_terms: bool) -> bool:
+        """Return whether the pod has no claims, and no device class can serve its requests."""
+        return not pod.spec.resource_claims and DeviceClass not in kinds
+
     def skips(self, point: str, pod: PodView) -> bool:
         """Skip pods without claims or potentially device-backed resources."""
         if pod.info.spec.resource_claims:

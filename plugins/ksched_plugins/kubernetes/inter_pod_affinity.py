@@ -97,6 +97,10 @@ class InterPodAffinity:
         """Sign only pods without terms; other pods' terms depend on their labels alone."""
         return None if pod.info.pod_affinity else ()
 
+    def is_dormant(self, pod: PodView, kinds: frozenset[type], affinity_terms: bool) -> bool:
+        """Return whether neither the pod nor a placed one has a term."""
+        return not (pod.info.pod_affinity or affinity_terms)
+
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         """Skip where the pod requires nothing and no placed pod's anti-affinity to it is in any domain."""
         terms = terms_of(pod)

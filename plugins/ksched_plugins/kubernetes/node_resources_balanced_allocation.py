@@ -82,7 +82,7 @@ class NodeResourcesBalancedAllocation:
 
 def _halved(values: Int64Array) -> Int64Array:
     """Halve ``values``, truncating toward zero as Go does."""
-    return np.where(values < 0, -(-values // 2), values // 2)
+    return (values / 2).astype(np.int64)
 
 
 def _balance(requested: Int64Array, allocatable: Int64Array, present: BoolArray | None) -> Int64Array:

@@ -153,10 +153,10 @@ class NodeResourcesFit:
         for place in needs.extended:
             if nodes.served(needs.resources[place]):  # DynamicResources looks for devices where the node has none
                 short[place] &= nodes.allocatable(needs.resources[place]) > 0
-        if self._tells_too_small and short.any():
+        if self._tells_too_small and np.count_nonzero(short):
             too_small = nodes.allocatable_of(needs.resources) < needs.amounts
             too_small[0] = False  # a pod slot: one is always to be had
-            if too_small.any():
+            if np.count_nonzero(too_small):
                 unresolvable = tuple((reason, False) for reason in needs.reasons)
                 return Rejections(
                     (*needs.reasons, *unresolvable), np.concatenate([short & ~too_small, short & too_small])

@@ -25,6 +25,7 @@ from ksched_plugins.kubernetes.node_selection import selected_by
 from ksched_plugins.kubernetes.revisions import other_revisions
 from ksched_plugins.kubernetes.spread_constraints import (
     HARD,
+    SELECTING_KINDS,
     SOFT,
     SYSTEM_DEFAULTS,
     Constraint,
@@ -146,6 +147,10 @@ class PodTopologySpread:
     def sign_pod(self, pod: PodView) -> Hashable | None:
         """Sign only pods without constraints of their own, as upstream does."""
         return None if pod.spec.topology_spread_constraints else ()
+
+    def is_dormant(self, pod: PodView, kinds: frozenset[type], affinity_terms: bool) -> bool:
+        """Return whether the pod has no constraints, and no object can provide a selector for the defaults."""
+        return not pod.spec.topology_spread_constraints and kinds.isdisjoint(SELECTING_KINDS)
 
     def skips(self, point: str, pod: PodView) -> bool:
         """Skip pods without explicit or default constraints for this extension point."""

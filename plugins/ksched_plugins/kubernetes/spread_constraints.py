@@ -32,6 +32,8 @@ SYSTEM_DEFAULTS = (
     TopologySpreadConstraint(topology_key=ZONE_LABEL, when_unsatisfiable=SOFT, max_skew=5),
 )
 """kube-scheduler's defaults for pods of services and controllers that have no constraints."""
+SELECTING_KINDS = (Service, ReplicationController, ReplicaSet, StatefulSet)
+"""The kinds from which default constraints take their selector."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -108,8 +110,7 @@ def keys_read(constraints: Iterable[TopologySpreadConstraint]) -> tuple[str, ...
 
 def versions(objects: Listers) -> tuple[int, ...]:
     """Return a version that changes whenever an owner's selector may have changed."""
-    of = objects.version
-    return of(Service), of(ReplicationController), of(ReplicaSet), of(StatefulSet)
+    return tuple(map(objects.version, SELECTING_KINDS))
 
 
 def owner_selector(pod: PodView, objects: Listers) -> LabelSelectorMatcher | None:
