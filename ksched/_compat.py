@@ -226,6 +226,7 @@ MOVED_MODULES = {
     "framework.explanation": "framework.explain.explanation",
     "framework.invoke": "framework.decide.invoke",
     "framework.lineups": "framework.eviction_order",
+    "framework.missed_events": "framework.queue.requeueing",
     "framework.node_order": "framework.decide.node_order",
     "framework.nominated_pass": "framework.preempt.nominated_pass",
     "framework.nominator": "framework.preempt.nominator",

@@ -5,7 +5,7 @@ Upstream: framework.ClusterEvent, pkg/scheduler/internal/queue/events.go.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Set
 from dataclasses import dataclass
 from enum import Flag, auto
 from typing import Any
@@ -78,6 +78,17 @@ class ClusterEvent:
 
 QueueingHint = Callable[[Any, Any, Any], bool]
 """``hint(pod, old_object, new_object)``: may this event make the rejected ``pod`` (a PodView) schedulable?"""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class OnlyPods:
+    """A queueing hint that selects pods by ``uids``, a set that the plugin keeps current. Other pods cost nothing."""
+
+    uids: Set[str]
+
+    def __call__(self, pod: Any, old: Any, new: Any) -> bool:
+        """Return whether the pod is selected."""
+        return pod.uid in self.uids
 
 
 @dataclass(frozen=True, slots=True)

@@ -177,6 +177,23 @@ class Framework(ReleasedFramework):
             decision.plugins |= {*asked}
         return decision
 
+    def rejection(self, pod: PodView, cycle: Cycle) -> Decision | None:
+        """Return what :meth:`schedule` would decide if the pod fits nowhere, or else None. Nothing is scored."""
+        if not self.table.n:
+            return None
+        decision = Decision(pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)
+        evaluation = self.evaluation(pod, cycle)
+        outcome = evaluation.pre_filter()
+        if outcome.status is not None:
+            cycle.failure = Failure(evaluation, None, None)
+            return self._rejected_everywhere(decision, outcome.status)
+        filtered = self._filter(evaluation, None)
+        if filtered.count or outcome.node_names is not None or self.verdicts.error(filtered.nodes_by_verdict):
+            return None
+        decision.evaluated, decision.tally = self.table.n, Tally(self.verdicts, filtered.nodes_by_verdict)
+        cycle.failure = Failure(evaluation, filtered, None)
+        return decision
+
     def _without_nodes(self, decision: Decision, cycle: Cycle) -> Decision:
         """Reject a pod in an empty cluster. Report missing quota first, or autoscalers would add a node."""
         scheduled = condition_of(decision.pod.pod.status.conditions, "PodScheduled")
@@ -205,17 +222,21 @@ class Framework(ReleasedFramework):
 
     def filter_rows(self, evaluation: Evaluation, rows: IntArray | None) -> Filtered:
         """Apply filters, nominated pods and extenders to ``rows`` (None: all nodes, up to the search limit)."""
-        filtered = evaluation.filter(rows)
-        if self.nominator.concerns(evaluation.pod):
-            ids = self.nominated_verdicts(evaluation, rows)
-            if ids.any():
-                filtered = Filtered.of(rows, np.where(ids == PASSES, filtered.first, ids))
+        filtered = self._filter(evaluation, rows)
         if rows is None and self.profile.percentage_of_nodes_to_score < 100:
             wanted = selection.nodes_to_find(self.table.n, self.profile.percentage_of_nodes_to_score)
             if wanted < filtered.count:
                 filtered = self._sample(filtered, wanted)
         if self._extending and filtered.count:
             filtered = self._narrowed_by_extenders(evaluation.pod, filtered)
+        return filtered
+
+    def _filter(self, evaluation: Evaluation, rows: IntArray | None) -> Filtered:
+        filtered = evaluation.filter(rows)
+        if self.nominator.concerns(evaluation.pod):
+            ids = self.nominated_verdicts(evaluation, rows)
+            if ids.any():
+                filtered = Filtered.of(rows, np.where(ids == PASSES, filtered.first, ids))
         return filtered
 
     def _sample(self, filtered: Filtered, wanted: int) -> Filtered:

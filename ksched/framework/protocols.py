@@ -393,6 +393,19 @@ class SignPlugin(Protocol):
 
 
 @runtime_checkable
+class RetrySignaturePlugin(Protocol):
+    """Lets waiting pods be retried in bulk: one pod is evaluated, and its failure applies to all that are like it.
+
+    Called after a failed attempt. Returns the pod data, beyond spec and namespace, that the plugin's sort key, hints,
+    PreFilter, Filter and PostFilter depend on: ``()`` for none, None to be called for every attempt. A value promises
+    that the pod passes PreEnqueue, that failing has no side effects, and that the result changes only with the nodes,
+    the pods on them or the pod's gang. Score plugins and node-local filters need not sign. Subclasses must sign again.
+    """
+
+    def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None: ...
+
+
+@runtime_checkable
 class PlacementFeasiblePlugin(Protocol):
     """Decides whether a group may start, before its first pod is tried and after each. A profile that has such a plugin
     decides about pod groups as a whole, since v1.36; it is no point of the configuration.
@@ -526,6 +539,7 @@ _LATER: dict[str, tuple[str, ...]] = {
     "score_placement": ("cycle", "group", "placement"),
     "placement_feasible": ("cycle", "group", "progress"),
     "sign_pod": ("pod",),
+    "retry_signature": ("cycle", "pod"),
     "pod_ended": ("pod", "node_name", "phase"),
     "pod_gone": ("pod", "now"),
     "is_dormant": ("pod", "kinds", "affinity_terms"),

@@ -7,11 +7,19 @@ Here node-local ones need not, since they see the spec and the labels alone, nor
 from __future__ import annotations
 
 from collections.abc import Hashable
+from typing import TYPE_CHECKING, Any
 
+from ksched.framework.cycle import Cycle
 from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.invoke import always_skips, call_plugin
 from ksched.framework.protocols import has_method
-from ksched.tables import PodView
+from ksched.tables import Memo, PodView
+
+if TYPE_CHECKING:
+    from ksched.framework.framework import Framework
+
+RETRY_POINTS = ("preEnqueue", "queueSort", "preFilter", "place", "filter", "postFilter")
+"""The extension points that take part in an attempt that fails."""
 
 
 def sign_pod(plugins: DecidingPlugins, pod: PodView) -> Hashable | None:
@@ -33,3 +41,56 @@ def sign_pod(plugins: DecidingPlugins, pod: PodView) -> Hashable | None:
         ):
             return None
     return (pod.info, pod.namespace, pod.label_key, *fragments)
+
+
+def signs_retries(plugin: object) -> bool:
+    """Return whether a plugin has a ``retry_signature`` that covers it. An inherited one does not cover a subclass."""
+    return "retry_signature" in vars(type(plugin)) and has_method(plugin, "retry_signature")
+
+
+def blocks_bulk_retries(plugin: object, point: str) -> bool:
+    """Return whether a plugin must be called at one of the ``RETRY_POINTS`` for each attempt that it does not skip."""
+    if point == "place" or (point == "queueSort" and getattr(plugin, "order_changes", False)):
+        return True
+    return not (signs_retries(plugin) or (point in ("preFilter", "filter") and getattr(plugin, "node_local", False)))
+
+
+class RetrySigner:
+    """Computes retry signatures: pods with equal ones fail in the same way in one cluster state.
+
+    Scores play no part in a failure, so any Score plugin is compatible.
+    """
+
+    def __init__(self, framework: Framework) -> None:
+        self._framework = framework
+        self._signing: Memo[Hashable, tuple[Any, ...] | None] = Memo()
+        judging = [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
+        self._signs_groups = all(map(signs_retries, judging)) and not framework.profile.points["placementGenerate"]
+
+    def sign(self, cycle: Cycle, pod: PodView, *, as_group: bool = False) -> Hashable | None:
+        """Return the retry signature of a pod that has just failed, or None if it has none."""
+        evaluation = self._framework.evaluation(pod, cycle) if as_group else cycle.failure.evaluation
+        key = evaluation.cache_key() if self._signs_groups or not as_group else None
+        if key is None:
+            return None
+        if key not in self._signing:
+            self._signing[key] = self._signing_plugins(pod)
+        plugins = self._signing[key]
+        if plugins is None:
+            return None
+        fragments = [call_plugin(plugin, "retry_signature", cycle, pod) for plugin in plugins]
+        return None if None in fragments else (key, *fragments)
+
+    def _signing_plugins(self, pod: PodView) -> tuple[Any, ...] | None:
+        framework = self._framework
+        if framework.profile.extenders:
+            return None
+        pre_filters = {enabled.plugin.name for enabled in framework.profile.points["preFilter"]}
+        for point in RETRY_POINTS:
+            for enabled in framework.profile.points[point]:
+                plugin = framework.plugins[enabled.plugin.name]
+                first = "preFilter" if point == "filter" and plugin.name in pre_filters else point
+                skips = first in ("preEnqueue", "preFilter") and always_skips(plugin, first, pod)
+                if not skips and blocks_bulk_retries(plugin, point):
+                    return None
+        return tuple(filter(signs_retries, framework.plugins.values()))

@@ -54,6 +54,11 @@ class ReplayOptions(Options):
     estimates: Estimates | None = Field(
         None, description="timestamp: what policies are told of how long a pod will run; default: nothing"
     )
+    decisions: Literal["all", "counted"] = Field(
+        "all",
+        description="rows of the table `decisions`: one per scheduling attempt (all), or one with a `count` for a "
+        "pod's consecutive identical failures (counted), which is much smaller and faster when many pods wait",
+    )
     max_pods: PositiveInt = Field(
         DEFAULT_MAX_PODS, description="pod slots of nodes for which the trace gives none (110, as a kubelet has)"
     )
@@ -72,9 +77,11 @@ class ReplayOptions(Options):
         options: dict[str, Any] = {"mode": mode, "max_pods": self.max_pods}
         if self.gpus == "claims":
             options["gpus"] = self.gpus
+        if self.decisions == "counted":
+            options["decisions"] = self.decisions
         for name in type(self).model_fields:
             value = getattr(self, name)
-            if name in options or name == "gpus":
+            if name in options or name in ("gpus", "decisions"):
                 continue
             if name == "estimates" and mode == "timestamp":
                 if self.estimates is not None:

@@ -13,6 +13,7 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.accounting.audit import audit
+from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
 from ksched.framework.decide.invoke import ignoring_division_by_zero
@@ -55,6 +56,8 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, kernel: 
     meters = [Meter(framework) for framework in simulation.scheduler.frameworks.values()] if profile_plugins else []
     for meter in meters:
         simulation.scheduler.on_decision.append(meter.decided)
+    if not meters:
+        simulation.retry_in_bulk()
     with ignoring_division_by_zero, noting_unknown_names() as unknown:
         simulation.run()
     warnings = simulation.warnings(unknown.values())
@@ -87,7 +90,7 @@ class Simulation:
             for framework in scheduler.frameworks.values():
                 framework.expect(expected)
         probes = {name: PROBES[name](table, expected) for name in spec.config["probes"]}
-        self.recorder = Recorder(cluster.api, table, shapes(trace), probes, spec.folder)
+        self.recorder = Recorder(cluster.api, table, shapes(trace), probes, spec.folder, counted="decisions" in options)
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)
         client = cluster.api.client("trace")
@@ -103,6 +106,11 @@ class Simulation:
     def pods(self) -> int:
         """The number of pods that the replay creates."""
         return self._driver.replay.pods
+
+    def retry_in_bulk(self) -> list[BulkRetries]:
+        """Let the schedulers fail equal pods together where they can. Only the recorder learns of such attempts."""
+        schedulers = self.cluster.schedulers if self._mode == "timestamp" else ()
+        return [retries for each in schedulers if (retries := each.retry_in_bulk(self.recorder.failures))]
 
     def step(self) -> bool:
         """Process the next event; return False once the run is over."""
@@ -122,6 +130,7 @@ class Simulation:
             *remarks(self._trace, self._mode),
             *(text for _, text in missing_requests(self._trace).values()),
             *self._driver.warnings(),
+            *self.recorder.decisions.warnings(),
             *(text for feature in self.cluster.features for text in feature.warnings(self.cluster.kernel.now)),
             *(one.sentence(table) for one in unknown if one.kind in ("label", "usage") or one.name not in known),
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 
 from ksched.framework import Cycle, Decision, Framework, QueuedPod
@@ -27,6 +27,8 @@ class Attempt:
     """Whether PreBind resumes on the next API response."""
     post_filter_plugin: str = ""
     """The last PostFilter plugin that was called."""
+    retry_signature: Hashable | None = None
+    """Set if the attempt failed in a way that later ones may repeat in bulk."""
     posted: bool = False
     """Whether the Binding was sent."""
 

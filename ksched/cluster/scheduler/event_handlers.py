@@ -114,22 +114,28 @@ class GangMembers:
 
     def put(self, pod: Pod) -> None:
         """Record a member that was added or updated."""
-        self._gangs.put(PodView(pod))
+        self._gangs.put(self._changed(pod))
         if self._successes is None:
             self._successes = self._scheduler.cluster.watch_succeeded_pods(Handlers(self._succeeded))
 
     def remove(self, pod: Pod) -> None:
         """Record a member that has ended or was deleted."""
-        self._gangs.remove(PodView(pod))
+        self._gangs.remove(self._changed(pod))
         interrupted = self._successes is not None and self._successes.is_lost
         if (interrupted or self._scheduler.pods.is_lost) and pod.spec.node_name and not is_leaving(pod):
             # The pod may be deleted before the watch resumes. If it did fail, its replacement corrects this.
             self._succeeded(pod)
 
+    def _changed(self, pod: Pod) -> PodView:
+        member = PodView(pod)
+        if self._scheduler.retries is not None:
+            self._scheduler.retries.gang_changed(member)
+        return member
+
     def _succeeded(self, pod: Pod) -> None:
         if GANG not in pod.metadata.annotations:
             return
-        member = PodView(pod)
+        member = self._changed(pod)
         self._gangs.record_success(member)
         if pending := self._gangs.pending(member):
             self._scheduler.progress.version += 1
@@ -191,6 +197,8 @@ class EventHandlers:
         if GANG in new.metadata.annotations:
             self._gangs.put(new)
         if not new.spec.node_name:
+            if self._scheduler.retries is not None:
+                self._scheduler.retries.pod_updated(new)
             if self._responsible(new) and not self._cache.is_assumed(new.metadata.uid or ""):
                 self._pending_updated(old, new)
         elif not old.spec.node_name:
@@ -217,7 +225,7 @@ class EventHandlers:
 
     def _assigned(self, pod: Pod) -> None:
         uid = pod.metadata.uid or ""
-        self._progress.forget(uid)
+        self._progress.version += 1
         self._queue.delete(uid)
         self._nominator.remove(uid)
         self._cache.add_pod(pod)
@@ -227,7 +235,7 @@ class EventHandlers:
         """Release the resources of a finished or deleted pod."""
         uid = pod.metadata.uid or ""
         self._scheduler.reject_waiting(uid, "removed")
-        self._progress.forget(uid)
+        self._progress.version += 1
         if GANG in pod.metadata.annotations:
             self._gangs.remove(pod)
         for plugin in self._accounting:

@@ -313,8 +313,9 @@ class GroupCycles:
         """Requeue all pods of a group that does not fit or must preempt first."""
         known = {attempt.pod.uid: attempt for attempt in trial.attempts}
         awaits_admission = any(attempt.cycle.awaits_admission for attempt in trial.attempts)
-        for queued in members:
+        for queued, signature in zip(members, self._retry_signatures(trial, members), strict=True):
             attempt = known.get(queued.pod.uid) or self._untried(queued)
+            attempt.retry_signature = signature
             attempt.cycle.awaits_admission = awaits_admission
             if trial.status is None and queued.pod.uid in trial.evictions:
                 self._steps.preempt(attempt, trial.evictions[queued.pod.uid])
@@ -326,6 +327,13 @@ class GroupCycles:
             # A retry records decisions only for the first pod and those that were tried.
             if attempt.decision.attempt == 1 or queued.pod.uid in known or queued is members[0]:
                 self._publish(attempt.decision)
+
+    def _retry_signatures(self, trial: _Trial, members: Sequence[QueuedPod]) -> list[Hashable | None]:
+        retries = self._scheduler.retries
+        if retries is None or trial.attempts or trial.status is None:
+            return [None] * len(members)
+        first = self._untried(members[0])
+        return retries.sign_group(first.cycle, members, rejected(first.decision, trial.status))
 
     def _refuse(self, attempt: Attempt, status: Status) -> None:
         """Requeue a pod with its own reason if it found no node, otherwise with the group's and a back-off."""

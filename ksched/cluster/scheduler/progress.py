@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.errors import PluginError
+from ksched.framework.queue.entries import Members, QueuedPod
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
 from ksched.tables import PodView
+from ksched.tables.arrays import Int64Array
 
 _FUTILE_AFTER = 3
 """Failures in an unchanged cluster after which a pod's back-offs and Permit timeouts only repeat themselves.
@@ -22,59 +23,35 @@ _STALL_AFTER = 500
 """Repetitions at one instant that are always tolerated."""
 
 
-@dataclass(slots=True)
-class _Failures:
-    """The failed attempts of one pod."""
-
-    version: int = -1
-    """The version of the cluster at the latest one."""
-    repeats: int = 0
-    """Their count at that version."""
-    transient: bool = False
-    """Whether the cause of the latest one may pass with time alone."""
-    contended: bool = False
-    """Whether the latest one timed out in Permit or met reservations of other pods, which may end without an event."""
-
-
 class Progress:
     """Tracks the failed attempts of pending pods against the changes of the cluster."""
 
     def __init__(self) -> None:
         self.version = 0
         """Incremented for each cluster event that the scheduler receives."""
-        self._failures: dict[str, _Failures] = {}
 
     def record_failure(self, attempt: Attempt, plugins: frozenset[str], now: int, *, contended: bool) -> None:
         """Count an attempt that ``plugins`` rejected; none of them means an error.
 
         ``contended``: capacity was reserved for pods that are nominated or held by Permit.
         """
-        cycle, uid = attempt.cycle, attempt.pod.uid
-        failures = self._failures.get(uid)
-        if failures is None:
-            failures = self._failures[uid] = _Failures()
-        failures.repeats = failures.repeats + 1 if failures.version == self.version else 1
-        failures.version = self.version
-        failures.transient = attempt.posted or cycle.retry_at is not None or _depends_on_time(attempt, plugins)
+        cycle, queued = attempt.cycle, attempt.queued
+        if queued.failed_in != self.version:
+            queued.failed_in, queued.unchanged_since = self.version, queued.attempts
+        queued.transient = attempt.posted or cycle.retry_at is not None or _depends_on_time(attempt, plugins)
         timed_out = bool(cycle.waits) and now >= cycle.time_ns + int(min(cycle.waits.values()) * SECOND)
-        failures.contended = contended or timed_out
+        queued.contended = contended or timed_out
 
-    def forget(self, uid: str) -> None:
-        """Drop the record of a pod that was bound or deleted."""
-        self.version += 1
-        self._failures.pop(uid, None)
+    def record_failures(self, members: Members, slots: Int64Array, *, contended: bool) -> None:
+        """Count attempts that failed in bulk. Such failures never depend on time."""
+        changed = slots[members.failed_in[slots] != self.version]
+        members.failed_in[changed], members.unchanged_since[changed] = self.version, members.attempts[changed]
+        members.contended[slots] = contended
 
-    def is_futile(self, uid: str) -> bool:
+    def is_futile(self, queued: QueuedPod) -> bool:
         """Return whether the pod will keep failing until the cluster changes."""
-        failures = self._failures.get(uid)
-        if failures is None or failures.transient:
-            return False
-        return failures.version == self.version and failures.repeats >= _FUTILE_AFTER
-
-    def needs_periodic_retry(self, uid: str) -> bool:
-        """Return whether an unschedulable pod may succeed later although no event announces it."""
-        failures = self._failures.get(uid)
-        return failures is not None and (failures.transient or failures.contended)
+        failures = queued.attempts - queued.unchanged_since + queued.waits
+        return not queued.transient and queued.failed_in == self.version and failures >= _FUTILE_AFTER
 
 
 class StallDetector:

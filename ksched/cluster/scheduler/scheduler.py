@@ -17,6 +17,7 @@ from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.api_port import PortOrClient, as_port
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.cluster.scheduler.binding import BindingCycles
+from ksched.cluster.scheduler.bulk_retries import BulkRetries, FailureSink
 from ksched.cluster.scheduler.event_handlers import EventHandlers, pod_handlers, watch_ended_pods
 from ksched.cluster.scheduler.event_recorder import EventRecorder
 from ksched.cluster.scheduler.evictions import Evictions
@@ -49,7 +50,7 @@ from ksched.framework.decide.node_order import NodeOrder
 from ksched.framework.events import ASSIGNED_POD_DELETE, POD
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.nominator import Nominator
-from ksched.framework.queue import Place
+from ksched.framework.queue.entries import NO_SLOT, Place
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.requirements import check_scheduler_count
 from ksched.objects import Pod
@@ -168,6 +169,7 @@ class Scheduler:
         self.recorders: list[EventRecorder] = []
         self.progress = Progress()
         self.stalls = StallDetector(kernel, lambda: len(self.pods.store))
+        self.retries: BulkRetries | None = None
         self.stepwise = False
         self.held: QueuedPod | None = None
         self.cycle_began = 0
@@ -210,6 +212,12 @@ class Scheduler:
         steps = Steps(self._place, self._post_filter, self._preempt, self._failed, self._cycle_over, self._others)
         return GroupCycles(self, self._kernel, self._features, groups, self._decision_time, steps)
 
+    def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
+        """Report repeated failures to ``sink`` instead of ``on_decision``, if attempts take no time."""
+        if self._decision_time.is_zero and not self.recorders:
+            self.retries = BulkRetries(self, self._kernel, sink)
+        return self.retries
+
     def close(self) -> None:
         """Release all references (:meth:`ksched.cluster.cluster.Cluster.close`)."""
         self.cluster.close()
@@ -236,11 +244,11 @@ class Scheduler:
         uid, now = queued.pod.uid, self._kernel.now
         if self._evictions.is_running(uid) or (self.cache.is_assumed(uid) and uid not in self._held):
             return now
-        if self.progress.is_futile(uid):
+        if self.progress.is_futile(queued):
             return None
         if uid in self._held:
             return self._held.deadline(uid)
-        return self.queue.next_attempt(queued, now, periodic=self.progress.needs_periodic_retry(uid))
+        return self.queue.next_attempt(queued, now, periodic=queued.transient or queued.contended)
 
     # -- the scheduling cycle -------------------------------------------------------------------------------
 
@@ -289,6 +297,8 @@ class Scheduler:
     def _next_cycle(self) -> None:
         """Pop the next pod and schedule it after the decision latency."""
         self.queue.flush(self._kernel.now)
+        if self.retries is not None and self.queue.members.pods and self._kernel.comes_next(SCHEDULE):
+            self.retries.run()
         queued = self.queue.pop()
         if queued is None:
             self._busy = False
@@ -361,6 +371,8 @@ class Scheduler:
 
     def _decide(self, queued: QueuedPod, considered: Considered | None = None) -> None:
         """Run one scheduling cycle. With synchronous preemption it ends when the evictions complete."""
+        if self.retries is not None and self.queue.members.pods:
+            self.retries.gang_changed(queued.pod)
         if considered is None:
             if self._groups is not None and self._groups.try_schedule(queued):
                 return
@@ -375,6 +387,8 @@ class Scheduler:
             self._place(attempt)
         else:
             tried = self._post_filter(attempt)
+            if self.retries is not None and not tried.nominated_node:
+                attempt.retry_signature = self.retries.sign(attempt)
         for observe in self.on_decision:
             observe(decision)
         if scheduled or not self._preempt(attempt, tried):
@@ -495,6 +509,8 @@ class Scheduler:
         (handleBindingCycleError), not when Permit rejects immediately.
         """
         pod, now = attempt.pod, self._kernel.now
+        if self.retries is not None:
+            self.retries.gang_changed(pod)
         attempt.framework.unreserve(attempt.cycle, pod, attempt.node)
         attempt.cycle.api = None
         self.cache.forget(pod)
@@ -522,6 +538,10 @@ class Scheduler:
         tried_since = queued is not None and queued.cycle > attempt.queued.cycle
         return tried_since and other.start_unit != pod.start_unit
 
+    def is_contended(self, pod: PodView) -> bool:
+        """Return whether capacity that the pod might use is reserved for pods that are nominated or held by Permit."""
+        return bool(self._held) or self.nominator.concerns(pod)
+
     def _rejected(self, attempt: Attempt, status: Status) -> None:
         plugins = frozenset({status.plugin}) if status.rejected and status.plugin else frozenset()
         self._failed(attempt, "; ".join(status.reasons), plugins, "")
@@ -538,10 +558,14 @@ class Scheduler:
             return
         if current is not pod.pod:
             attempt.queued.pod = PodView(current)
-        contended = bool(self._held) or self.nominator.concerns(pod)
-        self.progress.record_failure(attempt, plugins, self._kernel.now, contended=contended)
+        queued, now = attempt.queued, self._kernel.now
+        self.progress.record_failure(attempt, plugins, now, contended=self.is_contended(pod))
         self.stalls.record_failure(attempt, plugins, message, self.progress.version)
-        self.queue.requeue(attempt.queued, self._kernel.now, plugins=plugins, retry_at=attempt.cycle.retry_at)
+        self.queue.requeue(
+            queued, now, plugins=plugins, retry_at=attempt.cycle.retry_at, signature=attempt.retry_signature
+        )
+        if self.retries is not None and queued.slot != NO_SLOT:
+            self.retries.joined(queued)
         self.nominator.add(attempt.pod, nominated)
         for recorder in self.recorders:
             recorder.failed(attempt.decision, message)

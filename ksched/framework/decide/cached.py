@@ -6,12 +6,13 @@ alone; other plugins always run on all nodes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from typing import Any
 
 import numpy as np
 
 from ksched.framework.cycle import Cycle
+from ksched.framework.decide.columns import relevant_labels
 from ksched.framework.decide.evaluation import Filtered, Scored, ScoresOfRows
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import PlainEvaluation, normalized, raw_scores_of, wants_score
@@ -47,6 +48,14 @@ class CachedEvaluation(PlainEvaluation):
         self._uncached = entry.uncached
         self._node_local = entry.node_local
         self._labels_read = cache.labels_read.version
+
+    def cache_key(self) -> Hashable | None:
+        read = self._cache.labels_read
+        return (
+            self.pod.info,
+            self.pod.namespace,
+            read.version and (read.version, relevant_labels(self.pod.labels, read)),
+        )
 
     def _reset_cache(self) -> None:
         """Reset the cache after a plugin first reads a label: pods with different values of it shared the entry."""

@@ -165,6 +165,9 @@ class Evaluation(Protocol):
     def kept(self) -> Kept:
         """Cached results; initially empty in an uncached evaluation."""
 
+    def cache_key(self) -> Hashable | None:
+        """Return all that node-local plugins have read of the pod; None if their results are not cached."""
+
     def pre_filter(self) -> PreFilterOutcome:
         """Run the PreFilter plugins."""
 

@@ -14,7 +14,7 @@ cache, which is what runs use; ``KSCHED_PLAIN=1`` makes them use this file, with
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from typing import Any
 
 import numpy as np
@@ -47,6 +47,9 @@ class PlainEvaluation:
         self._node_local: Mapping[str, CallArgs] = {
             name: (NodeLocalCycle(name), NodeLocalPod(pod, name, pod.labels)) for name in plugins.node_local
         }
+
+    def cache_key(self) -> Hashable | None:
+        return None
 
     def pre_filter(self) -> PreFilterOutcome:
         """Run PreFilter. A plugin may reject the pod, name the nodes to search, or skip its own Filter."""

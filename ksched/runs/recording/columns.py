@@ -102,6 +102,15 @@ class Labels:
     def __setitem__(self, row: int, text: str | None) -> None:
         self._values[row] = self._codes[text]
 
+    def code(self, text: str) -> int:
+        """Return the code of a value."""
+        return self._codes[text]
+
+    @property
+    def codes(self) -> array[int]:
+        """The code of each row; writable."""
+        return self._values
+
     def to_arrow(self, rows: slice = _ALL) -> pa.Array:
         """Return the column as dictionary<int32, string>."""
         codes = numbers(self._values)[rows]

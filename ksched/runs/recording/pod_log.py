@@ -217,17 +217,34 @@ class PodLog:
         else:
             self.running -= 1
 
-    def attempted(self, pod: PodView, attempt: int, reason: str | None) -> None:
-        """Record a scheduling attempt and, if it failed, its ``reason``."""
+    def reason_code(self, reason: str) -> int:
+        """Return the code for a reason why a pod is unschedulable."""
+        return self._reason.code(reason)
+
+    def attempted(self, pod: PodView, attempt: int, reason: int | None) -> None:
+        """Record a scheduling attempt and, if it failed, the code of its ``reason``."""
         row = self._row.get(pod.uid)
-        if row is None:
+        if row is None or self._t_end[row] != NEVER:
             return
         if not self._attempts[row]:
             self._tried.append(row)
         self._attempts[row] = attempt
         if reason is not None and self._t_scheduled[row] == NEVER and row not in self._interrupted:
             self._outcome[row] = "unschedulable"
-            self._reason[row] = reason
+            self._reason.codes[row] = reason
+
+    def retried(self, rows: Ints, attempts: Ints) -> None:
+        """Record further attempts of pods that have failed before. A negative row is a pod that no longer exists."""
+        exists = self._have_not_ended(rows)
+        numbers(self._attempts)[rows[exists]] = attempts[exists]
+
+    def change_reasons(self, rows: Ints, reasons: Ints) -> None:
+        """Set the reason codes of those of such pods that are still unschedulable."""
+        waits = self._have_not_ended(rows) & (numbers(self._outcome.codes)[rows] == self._outcome.code("unschedulable"))
+        numbers(self._reason.codes)[rows[waits]] = reasons[waits]
+
+    def _have_not_ended(self, rows: Ints) -> npt.NDArray[np.bool_]:
+        return np.logical_and(rows >= 0, numbers(self._t_end)[rows] == NEVER)
 
     def _incarnations(self) -> Ints:
         """Count, for each pod, the earlier pods of its workload and index."""

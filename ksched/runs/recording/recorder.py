@@ -17,11 +17,12 @@ import pyarrow.compute as pc
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
 from ksched.cluster.apiserver.server import ApiServer
-from ksched.framework import Decision, Rejection
+from ksched.framework import Decision
 from ksched.objects import Node, Pod
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.columns import TableFile, integers
-from ksched.runs.recording.decision_log import DecisionLog, EventLog, main_reason
+from ksched.runs.recording.decision_log import DecisionLog
+from ksched.runs.recording.failure_log import FailureLog
 from ksched.runs.recording.pod_log import Ints, NodeLog, PodLog
 from ksched.runs.recording.probes import Probe, probe_table
 from ksched.runs.recording.samples import GPU, RESOURCES, Shape, StateSampler
@@ -30,8 +31,6 @@ from ksched.traces import Trace
 from ksched.traces.specs import object_name
 from ksched.traces.times import first_submission
 from ksched.traces.trace import column, valid
-
-_MAX_CACHED_MESSAGES = 4096
 
 
 class SampleLog:
@@ -77,17 +76,17 @@ class Recorder:
         shapes: Mapping[Shape, int],
         probes: Mapping[str, Probe] = MappingProxyType({}),
         folder: Path | None = None,
+        *,
+        counted: bool = False,
     ) -> None:
         self._folder = folder
         self._kernel = api.kernel
         self._table = table
         self.pods = PodLog()
         self.nodes = NodeLog()
-        self.decisions = DecisionLog(self._file("decisions"))
-        self.events = EventLog()
+        self.decisions = DecisionLog(self._file("decisions"), counted=counted)
+        self.failures = FailureLog(self.decisions, self.pods)
         self.samples = SampleLog(StateSampler(table, shapes))
-        self._attempts = 0
-        self._messages: dict[tuple[int, tuple[Rejection, ...], tuple[str, ...]], tuple[str, str]] = {}
         self._last_sample = (-1, 0, 0)
         self._probes = probes
         self._probed = array("q")
@@ -136,30 +135,23 @@ class Recorder:
 
     def decided(self, decision: Decision) -> None:
         """Record a scheduling attempt."""
-        self.decisions.append(decision)
-        self._attempts += 1
-        if decision.node is not None:
-            self.pods.attempted(decision.pod, decision.attempt, None)
+        if decision.node is None:
+            self.failures.record(decision)
             return
-        # Retries of a waiting pod mostly fail for the same reasons: cache the messages.
-        key = (decision.nodes, decision.rejections, decision.pre_filter_reasons)
-        messages = self._messages.get(key)
-        if messages is None:
-            if len(self._messages) >= _MAX_CACHED_MESSAGES:
-                self._messages.clear()
-            messages = self._messages[key] = (main_reason(decision.rejections) or "no node", decision.message())
-        self.pods.attempted(decision.pod, decision.attempt, messages[0])
-        self.events.append(decision.time_ns // 1000, "Pod", decision.pod.key, "FailedScheduling", messages[1])
+        self.decisions.append(decision)
+        self.pods.attempted(decision.pod, decision.attempt, None)
+        if decision.attempt > 1:
+            self.failures.placed(decision.pod.uid)
 
     def finish(self) -> None:
         """Take the final sample, unless it would repeat the last one. The cluster may be released afterwards."""
-        if self._last_sample != (self.now_us, self._attempts, self.pods.running):
+        if self._last_sample != (self.now_us, self.decisions.attempts, self.pods.running):
             self.sample()
         self._final_nodes = self.nodes.to_arrow(self._table)
 
     def sample(self) -> None:
         """Measure the cluster now."""
-        self._last_sample = (self.now_us, self._attempts, self.pods.running)
+        self._last_sample = (self.now_us, self.decisions.attempts, self.pods.running)
         counts = {
             "t_us": self.now_us,
             "arrived_pods": self.arrived,
@@ -178,7 +170,7 @@ class Recorder:
         if not self._probes:
             return
         arrived = self.arrived
-        moment = (self._kernel.now // 1000, self._attempts, arrived)
+        moment = (self._kernel.now // 1000, self.decisions.attempts, arrived)
         if moment != self._last_probe:
             self._last_probe = moment
             self._probed.append(arrived)
@@ -191,12 +183,13 @@ class Recorder:
     def tables(self, *, can_end: bool) -> dict[str, pa.Table | TableFile]:
         """Return the result tables by name, after :meth:`finish`. ``can_end``: see PodLog.to_arrow."""
         demand = self.pods.demand(as_tried=self.arrives_when_tried)
+        events = self.failures.finish()
         return {
             "pods": self.pods.to_arrow(can_end=can_end),
             "nodes": self._final_nodes,
             "decisions": self.decisions.finished(),
             "samples": self.samples.to_arrow(demand),
-            "events": self.events.to_arrow(),
+            "events": events,
             **{name: probe_table(probe, self._probed, demand[:, GPU]) for name, probe in self._probes.items()},
         }
 

@@ -10,7 +10,7 @@ has a node.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 
 from pydantic import Field
 
@@ -22,7 +22,7 @@ from ksched.framework import (
     PostFilterResult,
     Status,
 )
-from ksched.framework.events import NODE, POD, UNSCHEDULED_POD_DELETE
+from ksched.framework.events import NODE, POD, UNSCHEDULED_POD_DELETE, OnlyPods
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
 from ksched.tables import PodView, SpecInfo
@@ -73,7 +73,7 @@ class Coscheduling:
         self._objects = Listers()
         self._gangs: dict[tuple[str, str], _Gang] = {}
         self._first: set[str] = set()
-        """The ``first`` of every gang: checked for each waiting pod whenever one ends."""
+        """The ``first`` of every gang."""
 
     def observe(self, objects: Listers) -> None:
         """Store the listers that determine a gang's quorum."""
@@ -100,10 +100,16 @@ class Coscheduling:
         """Retry a gang's leading pod when node capacity is freed."""
         freed = ClusterEvent(POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
         node = ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE)
-        return [EventToRegister(event, self._is_first) for event in (freed, node, UNSCHEDULED_POD_DELETE)]
+        return [EventToRegister(event, OnlyPods(self._first)) for event in (freed, node, UNSCHEDULED_POD_DELETE)]
 
-    def _is_first(self, pod: PodView, old: object, new: object) -> bool:
-        return pod.uid in self._first
+    def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
+        """Sign pods that start alone, and the leading pod of a gang that holds no node."""
+        gang = self._gang(pod)
+        if gang is None:
+            return ()
+        if gang.first != pod.uid or gang.held:
+            return None
+        return self._missing(gang, pod), len(gang.pods), list(gang.pods.values()).count(pod.info)
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
         """Register a new pod, and gate a requeued one while another member must be tried first."""

@@ -89,6 +89,16 @@ class GangScheduling:
         names = cycle.state.get(PLACEMENT)
         return None if names is None else PreFilterResult(names)
 
+    def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
+        """Sign a group by its quorum and size while none of its pods has a node."""
+        name = GroupName.of(pod)
+        if name is None:
+            return ()
+        group = self._groups.pods_of(name)
+        # Before v1.36 its pods are tried singly, and each has a failure.
+        is_whole = cycle.failure is None and not group.nodes and self._objects.gangs.pending(pod)
+        return (quorum(self._objects, pod), len(group.pods)) if is_whole else None
+
     def sign_pod(self, pod: PodView) -> Hashable:
         """Sign by group, since its pods are tried on the same nodes."""
         return GroupName.of(pod) or ()

@@ -6,7 +6,7 @@ and pkg/scheduler/framework/preemption/preemption.go (which node).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
@@ -222,6 +222,10 @@ class DefaultPreemption:
         self._message_format = features.texts.preempting
         self._percentage = args.min_candidate_nodes_percentage
         self._absolute = args.min_candidate_nodes_absolute
+
+    def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
+        """Sign all pods: a search that fails visits every node, whatever its random start."""
+        return ()
 
     def events_to_register(self) -> Sequence[EventToRegister]:
         """Register no events: the rejecting filters register their own."""

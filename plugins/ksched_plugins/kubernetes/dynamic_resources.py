@@ -8,7 +8,7 @@ Claim lookup follows staging/src/k8s.io/dynamic-resource-allocation/resourceclai
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 import numpy as np
@@ -111,6 +111,10 @@ class DynamicResources:
         if pod.info.spec.resource_claims:
             return False
         return point in ("preEnqueue", "preScore") or not (self._serves and any(map(may_be_served, pod.requests)))
+
+    def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
+        """Sign pods that can have no claim."""
+        return None if pod.spec.resource_claims or cycle.objects.version(DeviceClass) else ()
 
     def events_to_register(self) -> Sequence[EventToRegister]:
         """Retry on changes to claims, slices, classes, nodes and the pod's generated claims."""

@@ -93,6 +93,10 @@ class InterPodAffinity:
 
     # -- filter ---------------------------------------------------------------------------------------------
 
+    def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
+        """Sign by labels if the pod or any other has terms."""
+        return (pod.label_key,) if pod.info.pod_affinity or cycle.cluster.any_terms else ()
+
     def sign_pod(self, pod: PodView) -> Hashable | None:
         """Sign only pods without terms; other pods' terms depend on their labels alone."""
         return None if pod.info.pod_affinity else ()

@@ -144,6 +144,10 @@ class PodTopologySpread:
         self._keys: OrderedDict[Hashable, tuple[str, ...]] = OrderedDict()
         self._layouts: OrderedDict[Constraints, Layout] = OrderedDict()
 
+    def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
+        """Sign by the labels and the owner, from which hard constraints take their selectors."""
+        return () if self.skips("preFilter", pod) else (pod.label_key, pod.owner)
+
     def sign_pod(self, pod: PodView) -> Hashable | None:
         """Sign only pods without constraints of their own, as upstream does."""
         return None if pod.spec.topology_spread_constraints else ()

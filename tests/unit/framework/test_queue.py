@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from ksched.framework.missed_events import MissedEvents
 
 from ksched.framework import Action, ClusterEvent, EventToRegister, QueueOptions, SchedulingQueue, Status
 from ksched.framework.events import (
@@ -16,7 +17,6 @@ from ksched.framework.events import (
     UNSCHEDULABLE_TIMEOUT,
     WILDCARD,
 )
-from ksched.framework.missed_events import MissedEvents
 from ksched.framework.queue import SECOND
 from ksched.tables import PodView
 

@@ -1,0 +1,245 @@
+"""Retry waiting pods in bulk: decide once per retry signature and cluster state, and apply a failure to all such pods.
+
+The queue order, back-off, attempt counts and records are those of one attempt after the other, which
+``KSCHED_PLAIN=1`` still makes. A pod that may fit or preempt is always left to an ordinary scheduling cycle.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Hashable, Sequence
+from typing import TYPE_CHECKING, Protocol
+
+from ksched.cluster.scheduler.attempt import Attempt
+from ksched.common.row_store import RowStore
+from ksched.framework import Cycle, Decision, Outcome, QueuedPod
+from ksched.framework.queue.entries import NO_SLOT, Cohort
+from ksched.framework.signing import RetrySigner
+from ksched.objects import Pod
+from ksched.objects.machinery.meta import condition_of
+from ksched.sim.kernel import Kernel
+from ksched.tables import PodView
+from ksched.tables.arrays import Int64Array
+
+if TYPE_CHECKING:
+    from ksched.cluster.scheduler.scheduler import Scheduler
+
+MIN_BACKLOG = 4
+"""Waiting pods from which array operations cost less than single attempts."""
+_BATCH = 4096
+"""Pods examined at once. Each new signature costs a pass over them."""
+_UNRECORDED = -1
+
+
+class FailureSink(Protocol):
+    """The recorder of attempts that fail in bulk. They are not passed to ``Scheduler.on_decision``."""
+
+    @property
+    def attempts(self) -> int:
+        """The number of attempts recorded so far, in bulk or not."""
+
+    def pod_number(self, pod: PodView) -> int:
+        """Return the number by which :meth:`record_many` knows a pod."""
+
+    def failure_number(self, decision: Decision) -> int:
+        """Return the number by which :meth:`record_many` knows a failure."""
+
+    def record_many(self, time_ns: int, pods: Int64Array, attempts: Int64Array, failures: Int64Array) -> None:
+        """Record consecutive failed attempts of distinct pods."""
+
+
+class _KnownFailures(RowStore):
+    """The failures in the current cluster state. Failure ``first + i`` is in row ``i``; lower numbers are stale."""
+
+    kind: Int64Array
+    """The kind of a pod after this failure."""
+    record: Int64Array
+    message: Int64Array
+    """The hash of its message."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.first = 1
+        self.state: Hashable = None
+        self.by_signature: dict[Hashable, int] = {}
+        self.plugins: frozenset[str] = frozenset()
+
+    def expire(self, state: Hashable) -> None:
+        """Forget all failures unless the cluster is still in the same ``state``."""
+        if state != self.state:
+            self.first, self.rows, self.state, self.plugins = self.first + self.rows, 0, state, frozenset()
+            self.by_signature.clear()
+
+
+class BulkRetries:
+    """The bulk retries of one scheduler whose decisions take no time."""
+
+    def __init__(self, scheduler: Scheduler, kernel: Kernel, sink: FailureSink) -> None:
+        self.until: float = math.inf
+        """The number of the first attempt that must be made individually, for a session that stops there."""
+        self.exempt = ""
+        """The key of a pod whose attempts are all made individually."""
+        self._scheduler = scheduler
+        self._kernel = kernel
+        self._sink = sink
+        self._queue = scheduler.queue
+        self._members = scheduler.queue.members
+        self._signers = {name: RetrySigner(framework) for name, framework in scheduler.frameworks.items()}
+        self._known = _KnownFailures()
+        self._gangs: dict[Hashable, list[str]] = {}
+        """The uids of signed pods by gang."""
+
+    # -- signing pods after an individual attempt -----------------------------------------------------------
+
+    def sign(self, attempt: Attempt) -> Hashable | None:
+        """Return the retry signature of a pod that found no node, if its next attempts may be made in bulk."""
+        # Pods that have failed once arrived at different times, and each would be a cohort of its own.
+        if not attempt.queued.rejections or len(self._queue) < MIN_BACKLOG or attempt.pod.key == self.exempt:
+            return None
+        signature = self._sign(attempt.cycle, attempt.decision)
+        if signature is not None:
+            self._expire()
+            self._remember(signature, attempt.decision, attempt.decision.plugins)
+        return signature
+
+    def sign_group(self, cycle: Cycle, group: Sequence[QueuedPod], decision: Decision) -> list[Hashable | None]:
+        """Return the retry signatures of a group that was rejected before any of its pods was tried.
+
+        Its pods have to stay together in the queue, so they must agree in spec and back-off.
+        """
+        first = group[0]
+        is_uniform = all(
+            queued.pod.info is first.pod.info
+            and queued.errors == first.errors
+            and queued.pod.key != self.exempt
+            and not queued.pod.pod.status.nominated_node_name
+            for queued in group
+        )
+        signature = None
+        if is_uniform and decision.outcome is Outcome.UNSCHEDULABLE and not self._scheduler.cluster.stores_conditions:
+            signature = self._signers[first.pod.scheduler_name].sign(cycle, first.pod, as_group=True)
+        if signature is None:
+            return [None] * len(group)
+        of_first, of_others = (signature, len(group), True), (signature, len(group), False)
+        self._expire()
+        self._remember(of_first, decision, frozenset())
+        self._remember(of_others, None, frozenset())
+        return [of_first, *[of_others] * (len(group) - 1)]
+
+    def _sign(self, cycle: Cycle, decision: Decision) -> Hashable | None:
+        pod, nominator = decision.pod, self._scheduler.nominator
+        is_repeatable = (
+            decision.outcome is Outcome.UNSCHEDULABLE
+            and decision.plugins
+            and not (decision.nominated_node or pod.pod.status.nominated_node_name)
+            and nominator.node_of(pod.uid) is None
+            # Signatures do not cover the labels that the terms of nominated pods select.
+            and not any(other.info.pod_affinity for node in nominator.nodes() for other in nominator.pods_on(node))
+            and not (cycle.retry_at or cycle.clock_readers or cycle.awaits_admission)
+            # A narrowed search moves the start of the next one.
+            and cycle.failure is not None
+            and cycle.failure.evaluation.outcome.node_names is None
+        )
+        return self._signers[pod.scheduler_name].sign(cycle, pod) if is_repeatable else None
+
+    def joined(self, queued: QueuedPod) -> None:
+        """Complete the columns of a pod that has joined a cohort."""
+        pod = queued.pod
+        self._members.record[queued.slot] = self._sink.pod_number(pod)
+        self.pod_updated(pod.pod)
+        if pod.gang is not None:
+            self._gangs.setdefault(pod.start_unit, []).append(pod.uid)
+
+    def pod_updated(self, pod: Pod) -> None:
+        """Follow the status and the deletion of a pending pod."""
+        slot = self._queue.slot_of(pod.metadata.uid or "")
+        if slot == NO_SLOT:
+            return
+        condition = condition_of(pod.status.conditions, "PodScheduled")
+        message = condition.message if condition is not None and condition.reason == "Unschedulable" else None
+        self._members.reported[slot] = hash(message)
+        if pod.status.nominated_node_name or pod.metadata.deletion_timestamp is not None:
+            self._members.unsign(slot)
+
+    def gang_changed(self, member: PodView) -> None:
+        """Discard the signatures of a gang's pods: they describe the gang as it was."""
+        for uid in self._gangs.pop(member.start_unit, ()) if self._gangs else ():
+            if (slot := self._queue.slot_of(uid)) != NO_SLOT:
+                self._members.unsign(slot)
+
+    # -- retrying -------------------------------------------------------------------------------------------
+
+    def run(self) -> None:
+        """Fail the pods at the head of the queue, up to the first that needs an individual attempt."""
+        while (cohort := self._queue.next_cohort()) is not None and self._sink.attempts + cohort.size <= self.until:
+            self._expire()
+            slots = cohort.slots[:_BATCH]
+            rows = self._leading_failures(cohort, slots)
+            if self._scheduler.cluster.stores_conditions:
+                unreported = (self._members.reported[slots[: len(rows)]] != self._known.message[rows]).nonzero()[0]
+                rows = rows[: unreported[0]] if len(unreported) else rows
+            if len(rows):
+                self._fail(cohort, slots[: len(rows)], rows)
+            if len(rows) < len(slots):
+                return
+
+    def _expire(self) -> None:
+        scheduler = self._scheduler
+        table = scheduler.cache.table
+        logs = (*table.logs.values(), table.renewed, scheduler.nominator.log)
+        self._known.expire((scheduler.progress.version, table.namespaces.version, [log.position for log in logs]))
+
+    def _leading_failures(self, cohort: Cohort, slots: Int64Array) -> Int64Array:
+        """Return the rows in ``_known`` of the pods before the first that is not known to fail."""
+        members, known = self._members, self._known
+        kinds, end = members.kind[slots], 0
+        while True:
+            is_unknown = members.kinds.failure[kinds[end:]] < known.first
+            offset = int(is_unknown.argmax())
+            if not is_unknown[offset]:
+                end = len(kinds)
+                break
+            end += offset
+            kind = kinds.item(end)
+            signature = members.kinds.signatures[kind]
+            if signature is not None and cohort.plugins and signature not in known.by_signature:
+                self._probe(members.pods[slots.item(end)].pod)
+            number = known.by_signature.get(signature)
+            if number is None:
+                break
+            members.kinds.failure[kind] = number
+        return members.kinds.failure[kinds[:end]] - known.first
+
+    def _probe(self, pod: PodView) -> None:
+        """Evaluate a pod without side effects, and remember the result if it can neither be placed nor preempt."""
+        framework = self._scheduler.frameworks[pod.scheduler_name]
+        cycle = framework.new_cycle(pod, now=self._kernel.now)
+        decision = framework.rejection(pod, cycle)
+        if decision is None or decision.outcome is not Outcome.UNSCHEDULABLE:
+            return
+        result = framework.post_filter(cycle, pod, decision)
+        if not result.nominated_node and (signature := self._sign(cycle, decision)) is not None:
+            self._remember(signature, decision, decision.plugins)
+
+    def _remember(self, signature: Hashable, decision: Decision | None, plugins: frozenset[str]) -> None:
+        known = self._known
+        if signature in known.by_signature:
+            return
+        row = known.allocate()
+        known.by_signature[signature] = known.first + row
+        known.plugins |= plugins
+        known.kind[row] = self._members.kinds.number(signature, plugins)
+        known.record[row] = _UNRECORDED if decision is None else self._sink.failure_number(decision)
+        if decision is not None and self._scheduler.cluster.stores_conditions:
+            known.message[row] = hash(decision.message())
+
+    def _fail(self, cohort: Cohort, slots: Int64Array, rows: Int64Array) -> None:
+        members, known, now = self._members, self._known, self._kernel.now
+        is_of_groups = not cohort.plugins
+        self._queue.fail_next(cohort, known.kind[rows], now, frozenset() if is_of_groups else known.plugins)
+        contended = self._scheduler.is_contended(members.pods[slots.item(0)].pod)
+        self._scheduler.progress.record_failures(members, slots, contended=contended)
+        failures = known.record[rows]
+        if is_of_groups:
+            slots, failures = slots[failures != _UNRECORDED], failures[failures != _UNRECORDED]
+        self._sink.record_many(now, members.record[slots], members.attempts[slots], failures)

@@ -1,0 +1,540 @@
+"""The scheduling queue: pod ordering, back-off and requeueing (upstream: pkg/scheduler/backend/queue).
+
+Three sub-queues: the active queue (ordered by the QueueSort plugin), the back-off queue (pods that failed and whose
+back-off has not expired) and the unschedulable pool (pods that wait for an event that may help them). Time is an
+argument, in ns; :meth:`next_wakeup` returns when the next pod moves by time alone, so that no polling is needed.
+
+Pods that keep failing move between the sub-queues in cohorts, so Python calls grow with signatures, not with pods.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from heapq import heappop, heappush
+from typing import Any
+
+import numpy as np
+
+from ksched.framework.events import ClusterEvent, EventToRegister
+from ksched.framework.queue.entries import NO_SLOT, Cohort, Entry, Members, Place, QueuedPod
+from ksched.framework.queue.requeueing import Change, Interest, Interests, MissedEvents
+from ksched.framework.queue.sub_queues import Heap, Pool, SubQueue
+from ksched.framework.queue.timing import MAX_DOUBLINGS, QueueOptions, next_flush
+from ksched.framework.status import Status
+from ksched.tables import PodView
+from ksched.tables.arrays import Int64Array
+
+PreCheck = Callable[[PodView, Any], bool]
+
+
+class SchedulingQueue:
+    """activeQ, backoffQ and the unschedulable pool of all pods that wait for a node.
+
+    ``sort_key(pod, queued_at)`` orders the active queue, ``pre_enqueue(pod)`` keeps gated pods out of it, and
+    ``events`` maps plugin name -> the events that may help a pod it rejected. With ``order_changes`` keys may change
+    while pods wait: all are recomputed before each pop.
+    """
+
+    def __init__(
+        self,
+        sort_key: Callable[[PodView, int], Any],
+        *,
+        pre_enqueue: Callable[[PodView], Status | None] = lambda pod: None,
+        events: Mapping[str, Iterable[EventToRegister]] | None = None,
+        options: QueueOptions | None = None,
+        order_changes: bool = False,
+    ) -> None:
+        self._sort_key = sort_key
+        self._order_changes = order_changes
+        self._pre_enqueue = pre_enqueue
+        self._options = options or QueueOptions()
+        self._interests = Interests(events or {}, hints=self._options.queueing_hints)
+        self.members = Members()
+        self._pods: dict[str, QueuedPod] = {}
+        """Every pod that waits or is in flight, by uid."""
+        self._active = Heap(Place.ACTIVE)
+        self._backoff = Heap(Place.BACKOFF)
+        self._errors = Heap(Place.BACKOFF) if self._options.pop_from_backoff else self._backoff
+        """Back-off after an error, which is never cut short."""
+        self._parked = Pool(Place.UNSCHEDULABLE)
+        self._gated = Pool(Place.GATED)
+        self._waiting_at: dict[Place | None, SubQueue] = {
+            queue.place: queue for queue in (self._active, self._backoff, self._parked, self._gated)
+        }
+        self._missed = MissedEvents() if self._options.queueing_hints else None
+        self._cycle = 0
+        self._move_cycle = -1
+        self._replaced = 0
+        """Number of updates to queued pods."""
+        self._timed_retries: list[tuple[int, int, QueuedPod]] = []
+        """A heap of (time, attempt number, pod) for timed retries."""
+
+    # -- in and out -----------------------------------------------------------------------------------------
+
+    def add(self, pod: PodView, now: int) -> None:
+        """Add a pending pod to the active queue, or gate it if PreEnqueue rejects it."""
+        uid = pod.uid
+        if uid in self._pods:
+            self.delete(uid)
+        self._pods[uid] = queued = QueuedPod(pod, now)
+        self._activate(queued)
+
+    def pop(self) -> QueuedPod | None:
+        """Pop the next pod to schedule, None if there is none. Counts as an attempt."""
+        heap = self._active
+        if not heap.size:
+            heap = self._backoff
+            if not (heap.size and self._options.pop_from_backoff):
+                return None
+        elif self._order_changes and heap.size > 1 and heap.sort_again(self._key_of):
+            self._replaced += 1
+        entry = heap.first()[2]
+        if isinstance(entry, QueuedPod):
+            heap.remove(entry)
+            return self._begin(entry)
+        queued = self.members.remove(entry.slots.item(0), entry)
+        heap.keep(entry, slice(1, None))
+        return self._begin(queued)
+
+    def take(self, uid: str) -> QueuedPod | None:
+        """Pop a specific pod; return None if it is unknown, in flight or gated."""
+        queued = self._pods.get(uid)
+        if queued is None or queued.place in (Place.IN_FLIGHT, Place.GATED):
+            return None
+        self._leave(queued)
+        return self._begin(queued)
+
+    def _begin(self, queued: QueuedPod) -> QueuedPod:
+        """Start a scheduling attempt for a popped pod."""
+        queued.attempts += 1
+        queued.changed = False
+        queued.updates = ()
+        queued.place = Place.IN_FLIGHT
+        self._cycle = queued.cycle = self._cycle + 1
+        if self._missed is not None:
+            self._missed.begin(queued.pod.uid)
+        return queued
+
+    def binding(self, uid: str) -> None:
+        """Stop keeping events for a pod that passed Permit: only an error can requeue it."""
+        if self._missed is not None:
+            self._missed.end(uid)
+
+    def done(self, uid: str) -> None:
+        """Remove an in-flight pod that was bound or deleted."""
+        queued = self._pods.get(uid)
+        if queued is not None and queued.place is Place.IN_FLIGHT:
+            self.delete(uid)
+
+    def requeue(
+        self,
+        queued: QueuedPod,
+        now: int,
+        *,
+        plugins: frozenset[str],
+        retry_at: int | None = None,
+        signature: Hashable | None = None,
+    ) -> None:
+        """Requeue a pod after a failed attempt (upstream: AddUnschedulableIfNotPresent).
+
+        ``plugins`` rejected it; none means an error, which is retried after back-off without waiting for an event. So
+        is a pod that changed during its attempt, or missed a relevant event while in flight.
+
+        ``retry_at`` is a time (ns) at which it is tried again if it still waits then. With a retry ``signature``
+        it may join a cohort.
+        """
+        uid = queued.pod.uid
+        known = self._pods.get(uid)
+        if known is not None and known.place is not Place.IN_FLIGHT:
+            return
+        changed = known is not None and known.changed
+        self._pods[uid] = queued
+        queued.queued_at = now
+        queued.plugins = plugins
+        queued.retry_at = retry_at
+        if plugins:
+            queued.rejections, queued.errors = queued.rejections + 1, 0
+        else:
+            queued.errors += 1
+        updates = known.updates if known is not None else ()
+        changed = changed or any(self._worth_retrying(queued, *update) for update in updates)
+        if changed or (plugins and self._missed_help(queued)):
+            self._back_off(queued, self._backoff_ends(queued))
+        elif signature is None:
+            self._wait(queued, now)
+        else:
+            self._wait(Cohort(self.members.add(queued, signature), now, self._key_of(queued), plugins), now)
+        if retry_at is not None:
+            heappush(self._timed_retries, (retry_at, queued.cycle, queued))
+        if self._missed is not None:
+            self._missed.end(uid)
+
+    def next_cohort(self) -> Cohort | None:
+        """Return the cohort that :meth:`pop` would take the next pod from, if any."""
+        heap = self._active if self._active.size or not self._options.pop_from_backoff else self._backoff
+        entry = heap.first()[2] if heap.cohorts else None
+        return entry if isinstance(entry, Cohort) else None
+
+    def fail_next(self, cohort: Cohort, kinds: Int64Array, now: int, plugins: frozenset[str]) -> None:
+        """Pop and requeue the first members of the :meth:`next_cohort`, one for each of their new ``kinds``."""
+        count, members = len(kinds), self.members
+        slots = cohort.slots[:count]
+        self._sub_queue(cohort).keep(cohort, slice(count, None))
+        members.kind[slots] = kinds
+        members.attempts[slots] += 1
+        (members.rejections if plugins else members.errors)[slots] += 1
+        members.cycle[slots] = np.arange(self._cycle + 1, self._cycle + 1 + count)
+        self._cycle += count
+        self._wait(Cohort(slots, now, self._sort_key(members.pods[slots.item(0)].pod, now), plugins), now)
+
+    def _wait(self, entry: Entry, now: int) -> None:
+        """Let rejected pods wait for an event, and others for the end of their back-off."""
+        if entry.plugins:
+            self._parked.put(entry)
+        else:
+            for part, ends in self._by_backoff(entry, now):
+                self._back_off(part, ends)
+
+    def _missed_help(self, queued: QueuedPod) -> bool:
+        """Return whether an event during the attempt may help the pod; without hints any event counts."""
+        if self._missed is None:
+            return self._move_cycle >= queued.cycle
+        return any(self._worth_retrying(queued, *change) for change in self._missed.of(queued.pod.uid))
+
+    def update(self, pod: PodView, now: int, *, may_help: bool, change: Change | None = None) -> None:
+        """Update a pending pod; a parked one is retried if that ``may_help`` (its spec, labels or gates changed).
+
+        With a ``change``, that is up to the plugins that rejected it.
+        """
+        queued = self._pods.get(pod.uid)
+        if queued is None:
+            self.add(pod, now)
+            return
+        if queued.place is Place.IN_FLIGHT:
+            if may_help and change is not None:
+                queued.updates += (change,)
+            else:
+                queued.changed = queued.changed or may_help
+            return
+        queued.pod = pod
+        self._replaced += 1
+        if queued.slot != NO_SLOT:
+            if not may_help:
+                return
+            self.members.unsign(queued.slot)
+            self.find(pod.uid)
+        if queued.place is Place.ACTIVE:
+            if queued.slot == NO_SLOT:
+                self._active.resort(queued, self._key_of(queued))
+        elif queued.place is not Place.BACKOFF and may_help and (not change or self._worth_retrying(queued, *change)):
+            self._leave(queued)
+            self._retry(queued, now)
+
+    def delete(self, uid: str) -> None:
+        """Remove a pending pod."""
+        queued = self._pods.pop(uid, None)
+        if queued is not None and queued.place is not Place.IN_FLIGHT:
+            self._leave(queued)
+        elif self._missed is not None:
+            self._missed.end(uid)
+
+    def activate(self, uids: Iterable[str]) -> None:
+        """Move waiting pods straight to the active queue, ignoring back-off (upstream: Activate).
+
+        An in-flight pod is retried after back-off.
+        """
+        for uid in uids:
+            queued = self.find(uid)
+            if queued is not None and queued.place is Place.IN_FLIGHT:
+                queued.changed = True
+            elif queued is not None and queued.place is not Place.ACTIVE:
+                self._leave(queued)
+                self._activate(queued)
+
+    # -- events and time ------------------------------------------------------------------------------------
+
+    def move(
+        self,
+        event: ClusterEvent,
+        now: int,
+        *,
+        old: Any = None,
+        new: Any = None,
+        check: PreCheck | None = None,
+    ) -> int:
+        """Move the parked and gated pods that ``event`` may help to the active or back-off queue; return the count.
+
+        ``check(pod, new)`` preselects pods (upstream: preCheck). Costs nothing while no pod waits because of a
+        plugin this event interests.
+        """
+        self._move_cycle = self._cycle
+        if self._missed is not None:
+            self._missed.note(event, old, new)
+        if not (self._parked.size or self._gated.size):
+            return 0
+        moved, interest = 0, self._interests[event]
+        entries = self._parked.concerned_by(interest)
+        if self._gated.size:
+            entries += self._gated.concerned_by(interest)
+        for entry in entries:
+            if isinstance(entry, Cohort):
+                moved += self._move_members(entry, interest, now, old, new, check)
+            elif (
+                (entry.place is not Place.GATED or entry.gate not in interest.ignoring)
+                and (check is None or check(entry.pod, new))
+                and interest.helps(entry.pod, entry.plugins, old, new)
+            ):
+                self._leave(entry)
+                self._retry(entry, now)
+                moved += 1
+        return moved
+
+    def _move_members(
+        self, cohort: Cohort, interest: Interest, now: int, old: Any, new: Any, check: PreCheck | None
+    ) -> int:
+        members, plugins = self.members, self.members.kinds.plugins
+        staying = [
+            kind for kind, pod in members.one_of_each_kind(cohort) if not interest.helps(pod, plugins[kind], old, new)
+        ]
+        if not staying and check is None:
+            moving = cohort
+            self._parked.remove(cohort)
+        else:
+            helped = np.isin(members.kind[cohort.slots], staying, invert=True)
+            if check is not None:
+                helped[helped] = [check(members.pods[slot].pod, new) for slot in cohort.slots[helped].tolist()]
+            moving = cohort.select(helped)
+            self._parked.keep(cohort, ~helped)
+        count = moving.size
+        if count:
+            self._retry(moving, now)
+        return count
+
+    def awaits(self, event: ClusterEvent) -> bool:
+        """Return whether any plugin has registered for the event."""
+        return bool(self._interests[event].hints)
+
+    def flush(self, now: int) -> None:
+        """Move pods whose back-off, requested retry delay or unschedulable timeout has expired."""
+        while self._timed_retries and self._timed_retries[0][0] <= now:
+            _, cycle, queued = heappop(self._timed_retries)
+            if queued.cycle == cycle and queued.place in (Place.BACKOFF, Place.UNSCHEDULABLE):
+                self._leave(queued)
+                self._activate(queued)
+        for backing_off in (self._backoff, self._errors):
+            while backing_off.size and next_flush(backing_off.first()[0][0]) <= now:
+                backing_off.remove(entry := backing_off.first()[2])
+                if self._options.pop_from_backoff:  # PreEnqueue ran when the back-off began
+                    self._active.push(self._key_of(entry), entry)
+                else:
+                    for part in self._split_at_unsigned(entry):
+                        self._activate(part)
+        while self._parked.size and self._options.periodic_retry((oldest := self._parked.oldest()).queued_at) <= now:
+            self._parked.remove(oldest)
+            self._retry(oldest, now)
+            self._move_cycle = self._cycle  # upstream does this as a move by an event of its own
+
+    def next_wakeup(self) -> int | None:
+        """Return when :meth:`flush` would next move a pod, in ns; None if no timer is pending."""
+        if not (self._backoff.size or self._errors.size or self._parked.size or self._timed_retries):
+            return None
+        times = [next_flush(heap.first()[0][0]) for heap in (self._backoff, self._errors) if heap.size]
+        if self._parked.size:
+            times.append(self._options.periodic_retry(self._parked.oldest().queued_at))
+        if self._timed_retries:
+            times.append(self._timed_retries[0][0])
+        return min(times)
+
+    def next_attempt(self, queued: QueuedPod, now: int, *, periodic: bool) -> int | None:
+        """Return when the pod is next tried if no event occurs (ns), or None for never.
+
+        ``periodic`` includes the periodic retry of unschedulable pods.
+        """
+        if queued.place is Place.GATED:
+            return None
+        if queued.place is Place.UNSCHEDULABLE:
+            due = self._options.periodic_retry(queued.queued_at) if periodic else None
+        elif queued.place is Place.BACKOFF and not (self._options.pop_from_backoff and queued.plugins):
+            due = next_flush(self._backoff_ends(queued))
+        else:
+            return now
+        return min((max(time, now) for time in (due, queued.retry_at) if time is not None), default=None)
+
+    def _backoff_ends(self, queued: QueuedPod) -> int:
+        failures = getattr(queued, self._options.failure_counter(rejected=not queued.errors))
+        return self._options.backoff_ends(queued.queued_at, failures) if failures else queued.queued_at
+
+    def _by_backoff(self, entry: Entry, now: int) -> Iterator[tuple[Entry, int]]:
+        """Split an entry by the end of the back-off. Pods whose back-off is over stay together."""
+        if isinstance(entry, QueuedPod):
+            yield entry, self._backoff_ends(entry)
+            return
+        options, since = self._options, entry.queued_at
+        latest = options.backoff_ends(since, MAX_DOUBLINGS + 1)
+        if latest <= now:
+            yield entry, latest
+            return
+        failures = getattr(self.members, options.failure_counter(rejected=bool(entry.plugins)))[entry.slots]
+        if options.backoff_ends(since, int(failures.min())) == latest:
+            yield entry, latest
+            return
+        times = [now]
+        while times[-1] < latest:
+            times.append(max(options.backoff_ends(since, len(times)), now))
+        ends = np.array(times).take(failures, mode="clip")
+        for time in dict.fromkeys(times):
+            if (part := entry.select(ends == time)).size:
+                yield part, time
+
+    # -- between the sub-queues -----------------------------------------------------------------------------
+
+    def _key_of(self, entry: Entry) -> Any:
+        return self._sort_key(entry.pod, entry.queued_at) if isinstance(entry, QueuedPod) else entry.sort_key
+
+    def _worth_retrying(self, queued: QueuedPod, event: ClusterEvent, old: Any, new: Any) -> bool:
+        return self._interests[event].helps(queued.pod, queued.plugins, old, new)
+
+    def _retry(self, entry: Entry, now: int) -> None:
+        for each in self._split_at_unsigned(entry):
+            for part, ends in self._by_backoff(each, now):
+                if ends > now:
+                    self._back_off(part, ends)
+                else:
+                    self._activate(part)
+
+    def _split_at_unsigned(self, entry: Entry) -> Sequence[Entry]:
+        """Split a cohort around members that lost their signature, and with it the promise to pass PreEnqueue."""
+        members = self.members
+        if isinstance(entry, QueuedPod) or not members.unsigned:
+            return (entry,)
+        parts: list[Entry] = []
+        start = 0
+        for position in np.flatnonzero(np.isin(entry.slots, list(members.unsigned))).tolist():
+            parts += entry.select(slice(start, position)), members.remove(entry.slots.item(position), entry)
+            start = position + 1
+        return [part for part in (*parts, entry.select(slice(start, None))) if part.size]
+
+    def _back_off(self, entry: Entry, ends: int) -> None:
+        if not self._options.pop_from_backoff:
+            self._backoff.push((ends,), entry)
+        elif not entry.plugins:
+            self._errors.push((ends,), entry)
+        elif isinstance(entry, Cohort) or not self._held(entry):
+            self._backoff.push((ends, self._key_of(entry)), entry)
+
+    def _activate(self, entry: Entry) -> None:
+        if isinstance(entry, Cohort):
+            self._active.push(entry.sort_key, entry)
+        elif not self._held(entry):
+            self._active.push(self._sort_key(entry.pod, entry.queued_at), entry)
+
+    def _held(self, queued: QueuedPod) -> bool:
+        """Run PreEnqueue and return whether it gated the pod."""
+        status = self._pre_enqueue(queued.pod)
+        if status is None:
+            return False
+        queued.gate = status.plugin
+        queued.plugins |= {status.plugin}
+        self._gated.put(queued)
+        return True
+
+    def _leave(self, queued: QueuedPod) -> None:
+        """Remove a pod from its sub-queue."""
+        if queued.slot == NO_SLOT:
+            self._sub_queue(queued).remove(queued)
+            return
+        slot, cohort = queued.slot, self._cohort_of(queued)
+        self.members.remove(slot, cohort)
+        self._sub_queue(cohort).keep(cohort, cohort.slots != slot)
+
+    def _sub_queue(self, entry: Entry) -> SubQueue:
+        after_error = entry.place is Place.BACKOFF and not entry.plugins
+        return self._errors if after_error else self._waiting_at[entry.place]
+
+    def _cohorts(self) -> Iterator[Cohort]:
+        for sub_queue in dict.fromkeys((self._active, self._parked, self._backoff, self._errors)):
+            yield from sub_queue.cohorts
+
+    def _cohort_of(self, queued: QueuedPod) -> Cohort:
+        return next(cohort for cohort in self._cohorts() if queued.slot in cohort.slots)
+
+    def _pods_in(self, entries: Iterable[Entry]) -> list[QueuedPod]:
+        pods: list[QueuedPod] = []
+        for entry in entries:
+            if isinstance(entry, QueuedPod):
+                pods.append(entry)
+            else:
+                pods += [self.members.load(slot, entry) for slot in entry.slots.tolist()]
+        return pods
+
+    # -- queries --------------------------------------------------------------------------------------------
+
+    def find(self, uid: str) -> QueuedPod | None:
+        """Return the pod with this uid, if it waits or is in flight."""
+        queued = self._pods.get(uid)
+        if queued is None or queued.slot == NO_SLOT:
+            return queued
+        return self.members.load(queued.slot, self._cohort_of(queued))
+
+    def slot_of(self, uid: str) -> int:
+        """Return a pod's row in ``members``, or NO_SLOT if it is in no cohort."""
+        queued = self._pods.get(uid)
+        return NO_SLOT if queued is None else queued.slot
+
+    def pending(self) -> Iterable[QueuedPod]:
+        """Return every pod that waits or is in flight, in order of arrival."""
+        self._pods_in(self._cohorts())
+        return self._pods.values()
+
+    def __len__(self) -> int:
+        return sum(self.lengths()) + self._gated.size
+
+    def lengths(self) -> tuple[int, int, int]:
+        """Count the pods in the active queue, backing off, and waiting for an event."""
+        backing_off = self._backoff.size + (self._errors.size if self._errors is not self._backoff else 0)
+        return self._active.size, backing_off, self._parked.size
+
+    @property
+    def has_active(self) -> bool:
+        """Whether :meth:`pop` would return a pod."""
+        return self._active.size > 0 or (self._options.pop_from_backoff and self._backoff.size > 0)
+
+    def version(self) -> tuple[Hashable, int]:
+        """Return a version of :meth:`waiting`. Popping an active pod only decrements its second element."""
+        places = (self._backoff, self._errors, self._parked, self._gated)
+        rest = tuple([(place.entered, place.size) for place in places])
+        return (self._active.entered, self._replaced, rest), self._active.size
+
+    def waiting(self) -> Iterator[tuple[str, QueuedPod]]:
+        """Yield (location, pod) for every queued pod, next first: active, backoff, unschedulable or gated."""
+        groups = (
+            (Place.ACTIVE, self._pods_in(self._active.entries())),
+            (Place.BACKOFF, self._backing_off()),
+            (Place.UNSCHEDULABLE, self._pods_in(self._parked.entries())),
+            (Place.GATED, self._pods_in(self._gated.entries())),
+        )
+        return ((place.value, queued) for place, pods in groups for queued in pods)
+
+    def active(self) -> list[PodView]:
+        """Return pods in the active queue, next first."""
+        return [queued.pod for queued in self._pods_in(self._active.entries())]
+
+    def backing_off(self) -> list[PodView]:
+        """Return pods whose back-off has not run out, soonest first."""
+        return [queued.pod for queued in self._backing_off()]
+
+    def _backing_off(self) -> list[QueuedPod]:
+        pods = self._pods_in(self._backoff.entries())
+        return (
+            pods
+            if self._errors is self._backoff
+            else sorted([*pods, *self._pods_in(self._errors.entries())], key=self._backoff_ends)
+        )
+
+    def unschedulable(self) -> list[PodView]:
+        """Return pods waiting for an event, longest first."""
+        return [queued.pod for queued in self._pods_in(self._parked.entries())]
+
+    def gated(self) -> list[PodView]:
+        """Return pods a PreEnqueue plugin holds, longest first."""
+        return [queued.pod for queued in self._pods_in(self._gated.entries())]
