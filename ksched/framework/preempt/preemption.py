@@ -151,7 +151,8 @@ class DryRuns:
     @property
     def rows(self) -> IntArray:
         """Rows where evicting pods might help, ascending: those rejected as Unschedulable."""
-        return np.flatnonzero(self._verdicts.resolvable()[self.verdict_ids])
+        ids = self.verdict_ids  # first, because this may register a verdict
+        return np.flatnonzero(self._verdicts.resolvable()[ids])
 
     @property
     def n(self) -> int:
