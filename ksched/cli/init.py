@@ -92,7 +92,8 @@ axes:
 
 trace:
   path: trace
-  replay: {mode: timestamp}
+  # A pod's repeated failures are stored as one row with a count.
+  replay: {mode: timestamp, decisions: counted}
 """
 
 FILES = {"my_policy.py": POLICY, "my_experiment.yaml": EXPERIMENT}

@@ -33,7 +33,7 @@ def check(
 ) -> None:
     """Test a plugin against the contract; exit code 2 lists every clause it breaks."""
     from ksched.contract.check import plugin_checks, plugin_warnings, raise_violations
-    from ksched.contract.warnings import printing
+    from ksched.contract.warnings import cost_notes, printing
     from ksched.framework.configure import registry
 
     found = registry.find(plugin, base=Path.cwd())
@@ -47,6 +47,8 @@ def check(
         if warning is not None:
             typer.echo(f"warning: {warning}", err=True)
     typer.echo(f"{found.name} passes all {len(checks)} checks")
+    for note in cost_notes(found.make(arguments, where="--args")):
+        typer.echo(f"speed: {note}")
 
 
 def _installed() -> list[dict[str, Any]]:

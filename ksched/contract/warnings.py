@@ -14,6 +14,8 @@ from ksched.contract.clusters import complete_node
 from ksched.contract.snapshots import kept_state
 from ksched.errors import KschedError
 from ksched.framework.mistakes import definition, line_of, misspelt
+from ksched.framework.protocols import POINTS, implements
+from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
 
@@ -102,3 +104,23 @@ class Printed(io.TextIOBase):
 def printing(lines: int = 5) -> redirect_stdout[Printed]:
     """Capture standard output during a plugin check, showing only the first ``lines``."""
     return redirect_stdout(Printed(sys.stdout, lines))
+
+
+def cost_notes(plugin: object) -> Iterator[str]:
+    """Describe the calls that a plugin's declarations keep ksched from saving, and how to allow that."""
+    points = [point for point in RETRY_POINTS if implements(plugin, point) and blocks_bulk_retries(plugin, point)]
+    if points:
+        remedy = "define retry_signature(self, cycle, pod) if equal pods fail alike in an unchanged cluster"
+        if {"preFilter", "filter"}.issuperset(points):
+            remedy = f"set node_local = True if a node's result depends only on that node and the pod, or {remedy}"
+        elif "place" in points or getattr(plugin, "order_changes", False):
+            remedy = "keep the queue short"
+        yield (
+            f"because of {', '.join(POINTS[point] for point in points)}, each waiting pod is retried individually "
+            f"after each completion: a backlog of 1,000 pods takes about 500,000 calls. To avoid that, {remedy}"
+        )
+    if implements(plugin, "score") and not getattr(plugin, "node_local", False):
+        yield (
+            "score is computed for all feasible nodes at each placement. If a node's score depends only on that node "
+            "and the pod, set node_local = True to recompute only the nodes that changed"
+        )

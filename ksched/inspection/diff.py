@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.errors import InputError
 from ksched.inspection.explain import RunExplainer
-from ksched.inspection.recorded_choices import Choice, RecordedChoices
+from ksched.inspection.recorded_choices import Choice, RecordedChoices, Streak
 from ksched.inspection.reopen import RecordedRun, cells_of, check_known, find_run, open_directory, pods_table
 from ksched.inspection.side_by_side import Row, compared
 
@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     import pandas as pd
 
 Selection = str | Path | Mapping[str, Any]
+_AttemptKey = tuple[Hashable, int, int]
+"""The pod, its attempt, and the occurrence of that pair."""
 _FREE = "_free"
 _KEY = ["workload", "index", "incarnation"]
 _OUTCOME = ["pod", "outcome", "node", "t_scheduled_us"]
@@ -113,7 +115,7 @@ def diff(
             hint="decisions can be compared for the same workload only",
         )
     choices = RecordedChoices.read(first.folder), RecordedChoices.read(second.folder)
-    pairs = list(_differing(_decision_keys(first, choices[0]), _decision_keys(second, choices[1]), choices))
+    pairs = list(_differing(_Attempts(first, choices[0]), _Attempts(second, choices[1])))
     shown = tuple(_explain_pairs(first, second, pairs[:count], choices, experiment, data)) if count else ()
     pods, counts = _outcomes(first, second, choices[0].offset_us - choices[1].offset_us)
     return RunDiff(first, second, len(pairs), shown, pods, counts)
@@ -160,37 +162,52 @@ def _matching(results: Path, a: Mapping[str, Any], b: Mapping[str, Any]) -> tupl
 # -- which decisions ----------------------------------------------------------------------------------------
 
 
-def _decision_keys(run: RecordedRun, choices: RecordedChoices) -> Iterator[Hashable]:
-    """Identify each decision across runs. A name is not enough: a resubmitted pod keeps its name."""
-    by_name: dict[str, list[tuple[Any, ...]]] = {}
-    table = pods_table(run, ["pod", "t_create_us", *_KEY])
-    for row in zip(*table.values(), strict=True):
-        by_name.setdefault(row[0], []).append(row[1:])
-    seen: Counter[Hashable] = Counter()
-    for choice in choices.rows:
-        pods = by_name.get(choice.pod) or [(0, choice.pod)]
-        key = (*pods[bisect_right(pods, choice.t_us, key=itemgetter(0)) - 1][1:], choice.attempt)
-        seen[key] += 1
-        yield key, seen[key]
+class _Attempts:
+    """The stored decisions of a run, identified across runs. A name is not enough: a resubmitted pod keeps its name."""
+
+    def __init__(self, run: RecordedRun, choices: RecordedChoices) -> None:
+        by_name: dict[str, list[tuple[Any, ...]]] = {}
+        for row in zip(*pods_table(run, ["pod", "t_create_us", *_KEY]).values(), strict=True):
+            by_name.setdefault(row[0], []).append(row[1:])
+        self.offset_us = choices.offset_us
+        self.rows: dict[_AttemptKey, Streak] = {}
+        self._counted: dict[Hashable, list[Streak]] = {}
+        seen: Counter[Hashable] = Counter()
+        for streak in choices.streaks():
+            choice = streak.choice
+            pods = by_name.get(choice.pod) or [(0, choice.pod)]
+            pod = pods[bisect_right(pods, choice.t_us, key=itemgetter(0)) - 1][1:]
+            seen[pod, choice.attempt] += 1
+            self.rows[pod, choice.attempt, seen[pod, choice.attempt]] = streak
+            if streak.length > 1:
+                self._counted.setdefault(pod, []).append(streak)
+
+    def counted_in(self, key: _AttemptKey) -> int | None:
+        """Return the ``seq`` of the failure that an attempt without a row repeats, if any."""
+        pod, attempt, _ = key
+        streaks = self._counted.get(pod, [])
+        after = bisect_right(streaks, attempt, key=lambda streak: streak.choice.attempt)
+        return streaks[after - 1].number if after and attempt in streaks[after - 1].attempts else None
+
+    def result(self, key: _AttemptKey) -> tuple[int, str, str | None]:
+        choice = self.rows[key].choice
+        return choice.t_us - self.offset_us, choice.result, choice.node
 
 
-def _differing(
-    a: Iterator[Hashable], b: Iterator[Hashable], choices: tuple[RecordedChoices, RecordedChoices]
-) -> Iterator[tuple[int | None, int | None]]:
-    """List the decisions that differ in time, result or node, in the order of a, then those only in b."""
-    theirs = {key: number for number, key in enumerate(b)}
-    for number, key in enumerate(a):
-        other = theirs.pop(key, None)
-        if other is None:
-            yield number, None
-        elif _what(choices[0], number) != _what(choices[1], other):
-            yield number, other
-    yield from ((None, number) for number in sorted(theirs.values()))
+def _differing(a: _Attempts, b: _Attempts) -> Iterator[tuple[int | None, int | None]]:
+    """Yield the numbers of the decisions that differ in time, result or node, in the order of a; then b's others.
 
-
-def _what(choices: RecordedChoices, number: int) -> tuple[int, str, str | None]:
-    choice = choices.rows[number]
-    return choice.t_us - choices.offset_us, choice.result, choice.node
+    A counted repeat has no time, so it differs only from a placement.
+    """
+    for key, streak in a.rows.items():
+        if key in b.rows:
+            if a.result(key) != b.result(key):
+                yield streak.number, b.rows[key].number
+        elif (repeated := b.counted_in(key)) is None or streak.choice.node is not None:
+            yield streak.number, repeated
+    for key, streak in b.rows.items():
+        if key not in a.rows and ((repeated := a.counted_in(key)) is None or streak.choice.node is not None):
+            yield repeated, streak.number
 
 
 def _explain_pairs(

@@ -181,14 +181,15 @@ def _entry(pair: Pair, choices: tuple[RecordedChoices, RecordedChoices], baselin
         "trace": str(pair.run.facts["trace"]["name"]),
         "run": pair.run.run_id,
         "baseline_run": pair.baseline.run_id,
-        "decisions": [len(c.rows) for c in choices],
+        "decisions": [c.total for c in choices],
         **found,
     }
 
 
 def _choice(number: int, mine: Choice | None, other: Choice | None) -> dict[str, Any]:
     shown = mine or other
-    assert shown is not None
+    if shown is None:  # one run has ended, and the other only repeats failures
+        shown = Choice(0, "", 0, "", None)
     return {
         "decision": number,
         "time_us": shown.t_us,
@@ -199,12 +200,7 @@ def _choice(number: int, mine: Choice | None, other: Choice | None) -> dict[str,
     }
 
 
-def first_difference(a: RecordedChoices, b: RecordedChoices) -> int | None:
-    """Return the number of the first differing decision, or None."""
-    if a.rows == b.rows:
-        return None
-    same = (x == y for x, y in zip(a.rows, b.rows, strict=False))
-    return next((i for i, equal in enumerate(same) if not equal), min(len(a.rows), len(b.rows)))
+first_difference = RecordedChoices.first_difference
 
 
 def _divergence(
@@ -213,6 +209,9 @@ def _divergence(
     mine, other = choices
     choice = _choice(number, mine.at(number), other.at(number))
     note = _note(mine.at(number), other.at(number))
+    for name, side in (("the policy", mine), ("the baseline", other)):
+        if side.at(number) is None and number < side.total:
+            note = f"{name} repeats an earlier failure"
     if note:
         return Divergence(**choice, nodes=0, feasible=(0, 0), note=note, rows=())
     b, nodes_b = baseline.explain(number)

@@ -133,14 +133,16 @@ def explain_run(
     key = pod if "/" in pod else f"default/{pod}"
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
     explanation = RunExplainer(found, choices, experiment, data).explain(number, tuple(fit_on)).explanation
-    choice = choices.rows[number]
-    attempts = choice.attempt
-    for later in (row for row in choices.rows[number + 1 :] if row.pod == key):
-        if later.attempt <= attempts:  # a new pod of the same name
+    streak, *following = (each for each in choices.about(key) if each.number >= number)
+    choice, attempts = streak.choice, streak.attempts[-1]
+    for later in following:
+        if later.choice.attempt <= attempts:  # a new pod of the same name
             break
-        attempts = later.attempt
+        attempts = later.attempts[-1]
     note = (
         f"{found.label}: decision {number} at {choice.t_us / 1e6:g} s, attempt {choice.attempt} of {attempts} "
         f"(run {found.run_id})"
     )
+    if streak.length > 1:
+        note += f"; the attempts up to {streak.attempts[-1]} failed for the same reasons"
     return replace(explanation, notes=(note, *explanation.notes))

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
-from itertools import count, pairwise
+from itertools import pairwise
 from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -121,26 +121,27 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -
     run_end_us = run.facts["t_end_us"]
     waiting = any(pod["t_scheduled_us"] is None and pod["t_deleted_us"] is None for pod in pods)
     end_us = max(run_end_us, *times) if waiting else max(times) + _AFTERMATH_US
-    choices, numbers = RecordedChoices.read(run.folder), count()
+    choices, checked = RecordedChoices.read(run.folder), 0
     stop_us = end_us - choices.offset_us
 
     def check(decision: Decision) -> None:
         if decision.time_ns // 1000 <= stop_us:
-            choices.check(next(numbers), decision)
+            choices.check(simulation.recorder.decisions.attempts - 1, decision)
 
     with rare_collections():
         simulation = Simulation(spec, lambda done, total: None)
         with closing(simulation.cluster) as cluster:
             for scheduler in cluster.schedulers:
                 scheduler.on_decision.append(check)
+            for retries in simulation.retry_in_bulk():
+                retries.exempt = pods[0]["pod"]
             observer = _Observer(simulation, pods[0]["pod"])
             while simulation.step() and cluster.kernel.now // 1000 <= stop_us:
-                pass
+                checked = simulation.recorder.decisions.attempts
     events = [(time + choices.offset_us, who, what) for time, who, what in observer.rows if time <= stop_us]
     if spec.run_id != run.run_id:
-        number = next(numbers)
-        if (skipped := choices.at(number)) is not None and skipped.t_us < end_us:
-            raise choices.mismatch(number, f"nothing, recorded {skipped}")
+        if (skipped := choices.at(checked)) is not None and skipped.t_us < end_us:
+            raise choices.mismatch(checked, f"nothing, recorded {skipped}")
         if missing := times - {event[0] for event in events}:
             raise InputError(f"the pod's recorded change at {min(missing) / 1e6:g} s is not reproduced")
     # The api-server shows that a pod was evicted, but not on whose behalf.

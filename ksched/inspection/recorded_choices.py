@@ -1,13 +1,23 @@
-"""A finished run's decisions, for lookup and for verifying a re-simulation."""
+"""Look up the stored decisions of a run, and check a re-simulation against them."""
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from collections.abc import Callable, Iterator
+from functools import cached_property, lru_cache
+from heapq import merge
+from itertools import groupby
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
 from ksched.errors import InputError, nearest
 from ksched.framework import Decision
-from ksched.inspection.reopen import read_table
+from ksched.inspection.reopen import open_table, read_table
 from ksched.result_directory.layout import read_json
 
 _MEASURES = ("feasible", "score")
@@ -27,66 +37,145 @@ class Choice(NamedTuple):
         return f"{self.pod} (attempt {self.attempt} at {self.t_us / 1e6:g} s) -> {self.node or self.result}"
 
 
+class Streak(NamedTuple):
+    """A stored decision, its ``seq``, and the number of identical attempts that it stands for."""
+
+    number: int
+    choice: Choice
+    length: int
+
+    @property
+    def attempts(self) -> range:
+        """The pod's attempts that it covers."""
+        return range(self.choice.attempt, self.choice.attempt + self.length)
+
+
 class RecordedChoices:
-    """The choices of one run, in order."""
+    """The decisions of one run, by ``seq``. Only one row group of a stored table is in memory at a time.
+
+    If the table ``is_counted``, repeats of a failure have a number but no row.
+    """
 
     def __init__(self, columns: dict[str, list[Any]], where: str, offset_us: int = 0) -> None:
         self.offset_us = offset_us
         """Recorded time minus the time of a re-simulation."""
+        self.total = len(columns["pod"])
+        """The number of attempts."""
+        self.is_counted = False
         self._where = where
-        self._measures = {name: columns[name] for name in _MEASURES if name in columns}
-        self.rows = [Choice(*row) for row in zip(*(columns[name] for name in Choice._fields), strict=True)]
+        table = pa.table({"seq": np.arange(self.total), **columns})
+        self._group: Callable[[int], pa.Table] = lambda index: table
+        self._starts = [0]
+        """The first ``seq`` of each row group."""
 
     @classmethod
     def read(cls, folder: Path) -> RecordedChoices:
-        """Read a run's ``decisions`` table; raise InputError if it is unreadable."""
-        table = read_table(folder, "decisions", [*Choice._fields, *_MEASURES])
-        return cls(table.to_pydict(), str(folder / "decisions.parquet"), _clock_offset(folder))
+        """Open the table ``decisions`` of a run's folder. Raises InputError if it cannot be read."""
+        choices = cls({name: [] for name in Choice._fields}, str(folder / "decisions.parquet"), _clock_offset(folder))
+
+        @lru_cache(maxsize=1)
+        def group(index: int) -> pa.Table:
+            with open_table(folder, "decisions") as file:
+                return file.read_row_group(index, ["seq", *Choice._fields, *_MEASURES, "count"]).combine_chunks()
+
+        with open_table(folder, "decisions") as file:
+            stored = file.metadata
+            choices.is_counted = "count" in file.schema_arrow.names
+            if stored.num_rows:
+                choices._group = group
+                choices._starts = [stored.row_group(i).column(0).statistics.min for i in range(stored.num_row_groups)]
+                choices.total = pc.sum(file.read(["count"])["count"]).as_py() if choices.is_counted else stored.num_rows
+        return choices
+
+    def _groups(self, first: int = 0) -> Iterator[pa.Table]:
+        return map(self._group, range(first, len(self._starts) if self.total else 0))
+
+    def streaks(self, pod: str | None = None, first_group: int = 0) -> Iterator[Streak]:
+        """Iterate over the stored decisions, or over those about one pod."""
+        for group in self._groups(first_group):
+            for batch in (group if pod is None else group.filter(pc.equal(group["pod"], pod))).to_batches(1024):
+                columns = batch.to_pydict()
+                choices = map(Choice, *(columns[name] for name in Choice._fields))
+                yield from map(Streak, columns["seq"], choices, columns.get("count") or [1] * len(batch))
+
+    @cached_property
+    def rows(self) -> list[Choice]:
+        """All stored decisions."""
+        return [streak.choice for streak in self.streaks()]
+
+    def _row(self, number: int) -> dict[str, Any] | None:
+        if not 0 <= number < self.total:
+            return None
+        group = self._group(bisect_right(self._starts, number) - 1)
+        rows = group.slice(np.searchsorted(group["seq"].to_numpy(), number), 1).to_pylist()
+        return rows[0] if rows and rows[0]["seq"] == number else None
 
     def at(self, number: int) -> Choice | None:
-        """Return choice ``number``, or None past the end."""
-        return self.rows[number] if number < len(self.rows) else None
+        """Return the decision with this ``seq``, or None if it has no row."""
+        row = self._row(number)
+        return None if row is None else Choice(*map(row.__getitem__, Choice._fields))
 
-    def find(self, pod: str, attempt: int | None, start: int = 0) -> int:
-        """Return the number of the next decision about a pod from ``start`` on, or of an ``attempt`` anywhere."""
-        mine = [i for i, row in enumerate(self.rows) if row.pod == pod]
-        if not mine:
-            guess = nearest(pod, {row.pod for row in self.rows})
+    def about(self, pod: str) -> list[Streak]:
+        """List the stored decisions about a pod. Raises InputError if there are none."""
+        streaks = list(self.streaks(pod))
+        if not streaks:
+            guess = nearest(pod, {name for group in self._groups() for name in group["pod"].unique().to_pylist()})
             raise InputError(
                 f"no decision was made about a pod {pod!r}",
                 where=self._where,
                 hint=f"did you mean {guess!r}?" if guess else None,
             )
-        found = [i for i in mine if (i >= start if attempt is None else self.rows[i].attempt == attempt)]
+        return streaks
+
+    def find(self, pod: str, attempt: int | None, start: int = 0) -> int:
+        """Return the ``seq`` of the next row about a pod from ``start`` on, or of one that covers an ``attempt``."""
+        streaks = self.about(pod)
+        found = [s.number for s in streaks if (s.number >= start if attempt is None else attempt in s.attempts)]
         if not found:
             raise InputError(
                 f"there is no later decision about {pod}"
                 if attempt is None
-                else f"there is no attempt {attempt} to place {pod}; attempts: {len(mine)}",
+                else f"there is no attempt {attempt} to place {pod}; attempts: {sum(s.length for s in streaks)}",
                 where=self._where,
             )
-        return next((i for i in found if i >= start), found[0])
+        return next((number for number in found if number >= start), found[0])
 
     def last(self, pod: str) -> int:
-        """Return the number of the last decision about a pod."""
-        self.find(pod, None)
-        return max(i for i, row in enumerate(self.rows) if row.pod == pod)
+        """Return the ``seq`` of the last row about a pod."""
+        return self.about(pod)[-1].number
 
     def check(self, number: int, decision: Decision) -> None:
         """Raise InputError if decision ``number`` is not what was recorded."""
-        simulated = Choice(
+        row = self._row(number)
+        if row is None and number < self.total and decision.node is None:
+            return  # a counted repeat
+        made = Choice(
             decision.time_ns // 1000 + self.offset_us,
             decision.pod.key,
             decision.attempt,
             decision.outcome.value,
             decision.node,
         )
-        recorded = self.at(number)
-        if simulated != recorded:
-            raise self.mismatch(number, f"{simulated}, recorded {recorded or 'nothing'}")
-        for name, values in self._measures.items():
-            if getattr(decision, name) != values[number]:
-                raise self.mismatch(number, f"{name} {getattr(decision, name)}, recorded {values[number]}")
+        if row is None or made != tuple(row[name] for name in Choice._fields):
+            raise self.mismatch(number, f"{made}, recorded {self.at(number) or 'nothing'}")
+        for name in _MEASURES:
+            if name in row and getattr(decision, name) != row[name]:
+                raise self.mismatch(number, f"{name} {getattr(decision, name)}, recorded {row[name]}")
+
+    def first_difference(self, other: RecordedChoices) -> int | None:
+        """Return the ``seq`` of the first decision that the tables show to differ, or None."""
+        names, start = ["seq", *Choice._fields], 0
+        for mine, theirs in zip(self._groups(), other._groups(), strict=False):
+            if not mine.select(names).equals(theirs.select(names)):
+                break
+            start += 1
+        rows = merge(*(each.streaks(first_group=start) for each in (self, other)), key=attrgetter("number"))
+        for number, streaks in groupby(rows, attrgetter("number")):
+            first, *second = (streak.choice for streak in streaks)
+            # A failure without a counterpart may be a counted repeat in the other table.
+            if [first] != second and (second or first.node is not None):
+                return min(number, self.total, other.total)
+        return None if self.total == other.total else min(self.total, other.total)
 
     def mismatch(self, number: int, difference: str) -> InputError:
         """Build the error for a re-simulated decision that differs from the recorded one."""
@@ -96,12 +185,10 @@ class RecordedChoices:
             "the order of a set",
         )
 
-    def check_end(self, simulated: int) -> None:
-        """Raise InputError if more decisions were recorded than were ``simulated``."""
-        if simulated < len(self.rows):
-            raise InputError(
-                f"the run ends after {simulated} decisions, recorded were {len(self.rows)}", where=self._where
-            )
+    def check_end(self, made: int) -> None:
+        """InputError if more decisions were recorded than were ``made``."""
+        if made < self.total:
+            raise InputError(f"the run ends after {made} decisions, recorded were {self.total}", where=self._where)
 
 
 def _clock_offset(folder: Path) -> int:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -136,12 +137,19 @@ def pods_table(run: RecordedRun, columns: list[str]) -> dict[str, list[Any]]:
 
 def read_table(folder: Path, name: str, columns: list[str] | None = None, keep: RowFilter | None = None) -> pa.Table:
     """Read a run's table in batches, so that only the rows to ``keep`` stay in memory. InputError if it is damaged."""
+    with open_table(folder, name) as file:
+        if keep is None or not file.metadata.num_rows:
+            return file.read(columns=columns)
+        return pa.Table.from_batches([batch.filter(keep(batch)) for batch in file.iter_batches(columns=columns)])
+
+
+@contextmanager
+def open_table(folder: Path, name: str) -> Iterator[pq.ParquetFile]:
+    """Open a run's table, and report errors in reading it as InputError."""
     path = folder / f"{name}.parquet"
     try:
         with pq.ParquetFile(path) as file:
-            if keep is None or not file.metadata.num_rows:
-                return file.read(columns=columns)
-            return pa.Table.from_batches([batch.filter(keep(batch)) for batch in file.iter_batches(columns=columns)])
+            yield file
     except (OSError, ValueError) as error:
         raise InputError(
             f"the table of {name} cannot be read: {str(error).splitlines()[0]}",

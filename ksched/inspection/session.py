@@ -62,6 +62,8 @@ class RunSession:
                 hint="`ksched life` shows a pod's timeline in such a run",
             )
         self._scheduler.stepwise = True
+        self._retries = self._simulation.retry_in_bulk()
+        self._skip_failures_before(0)
         self._scheduler.on_decision.append(self._decided)
         self._to_next_decision()
 
@@ -138,8 +140,10 @@ class RunSession:
             return self._run_to_number(decision)
         if pod is not None:
             key = pod if "/" in pod else f"default/{pod}"
-            if self._recorded is not None:
-                return self._run_to_number(self._recorded.find(key, attempt, self.position))
+            if self._recorded is not None and not (self._recorded.is_counted and attempt is None):
+                self._run_to_number(self._recorded.find(key, attempt, self.position))
+                if not self._recorded.is_counted:
+                    return self
             return self._run_until(
                 lambda: self.pod == key and attempt in (None, self.attempt), f"there is no later decision about {key}"
             )
@@ -177,7 +181,13 @@ class RunSession:
             raise InputError(f"decisions are numbered from 0, there is no {number}")
         if number < self.position:
             self._begin()
+        self._skip_failures_before(number)
         return self._run_until(lambda: self.position >= number, f"there is no decision {number}")
+
+    def _skip_failures_before(self, number: int) -> None:
+        """Let the scheduler make repeated failures in bulk, without pausing, up to a decision."""
+        for retries in self._retries:
+            retries.until = number
 
     def _run_until(self, there: Callable[[], bool], missing: str) -> RunSession:
         with rare_collections():
@@ -189,12 +199,11 @@ class RunSession:
 
     def _to_next_decision(self) -> None:
         simulation = self._simulation
-        while self._scheduler.held is None:
-            if not simulation.step():
-                self._over = True
-                if self._recorded is not None:
-                    self._recorded.check_end(self.position)
-                return
+        while self._scheduler.held is None and not self._over:
+            self._over = not simulation.step()
+        self.position = simulation.recorder.decisions.attempts
+        if self._over and self._recorded is not None:
+            self._recorded.check_end(self.position)
 
     def _decided(self, decision: Decision) -> None:
         if self._recorded is not None:

@@ -128,7 +128,9 @@ def _attempt_events(row: TableRow) -> Iterator[LifeEvent]:
     else:
         points = "" if row["score"] is None else f" with {row['score']} points"
         result = f"{row['node']}{points}, {row['feasible']} of {row['evaluated']} evaluated nodes feasible"
-    yield row["t_us"], "scheduler", f"attempt {row['attempt']}: {result}"
+    first, count = row["attempt"], row.get("count", 1)
+    attempts = f"attempt {first}" if count == 1 else f"attempts {first} to {first + count - 1}"
+    yield row["t_us"], "scheduler", f"{attempts}: {result}"
     if row["victims"]:
         yield row["t_us"], "scheduler", f"preempts {', '.join(row['victims'])} on {row['nominated_node']}"
 

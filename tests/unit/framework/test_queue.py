@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from ksched.framework.missed_events import MissedEvents
 
 from ksched.framework import Action, ClusterEvent, EventToRegister, QueueOptions, SchedulingQueue, Status
 from ksched.framework.events import (
@@ -17,8 +16,9 @@ from ksched.framework.events import (
     UNSCHEDULABLE_TIMEOUT,
     WILDCARD,
 )
-from ksched.framework.queue import SECOND
+from ksched.framework.queue.requeueing import MissedEvents
 from ksched.tables import PodView
+from ksched.units import SECOND
 
 from .build import pod
 

@@ -26,7 +26,7 @@ def test_who_is_evicted_for_whom_and_where() -> None:
         decision("higher", nominated="n1", victims=("default/low1",)),
     ):
         log.append(made)
-    table = log.to_arrow()
+    table = log.finished()
     assert table["nominated_node"].to_pylist() == ["n0", None, "n1"]
     assert table["victims"].to_pylist() == [["default/low0", "default/low2"], [], ["default/low1"]]
 
@@ -36,7 +36,7 @@ def test_blocks_of_columns_leave_no_decision_out() -> None:
     names = [f"p{i}" for i in range(2 * BLOCK + 1)]
     for i, name in enumerate(names):
         log.append(decision(name, node=f"n{i}", victims=(name,) if i in (BLOCK - 1, BLOCK) else ()))
-    table = log.to_arrow()
+    table = log.finished()
     assert table["pod"].to_pylist() == [f"default/{name}" for name in names]
     assert table["node"].to_pylist() == [f"n{i}" for i in range(len(names))]
     assert [i for i, victims in enumerate(table["victims"].to_pylist()) if victims] == [BLOCK - 1, BLOCK]
@@ -44,6 +44,6 @@ def test_blocks_of_columns_leave_no_decision_out() -> None:
 
 def test_a_log_without_decisions_has_the_same_columns() -> None:
     log = DecisionLog()
-    empty = log.to_arrow().schema
+    empty = log.finished().schema
     log.append(decision("high", nominated="n0", victims=("default/low0",)))
-    assert log.to_arrow().schema == empty
+    assert log.finished().schema == empty

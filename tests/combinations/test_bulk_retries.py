@@ -1,0 +1,100 @@
+"""Bulk retries give the tables of one attempt after the other, on random experiments with a long queue.
+
+``python -m tests.combinations.test_bulk_retries FIRST STOP`` checks a range of seeds.
+"""
+
+import sys
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+from random import Random
+from unittest.mock import patch
+
+import pytest
+
+import ksched
+from ksched.cluster.scheduler import bulk_retries
+from ksched.runs import drivers
+from ksched.runs.recording import decision_log
+from ksched.runs.recording.failure_log import FailureLog
+from ksched.runs.simulation import Simulation
+
+from .features import FEATURES, draw_features, draw_scenario, refused_pair
+
+PER_ATTEMPT = {"queue_order", "fairness", "backfill", "batches", "kueue", "reclaim", "scheduler_latency", "topology"}
+"""Features and groups under which every attempt is made individually."""
+
+
+def backlogged(seed, features=None):
+    """Draw a scenario and submit each of its jobs three times."""
+    rng = Random(seed)
+    if features is None:
+        features = [name for name in draw_features(seed) if not {name, FEATURES[name].group} & PER_ATTEMPT]
+        if seed % 2:  # many features rule out the direct path
+            order = list(FEATURES)
+            features = [name for name in features if order.index(name) < order.index("apiserver_latency")]
+    scenario = draw_scenario(seed, features)
+    scenario.rival = None
+    scenario.jobs += [
+        replace(job, name=f"{job.name}x{copy}", submit=job.submit + rng.choice([0, 0, 1, 7]))
+        for job in scenario.jobs
+        for copy in range(2)
+    ]
+    scenario.replay.setdefault("horizon", "40m")
+    scenario.replay["decisions"] = rng.choice(["all", "counted"])
+    if not scenario.has("gang_scheduling") and rng.random() < 0.3:
+        scenario.configure(kubernetes=rng.choice(["1.30", "1.32"]))
+    return scenario
+
+
+def compare(scenario, folder):
+    """Require equal bytes with and without bulk retries; return the attempts made in bulk and the run."""
+    experiment = scenario.write(folder)
+
+    def run(name):
+        sweep = ksched.run_experiment(experiment, folder / name, jobs=1, progress=False)
+        assert not sweep.result.failed, sweep.result.failed
+        return sweep.results.finished[0], {p.name: p.read_bytes() for p in (folder / name).glob("runs/*/*.parquet")}
+
+    with patch.object(drivers, "SAMPLES", 20), patch.object(decision_log, "ROWS", 200):
+        with patch.object(Simulation, "retry_in_bulk", list_nothing):
+            _, expected = run("single")
+        with (
+            patch.object(bulk_retries, "_BATCH", 7),
+            patch.object(FailureLog, "record_many", autospec=True, side_effect=FailureLog.record_many) as batches,
+        ):
+            result, actual = run("bulk")
+    differing = [name for name in expected if actual[name] != expected[name]]
+    assert not differing, differing
+    return sum(len(call.args[2]) for call in batches.call_args_list), result
+
+
+def list_nothing(simulation):
+    return []
+
+
+@pytest.mark.parametrize(
+    "features", [[], ["priorities", "gpus"], ["gangs", "coscheduling"], ["gangs", "gang_scheduling"]], ids=str
+)
+def test_most_kinds_of_failure_are_made_in_bulk(features, tmp_path):
+    in_bulk, run = compare(backlogged(5, features), tmp_path)
+    assert in_bulk > run.table("events")["count"].sum() / 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(24))
+def test_bulk_retries_change_no_table(seed, tmp_path):
+    scenario = backlogged(seed)
+    assert not refused_pair(scenario.features)
+    compare(scenario, tmp_path)
+
+
+if __name__ == "__main__":
+    total = 0
+    for seed in range(*map(int, sys.argv[1:])):
+        with tempfile.TemporaryDirectory() as scratch:
+            try:
+                total += compare(backlogged(seed), Path(scratch))[0]
+            except AssertionError as error:
+                print(seed, ",".join(backlogged(seed).features), error, flush=True)
+    print(f"{total:,} attempts in bulk")
