@@ -21,6 +21,7 @@ from ksched.cluster.proxy.config import ProxyConfig
 from ksched.cluster.proxy.connections import Caller, Connection, Connections, is_listening
 from ksched.cluster.proxy.proxies import KubeProxies
 from ksched.cluster.proxy.service_port import Backend
+from ksched.cluster.scheduler.api_port import PortOrClient
 from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
 from ksched.common.options import Options
 from ksched.errors import InputError
@@ -63,6 +64,9 @@ class Cluster:
     api-server counts what it has to do (``cluster.api.load``).
     """
 
+    runs_kubelets = True
+    """False in a subclass that runs the pods itself."""
+
     def __init__(
         self,
         config: ClusterConfig | None = None,
@@ -91,7 +95,7 @@ class Cluster:
             self.api,
             self.processes,
             self.registry,
-            self.config.kubelet,
+            self.config.kubelet if self.runs_kubelets else KubeletConfig(enabled=False),
             self.config.runtime,
             addresses=self.config.has_services,
         )
@@ -113,6 +117,10 @@ class Cluster:
     def schedulers(self) -> tuple[Any, ...]:
         """``scheduler`` and those that share the pods with it."""
         return () if self.scheduler is None else (self.scheduler, *getattr(self.scheduler, "peers", ()))
+
+    def connect_scheduler(self, user: str) -> PortOrClient:
+        """Open the connection of a scheduler."""
+        return self.api.client(user)
 
     def run(self, until_ns: int | None = None) -> None:
         """Let time pass: up to ``until_ns``, or until nothing is left to happen but housekeeping."""
@@ -189,7 +197,7 @@ def kube_scheduler(
     """A ``scheduler_factory`` for kube-scheduler with this configuration."""
 
     def instance(cluster: Cluster, number: int) -> Scheduler:
-        client = cluster.api.client(f"kube-scheduler-{number}" if number else "kube-scheduler")
+        client = cluster.connect_scheduler(f"kube-scheduler-{number}" if number else "kube-scheduler")
         return Scheduler(
             cluster.kernel,
             client,

@@ -116,6 +116,8 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         "status": "done",
         "t_end_us": output.t_end_us,
         "pending_time_meaningful": output.pending_time_meaningful,
+        "path": output.path,
+        "path_reason": output.path_reason,
         "notes": list(output.notes),
         **({"warnings": list(output.warnings)} if output.warnings else {}),
         "counts": {name: table.num_rows for name, table in sorted(output.tables.items())},

@@ -18,6 +18,7 @@ from ksched.objects.core.limits import ResourceQuota
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
+from ksched.runs.workloads import PodObservers, WorkloadClient
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.traces.pod_templates import with_images
 
@@ -90,6 +91,15 @@ class AssembledCluster(Cluster):
         super().__init__(setup.options, scheduler, seed=setup.seed, kernel=kernel, counts_load=counts_load)
         for feature in self.features:
             feature.attach(self)
+
+    @cached_property
+    def pod_observers(self) -> PodObservers:
+        """The recorders of pods, which have to register before the first pod is created."""
+        return PodObservers(self.api)
+
+    def workload_client(self, client: Client) -> WorkloadClient:
+        """Wrap a client for writing the workloads of a trace."""
+        return WorkloadClient(client)
 
     def feature(self, cls: type[FeatureT]) -> FeatureT | None:
         """Find a feature by class; None if it is not enabled."""

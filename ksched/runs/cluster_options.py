@@ -38,11 +38,18 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
     """
 
     scheduler: SchedulerModel = SchedulerModel()
+    full_model: bool = Field(
+        False,
+        description="send pods through the api-server, controllers and kubelets even where the faster direct path "
+        "gives the same results",
+    )
 
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Omit features that are None, so that adding a feature leaves stored configurations unchanged."""
+        """Omit later additions that are unset, so that they leave stored configurations unchanged."""
         dumped: dict[str, Any] = dump(self)
+        if not self.full_model:
+            dumped.pop("full_model", None)
         return {key: value for key, value in dumped.items() if value is not None or key not in FEATURE_KEYS}
 
     @property
@@ -63,8 +70,8 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
 
     @property
     def has_faults(self) -> bool:
-        """Whether any fault is configured."""
-        return bool(self.faults != FEATURE_KEYS["faults"].default)
+        """Whether any fault is injected. Checkpoints alone are none."""
+        return bool(self.faults.schedule or self.faults.rates)
 
 
 def _has_delays(options: BaseModel) -> bool:

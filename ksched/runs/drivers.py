@@ -6,14 +6,14 @@ the one before was decided; a pod that does not fit is deleted and not tried aga
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
 import pyarrow as pa
 
 from ksched.accounting import derive_accounts
-from ksched.cluster.apiserver.client import Client, PersistentClient, Then
+from ksched.cluster.apiserver.client import Client, Then
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
 from ksched.errors import InputError
 from ksched.framework import Decision
@@ -58,7 +58,7 @@ class Driver:
         self.options = options
         self.progress = progress
         self.node_changes = source.node_changes
-        self.client = PersistentClient(client)
+        self.client = cluster.workload_client(client)
         self.end_ns = 0
         self.arrived_replicas: int | None = None
         """Replicas due for submission so far, if the mode keeps a job ledger."""
@@ -102,14 +102,13 @@ class Driver:
     def _submit(self, arrival: Arrival, then: Then | None = None) -> None:
         if arrival.run_ns.count(None) < len(arrival.run_ns):  # pods without an entry run until they are deleted
             first = arrival.objects[0]
-            if isinstance(first, Pod) and COMPLETION_INDEX in first.metadata.annotations:
+            if type(first) is Pod and COMPLETION_INDEX in first.metadata.annotations:
                 # Bare pods of one workload may arrive separately.
                 run_ns = dict(zip(arrival.indexes, arrival.run_ns, strict=True))
                 self.cluster.processes.add_pods(arrival.workload, run_ns)
             else:
                 self.cluster.processes.add(arrival.workload, arrival.run_ns)
-        for obj in (*arrival.groups, *arrival.objects):
-            self.client.create(obj, then or _must_succeed)
+        self.client.submit(arrival, then or _must_succeed)
         self._submitted += 1
         if self._submitted % 64 == 0 or self._submitted == len(self.replay):
             self.progress(self._submitted, len(self.replay))
@@ -182,20 +181,15 @@ class Timestamp(Driver):
         def created(result: KubeObject | None, error: Exception | None) -> None:
             _must_succeed(result, error)
             if not deletion.pending:  # the deletion may have overtaken this request
-                self._delete(arrival.objects if result is None else [result])
+                self.client.delete_objects(arrival.objects if result is None else [result])
 
         self._submit(arrival, created)
 
     def _expire(self, arrival: Arrival) -> None:
         self._ledger.delete(arrival)
-        self._delete((*arrival.objects, *arrival.groups))
+        self.client.withdraw(arrival)
         self._end.expected -= 1
         self._end.changed()
-
-    def _delete(self, objects: Iterable[KubeObject]) -> None:
-        for obj in objects:
-            # As kubectl does: by default a Job leaves its pods behind.
-            self.client.delete(type(obj), obj.metadata.namespace, obj.name, propagation="Background")
 
     def _sample(self) -> None:
         self.recorder.sample()

@@ -133,6 +133,10 @@ class Feature(Generic[OptionsT]):
 
     # -- building a cluster ---------------------------------------------------------------------------------
 
+    def needs_full_model(self) -> str | None:
+        """Return why a run cannot take the direct path, where pods bypass the api-server and kubelets; else None."""
+        return f"{self.key} is set"
+
     def attach(self, cluster: Cluster) -> None:
         """Connect to a cluster that has no objects yet; raise InputError if it cannot honour the options."""
 

@@ -93,11 +93,11 @@ class ReplayOptions(Options):
         return options
 
 
-def make_replay(trace: Trace, options: dict[str, Any], seed: int) -> Replay:
-    """Build the replay that resolved options describe."""
+def make_replay(trace: Trace, options: dict[str, Any], seed: int, *, job_templates: bool = False) -> Replay:
+    """Build the replay that resolved options describe. ``job_templates``: see :func:`timestamp`."""
     claims = claims_gpus(options)
     if options["mode"] == "timestamp":
-        replay = timestamp(trace, expand=options["expand"], claims=claims)
+        replay = timestamp(trace, expand=options["expand"], claims=claims, job_templates=job_templates)
         if "estimates" in options:
             return with_estimates(replay, trace, Estimates.model_validate(options["estimates"]), seed)
         return replay

@@ -81,6 +81,9 @@ class RunOutput:
     warnings: tuple[str, ...] = ()
     """Warnings about results that may mislead."""
     timing: Mapping[str, Any] = field(default_factory=dict)
+    path: Literal["direct", "full"] = "full"
+    """Whether the run took the direct path or the full model."""
+    path_reason: str = ""
 
 
 Simulate = Callable[[RunSpec, Progress], RunOutput]

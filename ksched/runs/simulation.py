@@ -20,6 +20,8 @@ from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.metering import Meter
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
+from ksched.runs.direct.store import NeedsFullModel
 from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
@@ -39,19 +41,41 @@ from ksched.traces.remarks import remarks
 def simulate(
     spec: RunSpec, progress: Progress, *, profile_plugins: bool = False, events: Path | None = None
 ) -> RunOutput:
-    """Execute one run. Raise InputError if the trace or policy changed since planning.
+    """Execute one run, on the direct path if it can. Raise InputError if the trace or policy changed since planning.
 
     ``profile_plugins`` measures the time of every plugin, which goes to the output's ``timing``; of several
     schedulers the first is measured. ``events`` is a file for the log of the kernel's events
     (:mod:`ksched.sim.event_log`), or a folder for one named by the run's id.
     """
     log = events / spec.run_id if events is not None and events.is_dir() else events
+    setup = _setup(spec)
+    reason = "the kernel's events are logged" if log is not None else next(full_model_reasons(setup), None)
+    if reason is None:
+        try:
+            with rare_collections():
+                output = _complete(Simulation(spec, progress, setup=setup, direct=True), profile_plugins)
+            return replace(output, path="direct", path_reason="the control plane is ideal and nothing observes it")
+        except NeedsFullModel as error:
+            reason = str(error)
     with rare_collections(), logged_kernel(log) as kernel:
-        return _simulate(spec, progress, profile_plugins, kernel)
+        return replace(_complete(Simulation(spec, progress, kernel, setup=setup), profile_plugins), path_reason=reason)
 
 
-def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, kernel: Kernel) -> RunOutput:
-    simulation = Simulation(spec, progress, kernel)
+def _setup(spec: RunSpec) -> Setup:
+    assert spec.scheduler is not None
+    trace, options = trace_of(spec), spec.config["replay"]
+    return Setup(
+        ClusterOptions.model_validate(spec.config["cluster"]).located(spec.experiment_folder or Path()),
+        spec.scheduler.load(),
+        spec.seed,
+        references=spec.strategies,
+        nodes=lambda: (*cluster_nodes(trace, max_pods=options["max_pods"]), *later_nodes(trace)),
+        replay=options,
+        trace=lambda: trace,
+    )
+
+
+def _complete(simulation: Simulation, profile_plugins: bool) -> RunOutput:
     pa.default_memory_pool().release_unused()  # setup buffers are a third of a long trace's memory
     meters = [Meter(framework) for framework in simulation.scheduler.frameworks.values()] if profile_plugins else []
     for meter in meters:
@@ -66,23 +90,22 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, kernel: 
 
 
 class Simulation:
-    """A run in progress, advanced by :meth:`step`."""
+    """A run in progress, advanced by :meth:`step`. Its pods are in the api-server unless it is ``direct``."""
 
-    def __init__(self, spec: RunSpec, progress: Progress, kernel: Kernel | None = None) -> None:
-        self._trace = trace = trace_of(spec)
-        assert spec.scheduler is not None
-        configuration = spec.scheduler.load()
-        options, folder = spec.config["replay"], spec.experiment_folder or Path()
-        setup = Setup(
-            ClusterOptions.model_validate(spec.config["cluster"]).located(folder),
-            configuration,
-            spec.seed,
-            references=spec.strategies,
-            nodes=lambda: (*cluster_nodes(trace, max_pods=options["max_pods"]), *later_nodes(trace)),
-            replay=options,
-            trace=lambda: trace,
-        )
-        self.cluster = cluster = AssembledCluster(setup, kernel)
+    def __init__(
+        self,
+        spec: RunSpec,
+        progress: Progress,
+        kernel: Kernel | None = None,
+        *,
+        setup: Setup | None = None,
+        direct: bool = False,
+    ) -> None:
+        setup = setup or _setup(spec)
+        self._trace = trace = setup.trace()
+        options, configuration = spec.config["replay"], setup.scheduler
+        assert configuration is not None
+        self.cluster = cluster = (DirectCluster if direct else AssembledCluster)(setup, kernel)
         _check_unchanged(spec, trace, configuration.source_hashes() | source_hashes(setup, cluster.features))
         self.scheduler: Scheduler = cluster.scheduler
         expected, table = expected_pods(trace), self.scheduler.cache.table
@@ -90,11 +113,11 @@ class Simulation:
             for framework in scheduler.frameworks.values():
                 framework.expect(expected)
         probes = {name: PROBES[name](table, expected) for name in spec.config["probes"]}
-        self.recorder = Recorder(cluster.api, table, shapes(trace), probes, spec.folder, counted="decisions" in options)
+        self.recorder = Recorder(cluster, table, shapes(trace), probes, spec.folder, counted="decisions" in options)
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)
         client = cluster.api.client("trace")
-        source = cluster.populate(trace_source(trace, json.dumps(options, sort_keys=True), spec.seed), client)
+        source = cluster.populate(trace_source(trace, json.dumps(options, sort_keys=True), spec.seed, direct), client)
         for feature in cluster.features:
             feature.record(cluster, self.recorder)
         self._mode = options["mode"]

@@ -53,10 +53,10 @@ def _load(source: str, edits: str, data: Path | None) -> Trace:
 
 
 @lru_cache(maxsize=1)
-def trace_source(trace: Trace, options: str, seed: int) -> Source:
+def trace_source(trace: Trace, options: str, seed: int, job_templates: bool = False) -> Source:
     """Build the objects of a trace. They are immutable, so runs that differ only in policy share them."""
     named = json.loads(options)
-    replay = make_replay(trace, named, seed)
+    replay = make_replay(trace, named, seed, job_templates=job_templates)
     nodes = cluster_nodes(trace, max_pods=named["max_pods"], ranks=replay.node_ranks)
     at_start: Sequence[KubeObject] = nodes
     changes = node_changes(trace, max_pods=named["max_pods"]) if replay.mode == "timestamp" else []

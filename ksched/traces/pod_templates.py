@@ -6,23 +6,25 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from ksched.objects import Deployment, Job, KubeObject, Pod, PodSpec
+from ksched.objects import Deployment, Job, Pod, PodSpec, PodTemplateSpec
 from ksched.traces.replay import Arrival, Replay
 
+_WORKLOADS = (Job, Deployment)
 
-def with_pods(obj: KubeObject, change: Callable[[Any], Mapping[str, Any]]) -> KubeObject:
+
+def with_pods(obj: Any, change: Callable[[Any], Mapping[str, Any]]) -> Any:
     """The object with other pods: ``change`` gives the new fields of a Pod or of a template for pods."""
-    if isinstance(obj, Pod):
+    if type(obj) in (Pod, PodTemplateSpec):
         return obj.replaced(**change(obj))
-    if isinstance(obj, Job | Deployment):
+    if type(obj) in _WORKLOADS:
         template = obj.spec.template
         return obj.replaced(spec=obj.spec.replaced(template=template.replaced(**change(template))))
     return obj
 
 
-def pods_of(obj: KubeObject) -> Any:
-    """The object itself if it is a Pod, else its template for pods."""
-    return obj.spec.template if isinstance(obj, Job | Deployment) else obj
+def pods_of(obj: Any) -> Any:
+    """Return the pod template of a workload; a Pod or a template is returned as it is."""
+    return obj.spec.template if type(obj) in _WORKLOADS else obj
 
 
 # Gives the workloads of a trace their images, which traces do not name.

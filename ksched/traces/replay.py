@@ -19,7 +19,7 @@ import numpy as np
 from ksched.accounting.arrays import Groups
 from ksched.common.randomness import spawned_generator
 from ksched.errors import InputError
-from ksched.objects import Deployment, Job, KubeObject, Pod, PodSpec
+from ksched.objects import Deployment, Job, KubeObject, ObjectMeta, Pod, PodSpec, PodTemplateSpec
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 from ksched.traces.dependencies import dependencies
 from ksched.traces.load import RESOURCES, capacities, requests
@@ -34,6 +34,11 @@ _ENDLESS = (None,)
 """``run_ns`` of an arrival of one pod that never ends."""
 _NO_BACKOFF_LIMIT = 2**31 - 1
 """A trace does not say when its user would give up; by default a Job fails with its seventh interrupted pod."""
+_CHUNK = 1024
+"""Arrivals whose columns are converted to Python objects at a time."""
+_TEMPLATE = PodTemplateSpec.model_construct(
+    metadata=ObjectMeta.model_construct(labels={}, annotations={}), spec=PodSpec.model_construct()
+)
 
 Array = np.ndarray[Any, np.dtype[Any]]
 Expand = Literal["workloads", "pods"]
@@ -52,7 +57,8 @@ class Arrival:
     """
 
     time_ns: int
-    objects: tuple[KubeObject, ...]
+    objects: tuple[Any, ...]
+    """Pods, or one Deployment, Job or pod template of a Job."""
     run_ns: tuple[int | None, ...]
     delete_ns: int | None
     workload: str
@@ -64,7 +70,7 @@ class Arrival:
     @property
     def indexes(self) -> Sequence[int]:
         """The number of each pod within ``workload``, in the order of ``run_ns``."""
-        if isinstance(self.objects[0], Pod):
+        if type(self.objects[0]) is Pod:
             return [int(pod.metadata.annotations.get(COMPLETION_INDEX, 0)) for pod in self.objects]
         return range(len(self.run_ns))
 
@@ -142,11 +148,14 @@ class Replay:
         return made
 
 
-def timestamp(trace: Trace, *, expand: Expand = "workloads", claims: bool = False) -> Replay:
+def timestamp(
+    trace: Trace, *, expand: Expand = "workloads", claims: bool = False, job_templates: bool = False
+) -> Replay:
     """Everything at the trace's own times, counted from its first submission.
 
     Jobs become Jobs that are removed when finished, services Deployments that are deleted at their end; with
-    ``expand="pods"`` all become bare Pods. With ``claims`` pods claim their GPUs.
+    ``expand="pods"`` all become bare Pods. With ``claims`` pods claim their GPUs. With ``job_templates`` a Job
+    arrives as its pod template alone.
 
     Attempts of a logical pod are one pod, submitted with the first and otherwise like the last. It runs as long as the
     longest of them: what was evicted or failed is no further work, but shows how long the pod runs if it is left alone.
@@ -169,7 +178,7 @@ def timestamp(trace: Trace, *, expand: Expand = "workloads", claims: bool = Fals
         "timestamp",
         len(groups),
         len(work.rows),
-        lambda: groups.arrivals(bare=expand == "pods"),
+        lambda: groups.arrivals(bare=expand == "pods", job_templates=job_templates),
         awaited={workload: count for workload, count in pods if workload in awaited},
         last_ns=groups.last_ns,
     )
@@ -291,6 +300,10 @@ class _LogicalPods:
             return self._listed[workload]
         return object_name(self._names[workload].as_py(), int(self.workload_id[workload]))
 
+    def workload_names(self, workloads: Array) -> list[str]:
+        """Return the Kubernetes names of the workloads in these rows."""
+        return list(map(object_name, self._names.take(workloads).to_pylist(), self.workload_id[workloads].tolist()))
+
     def names(self) -> list[str]:
         """The names of all logical pods as bare Pods. From now on the workloads' names are kept in memory."""
         self._listed = list(map(object_name, self._names.to_pylist(), self.workload_id.tolist()))
@@ -316,11 +329,11 @@ class _LogicalPods:
             blank = self._blank[key] = Pod.model_validate({"metadata": meta, "spec": self.spec(row)})
         return blank
 
-    def pod(self, i: int, name: str | None = None) -> tuple[str, Pod]:
+    def pod(self, i: int, name: str | None = None, workload_name: str | None = None) -> tuple[str, Pod]:
         """(workload annotation, Pod) of logical pod ``i``; ``name`` makes it a clone with a workload of its own."""
         row = self.rows.item(i)
         workload = self.workload_row.item(row)
-        pairing = name or self.workload_name(workload)
+        pairing = name or workload_name or self.workload_name(workload)
         annotations = self.metadata.annotations(workload, pairing)
         annotations[WORKLOAD_ANNOTATION] = pairing
         if name is None and self.siblings.item(workload) > 1:
@@ -367,117 +380,114 @@ def _last_attempts(trace: Trace, submit: Array, run: Array) -> Array:
 
 
 class _Submissions:
-    """Pods that are submitted together as one object: same workload, shape and time, run times alike known or not."""
+    """Pods that are submitted together as one object: same workload, shape and time, run times alike known or not.
+
+    Only ``_members`` and ``_run`` have an entry per pod. The other columns have one per group, in order of arrival.
+    """
 
     def __init__(self, work: _LogicalPods) -> None:
         self.work = work
         trace, rows = work.trace, work.rows
         pods, where, origin = trace.pods, trace.where, first_submission(trace)
-        self.censored, seen = cut_off(trace)
-        self.censored &= work.run < 0
-        run = np.where(self.censored, seen, work.run)
-        self.has_run = run >= 0
-        self.run = us_to_ns(run, where)
-        self.end = us_to_ns(column(pods, "t_end") - origin, where)
-        self.has_end = valid(pods, "t_end")
-        self.submit = us_to_ns(work.submit - origin, where)
+        censored, seen = cut_off(trace)
+        censored &= work.run < 0
+        run = us_to_ns(np.where(censored, seen, work.run), where)[rows]
+        end, has_end = us_to_ns(column(pods, "t_end") - origin, where)[rows], valid(pods, "t_end")[rows]
+        submit = us_to_ns(work.submit - origin, where)[rows]
         self.dependencies = dependencies(trace)
-        late = np.flatnonzero(self.has_end[rows] & (self.end[rows] < self.submit[rows]))
+        late = np.flatnonzero(has_end & (end < submit))
         if len(late):
             text = f"column t_end, row {rows[late[0]] + 1}: the pod ends before it is submitted"
             raise InputError(text, where=f"{work.trace.where}: pods", hint="see `ksched traces check`")
-        kind = self.has_run[rows] + 2 * self.censored[rows]
-        keys = (self.submit[rows], work.workload_row[rows], work.shapes.code[rows], kind)
+        keys = (submit, work.workload_row[rows], work.shapes.code[rows], (run >= 0) + 2 * censored[rows])
         # Within a group by index, so that run_ns[i] is that of completion index i.
         order = np.lexsort((work.index[rows], *reversed(keys)))
         new = np.ones(len(order), dtype=bool)
         new[1:] = np.logical_or.reduce([k[order][1:] != k[order][:-1] for k in keys])
         starts = np.flatnonzero(new)
-        ends = np.append(starts[1:], len(order))
         # Equal times keep the order of the table: by the earliest row of each group.
-        earliest = np.minimum.reduceat(order, starts) if len(starts) else starts
-        by_time = np.lexsort((earliest, keys[0][order[starts]]))
-        self._members = order
-        self._slices = (starts[by_time], ends[by_time])
-        owner = keys[1][order[starts]][by_time]
-        self._part = Groups(owner, trace.workloads.num_rows).ranks()
+        by_time = np.lexsort((np.minimum.reduceat(order, starts), submit[order[starts]]))
+        first = order[starts][by_time]
+        self._members, self._run = order, run[order]
+        self._start, self._stop = starts[by_time], np.append(starts[1:], len(order))[by_time]
+        self._row, self._time, self._censored = rows[first], submit[first], censored[rows[first]]
+        self._workload = work.workload_row[self._row]
+        self._part = Groups(self._workload, trace.workloads.num_rows).ranks()
+        longest = np.maximum.reduceat(self._run, starts)[by_time]
+        self._completes = (longest >= 0) & ~work.service[self._workload]
+        ends_as_recorded = ~self._completes & np.logical_and.reduceat(has_end[order], starts)[by_time]
+        recorded_end = np.maximum.reduceat(end[order], starts)[by_time]
+        self._lasts = np.where(ends_as_recorded, recorded_end - self._time, longest)
+        """Time until a group completes or is deleted, if it never waits; negative if it does neither."""
 
     def __len__(self) -> int:
-        return len(self._slices[0])
-
-    def arrivals(self, *, bare: bool) -> Iterator[Arrival]:
-        for g in range(len(self)):
-            members = self._members[self._slices[0][g] : self._slices[1][g]]
-            rows = self.work.rows[members]
-            service, time, run, delete = self._times(rows)
-            workload_id = int(self.work.workload_id[self.work.workload_row[rows[0]]])
-            objects: tuple[KubeObject, ...]
-            if bare:
-                made = [self.work.pod(i) for i in members.tolist()]
-                name, objects = made[0][0], tuple(pod for _, pod in made)
-            else:
-                name, obj = self._controller(g, rows, service)
-                objects = (obj,)
-            after = self.dependencies.after.get(workload_id, ())
-            censored = bool(self.censored[rows[0]])
-            yield Arrival(time, objects, run, delete, name, censored, workload_id, after)
+        return len(self._time)
 
     def last_ns(self) -> int:
-        """When the last pod would end if none had to wait."""
-        last = 0
-        rows = self.work.rows[self._members]
-        for start, end in zip(*(bounds.tolist() for bounds in self._slices), strict=True):
-            _, time, run, delete = self._times(rows[start:end])
-            last = max(last, delete or time + max((ns for ns in run if ns is not None), default=0))
-        return last
+        """Return when the last pod would end if none had to wait."""
+        time, lasts = (np.maximum(ns, 0).astype(np.uint64) for ns in (self._time, self._lasts))
+        return int((time + lasts).max(initial=0))
 
-    def _times(self, rows: Array) -> tuple[bool, int, tuple[int | None, ...], int | None]:
-        """Of pods submitted together: whether they are a service, when they come, run and are deleted (Arrival)."""
-        service = bool(self.work.service[self.work.workload_row[rows[0]]])
-        run = tuple(int(self.run[row]) if self.has_run[row] and not service else None for row in rows.tolist())
-        return service, int(self.submit[rows[0]]), run, self._delete(rows, service)
+    def arrivals(self, *, bare: bool, job_templates: bool) -> Iterator[Arrival]:
+        """Build the arrivals one by one."""
+        work, after = self.work, self.dependencies.after
+        objects: tuple[Any, ...]
+        for name, number, workload, row, part, start, stop, time, lasts, completes, censored in self._groups():
+            if bare:
+                objects = tuple([work.pod(i, None, name)[1] for i in self._members[start:stop].tolist()])
+            else:
+                name, template = self._template(name, workload, row, part)
+                if work.service.item(workload):
+                    objects = (_deployment(name, template, stop - start),)
+                else:
+                    objects = (template if job_templates else _job(name, template, stop - start),)
+            run = tuple(self._run[start:stop].tolist()) if completes else _ENDLESS * (stop - start)
+            delete = None if completes or lasts < 0 else time + lasts
+            yield Arrival(time, objects, run, delete, name, censored, number, after.get(number, ()))
 
-    def _delete(self, rows: Array, service: bool) -> int | None:
-        if self.has_run[rows[0]] and not service:
-            return None  # it ends by itself
-        if self.has_end[rows].all():
-            return int(self.end[rows].max())
-        if self.has_run[rows[0]]:
-            return int((self.submit[rows] + self.run[rows]).max())
-        return None
+    def _groups(self) -> Iterator[tuple[Any, ...]]:
+        """Yield each group's workload name and id and its columns, converting a chunk at a time."""
+        identity = (self.work.workload_id[self._workload], self._workload, self._row, self._part)
+        columns = (*identity, self._start, self._stop, self._time, self._lasts, self._completes, self._censored)
+        for begin in range(0, len(self), _CHUNK):
+            chunk = slice(begin, begin + _CHUNK)
+            names = self.work.workload_names(self._workload[chunk])
+            yield from zip(names, *(values[chunk].tolist() for values in columns), strict=True)
 
-    def _controller(self, group: int, rows: Array, service: bool) -> tuple[str, Deployment | Job]:
-        workload = int(self.work.workload_row[rows[0]])
-        name = self.work.workload_name(workload)
+    def _template(self, name: str, workload: int, row: int, part: int) -> tuple[str, PodTemplateSpec]:
+        """Return the name of a group's controller and its pod template."""
         annotations = self.work.metadata.annotations(workload, name)
-        if self._part[group]:
+        if part:
             annotations[JOB_ANNOTATION] = name
-            name = f"{name}-part-{self._part[group]}"
-        labels = self.work.metadata.labels(workload)
-        metadata = {"name": name, "namespace": DEFAULT_NAMESPACE, "labels": labels}
-        template_meta: dict[str, Any] = {
-            "annotations": annotations | {WORKLOAD_ANNOTATION: name},
-            "labels": labels,
-        }
-        spec = self.work.spec(int(rows[0]))
-        if service:
-            template_meta["labels"] = {**labels, WORKLOAD_ANNOTATION: name}
-            deployment = {
-                "replicas": len(rows),
-                "selector": {"matchLabels": {WORKLOAD_ANNOTATION: name}},
-                "template": {"metadata": template_meta, "spec": spec},
-            }
-            return name, Deployment.model_validate({"metadata": metadata, "spec": deployment})
-        job: dict[str, Any] = {
-            "parallelism": len(rows),
-            "completions": len(rows),
-            "backoffLimit": _NO_BACKOFF_LIMIT,
-            "ttlSecondsAfterFinished": 0,
-            "template": {"metadata": template_meta, "spec": spec},
-        }
-        if len(rows) > 1:
-            job["completionMode"] = "Indexed"
-        return name, Job.model_validate({"metadata": metadata, "spec": job})
+            name = f"{name}-part-{part}"
+        annotations[WORKLOAD_ANNOTATION] = name
+        metadata = _TEMPLATE.metadata.replaced(labels=self.work.metadata.labels(workload), annotations=annotations)
+        return name, _TEMPLATE.replaced(metadata=metadata, spec=self.work.spec(row))
+
+
+def _deployment(name: str, template: PodTemplateSpec, replicas: int) -> Deployment:
+    labels, selected = template.metadata.labels, {WORKLOAD_ANNOTATION: name}
+    spec = {
+        "replicas": replicas,
+        "selector": {"matchLabels": selected},
+        "template": template.replaced(metadata=template.metadata.replaced(labels=labels | selected)),
+    }
+    metadata = {"name": name, "namespace": DEFAULT_NAMESPACE, "labels": labels}
+    return Deployment.model_validate({"metadata": metadata, "spec": spec})
+
+
+def _job(name: str, template: PodTemplateSpec, pods: int) -> Job:
+    spec: dict[str, Any] = {
+        "parallelism": pods,
+        "completions": pods,
+        "backoffLimit": _NO_BACKOFF_LIMIT,
+        "ttlSecondsAfterFinished": 0,
+        "template": template,
+    }
+    if pods > 1:
+        spec["completionMode"] = "Indexed"
+    metadata = {"name": name, "namespace": DEFAULT_NAMESPACE, "labels": template.metadata.labels}
+    return Job.model_validate({"metadata": metadata, "spec": spec})
 
 
 __all__ = ["Arrival", "InflateProblem", "Order", "OrderFunction", "Replay", "cluster_nodes", "inflate",

@@ -107,17 +107,17 @@ class ApiServer:
         self.sizes = Sizes()
         self.outages = Outages(kernel)
         self.is_dry_run = False
-        self._bound_specs = subresources.BoundSpecs(self.sizes)
-        self._names = Names(streams)
+        self.bound_specs = subresources.BoundSpecs(self.sizes)
+        self.names = Names(streams)
         self._service_allocator = ServiceAllocator(lambda: self._cacher(Service).objects.values())
         self._resources = Resources()
         self._cachers: dict[str, Cacher] = {}
         self.lookup = Lookup(etcd)
         self._is_strict = self.config.admission == "strict"
         context = AdmissionContext(
-            self.lookup, clock, self._names, self.config.default_toleration_seconds, self._is_strict
+            self.lookup, clock, self.names, self.config.default_toleration_seconds, self._is_strict
         )
-        self._admission = Admission(context, features)
+        self.admission = Admission(context, features)
         self._compactor = Compactor(kernel, etcd, self.config.compaction_interval, instant=self.config.is_instant)
         for resource in RESOURCES.values():
             self._serve(resource)
@@ -134,8 +134,8 @@ class ApiServer:
         self._resources[resource.kind.model] = resource
         cacher = self._cachers[resource.name] = Cacher(self.kernel, resource.kind)
         self.lookup.add(resource, cacher)
-        if resource.name in self._admission.reads:
-            cacher.on_change += (self._admission.forget,)
+        if resource.name in self.admission.reads:
+            cacher.on_change += (self.admission.forget,)
         self._compactor.include(cacher)
         cacher.on_gap = partial(self._fill, resource, cacher)
         self._follow(resource, cacher, self.etcd.store.revision + 1)
@@ -353,7 +353,7 @@ class ApiServer:
 
         def begin(current: Any) -> Any:
             check_delete_preconditions(resource.kind, current, options)
-            self._admission.judge_deletion(current)
+            self.admission.judge_deletion(current)
             return begin_deletion(resource.kind, current, options, self.clock)
 
         def begun(result: Any, error: ApiError | None) -> None:
@@ -383,12 +383,12 @@ class ApiServer:
         """pods/binding: 409 when the pod has a node already, is another one by uid, or is being deleted."""
         if self._is_strict:
             try:
-                wanted = self._admission.admit_binding(namespace, name, wanted)
+                wanted = self.admission.admit_binding(namespace, name, wanted)
             except ApiError as error:
                 then(None, error)
                 return
         change = partial(
-            subresources.bound, name, wanted, self.clock, self._bound_specs, self._binding_clears_nomination
+            subresources.bound, name, wanted, self.clock, self.bound_specs, self._binding_clears_nomination
         )
         self._modify(_PODS, namespace, name, change, then)
 
@@ -412,7 +412,7 @@ class ApiServer:
     def evict(self, namespace: str, name: str, options: DeleteOptions, then: Then) -> None:
         """pods/eviction: delete unless a disruption budget forbids it; then 429 TooManyRequests."""
         try:
-            self._admission.admit_to_pod(namespace, name)
+            self.admission.admit_to_pod(namespace, name)
         except ApiError as error:
             then(None, error)
             return
@@ -425,7 +425,7 @@ class ApiServer:
         if given.resource_version:
             raise errors.internal("resourceVersion should not be set on objects to be created")
         # The resourceVersion is known when it is committed.
-        changes: dict[str, Any] = {"uid": self._names.uid(), "creation_timestamp": self.clock.timestamp()}
+        changes: dict[str, Any] = {"uid": self.names.uid(), "creation_timestamp": self.clock.timestamp()}
         namespace = given.namespace
         if namespace is None and resource.namespaced:
             namespace = changes["namespace"] = DEFAULT_NAMESPACE
@@ -437,7 +437,7 @@ class ApiServer:
             changes |= {"deletion_timestamp": None, "deletion_grace_period_seconds": None}
         if given.self_link is not None:
             changes["self_link"] = None
-        admitted = self._admission.admit(obj, given.replaced(**changes))
+        admitted = self.admission.admit(obj, given.replaced(**changes))
         if not admitted.metadata.name:  # of a pod with a spec that has been checked before
             violated = FieldErrors()
             violated.required("metadata.name", "name or generateName is required")
@@ -447,7 +447,7 @@ class ApiServer:
     def _generated_name(self, resource: Resource, namespace: str | None, base: str) -> str:
         taken = self._cachers[resource.name].objects
         while True:
-            name = self._names.generate(base)
+            name = self.names.generate(base)
             if resource.key(namespace, name) not in taken:
                 return name
 
@@ -477,9 +477,9 @@ class ApiServer:
             if subresource in updates.PARTS:
                 new = updates.with_part(resource.kind, current, wanted, subresource)
             else:
-                new = updates.updated(resource.kind, current, self._admission.complete(wanted, current))
+                new = updates.updated(resource.kind, current, self.admission.complete(wanted, current))
             if new is not current and type(new) is not Remove:
-                self._admission.validate_update(new, current)
+                self.admission.validate_update(new, current)
             return self._service_allocator.allocate(new) if type(new) is Service else new
 
         quotas = self.lookup.every("resourcequotas", namespace) if can_grow(resource.name, subresource) else []

@@ -12,6 +12,7 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.framework_objects import start_informers
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.scheduler.port import ClusterPort, Done, Handlers, OnEvent, Subscription
+from ksched.framework import Api
 from ksched.framework.listers import Listers
 from ksched.objects import Condition, KubeObject, Node, Pod, PodGroup
 from ksched.objects.machinery.meta import with_condition
@@ -149,7 +150,7 @@ class ApiServerPort(ClusterPort):
         meta = obj.metadata
         self._client.patch(type(obj), meta.namespace, obj.name, change, then, subresource="status", uid=meta.uid)
 
-    def plugin_api(self, on_response: Callable[[], object] | None = None) -> PluginApi:
+    def plugin_api(self, on_response: Callable[[], object] | None = None) -> Api:
         return PluginApi(self._client, on_response)
 
     def close(self) -> None:

@@ -31,6 +31,9 @@ class ControlPlaneFeature(Feature[None]):
         options = self.setup.options
         return self.setup.replay is not None and (options.has_latencies or options.has_faults)
 
+    def needs_full_model(self) -> str | None:
+        return "the cluster has latencies or faults"
+
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         load = LoadLog(cluster)
         recorder.on_sample.append(load.sample)

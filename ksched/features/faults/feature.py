@@ -39,6 +39,9 @@ class FaultsFeature(Feature[FaultsOptions]):
         _check_targets(self.setup)
         _check_checkpoints(self.setup, replay["expand"])
 
+    def needs_full_model(self) -> str | None:
+        return "faults are injected" if self.setup.options.has_faults else None
+
     def attach(self, cluster: Cluster) -> None:
         if self.options.checkpoints and self.setup.replay is None:
             raise InputError(

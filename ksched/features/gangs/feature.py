@@ -40,6 +40,9 @@ class GangsFeature(Feature[None]):
     def is_enabled(self) -> bool:
         return self.setup.replay is not None and self.setup.replay["mode"] != "inflate"
 
+    def needs_full_model(self) -> str | None:
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         self._count = gang_count(self.setup.trace())
         self._scheduler: Scheduler = cluster.scheduler

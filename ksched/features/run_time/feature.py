@@ -43,6 +43,9 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             hashes["run_time model"] = source_hash(load_class(options.model, where=origin), options.model, where=origin)
         return hashes
 
+    def needs_full_model(self) -> str | None:
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         find_node = partial(cluster.api.lookup.find, "nodes", None)
         model = run_time_model(self.options, self.setup.where((self.key,)))

@@ -98,9 +98,8 @@ def _job_defaults(job: Job) -> Job:
     return having(job, spec=having(spec, template=default_template(spec.template)))
 
 
-def _labels(job: Job) -> dict[str, str | None]:
-    """Return the current and legacy labels that identify the Job's pods."""
-    uid, name = job.metadata.uid, job.metadata.name
+def job_labels(name: str | None, uid: str | None) -> dict[str, str | None]:
+    """Return the current and legacy labels that identify a Job's pods."""
     return {
         _LEGACY_CONTROLLER_UID_LABEL: uid,
         _LEGACY_JOB_NAME_LABEL: name,
@@ -118,7 +117,7 @@ def generate_selector(job: Job) -> Job:
     if spec.manual_selector:
         return job
     own, selector = template.metadata.labels, spec.selector or LabelSelector()
-    labels: dict[str, Any] = _labels(job) | own
+    labels: dict[str, Any] = job_labels(job.metadata.name, job.metadata.uid) | own
     match_labels: dict[str, Any] = {CONTROLLER_UID_LABEL: job.metadata.uid} | selector.match_labels
     if labels == own and match_labels == selector.match_labels:
         return job
@@ -132,7 +131,7 @@ def _job_rules(errors: FieldErrors, job: Job) -> None:
     if job.metadata.uid:
         job = generate_selector(job)
         if not job.spec.manual_selector:
-            check_generated(errors, job, _labels(job))
+            check_generated(errors, job, job_labels(job.metadata.name, job.metadata.uid))
     elif job.spec.selector is None:
         job = job.replaced(spec=job.spec.replaced(selector=LabelSelector()))
     check_job(errors, job)

@@ -9,10 +9,9 @@ from __future__ import annotations
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from ksched.accounting import states
-from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
-from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.progress import Progress
 from ksched.objects import Deployment, Pod
 from ksched.objects.job_identity import job_name
@@ -24,6 +23,9 @@ from ksched.runs.recording.pod_log import PodLog
 from ksched.tables.pod_view import completion_index
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
+
+if TYPE_CHECKING:
+    from ksched.runs.builder import AssembledCluster
 
 
 @dataclass(slots=True, eq=False)
@@ -86,7 +88,7 @@ class _Workload:
 class JobLedger:
     """The jobs of one run. The attributes ``on_*`` are lists of listeners."""
 
-    def __init__(self, cluster: Cluster, pods: PodLog) -> None:
+    def __init__(self, cluster: AssembledCluster, pods: PodLog) -> None:
         self.log = ReplicaLog()
         self.losses = LossLog()
         self.attempts: dict[str, Attempt] = {}
@@ -112,7 +114,9 @@ class JobLedger:
         self.progress.is_current, self.progress.on_settled = self._is_current, self._record_work
         cluster.processes.progress = self.progress
         cluster.kubelets.on_machine.append(self._machine_changed)
-        cluster.api.observe(Pod, self._pod_changed)
+        cluster.pod_observers.added.append(self._pod_added)
+        cluster.pod_observers.changed.append(self._pod_changed)
+        cluster.pod_observers.deleted.append(self._pod_deleted)
 
     def open_replicas(self) -> Iterator[Replica]:
         """Iterate over the replicas that have no final state yet."""
@@ -130,7 +134,7 @@ class JobLedger:
         template = pods_of(first)
         workload = self._workloads.get(arrival.workload)
         if workload is None:
-            workload = self._workloads[arrival.workload] = _Workload(deque() if isinstance(first, Deployment) else None)
+            workload = self._workloads[arrival.workload] = _Workload(deque() if type(first) is Deployment else None)
         quorum = template.metadata.annotations.get(GANG_MIN)
         gang = None if quorum is None else self._gangs.setdefault(arrival.workload_id, Gang(int(quorum)))
         rows = self.log.append(job_name(template), arrival, self._kernel.now // 1000)
@@ -212,17 +216,26 @@ class JobLedger:
         for listener in self.on_interrupted:
             listener(replica, attempt, cause)
 
-    def _pod_changed(self, event: WatchEvent) -> None:
-        pod: Pod = event.object
+    def _pod_added(self, pod: Pod, t_us: int) -> None:
         uid = pod.metadata.uid or ""
-        if event.type == ADDED:
-            self.attempts[uid] = Attempt(uid, len(self._pods) - 1, pod)  # the recorder has seen it first
-            self._assign(self.attempts[uid])
+        attempt = self.attempts[uid] = Attempt(uid, len(self._pods) - 1, pod)  # the recorder has seen it first
+        self._assign(attempt)
+        if pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
+            self._pod_changed(pod, t_us)
+        for listener in self.on_change:
+            listener()
+
+    def _pod_deleted(self, pod: Pod, t_us: int, requested: bool) -> None:
+        if pod.metadata.uid in self.attempts:
+            self._pod_changed(pod, t_us, is_gone=True)
+
+    def _pod_changed(self, pod: Pod, t_us: int, is_gone: bool = False) -> None:
+        uid = pod.metadata.uid or ""
         attempt = self.attempts.get(uid)
         if attempt is None:
             return
         attempt.pod = pod
-        if event.type == DELETED or pod.status.phase in FINISHED:
+        if is_gone or pod.status.phase in FINISHED:
             self._end(attempt)
         elif pod.metadata.deletion_timestamp is not None:
             self.interrupt(attempt, self._cause(attempt))
@@ -232,7 +245,7 @@ class JobLedger:
             self._settle_if_endless(attempt)
             for notify in self.on_bound:
                 notify(attempt)
-        elif event.type != ADDED:
+        else:
             return
         for listener in self.on_change:
             listener()

@@ -7,10 +7,8 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import partial
+from typing import TYPE_CHECKING
 
-from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
-from ksched.cluster.apiserver.client import PersistentClient
-from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.node.admission import is_refusal
 from ksched.cluster.priorities import END, SUBMIT
 from ksched.objects import Pod
@@ -19,6 +17,9 @@ from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.interruptions import Interruption, interruption_of
 from ksched.runs.jobs.ledger import Attempt, Gang, JobLedger, Replica
 from ksched.sim.kernel import MINUTE, SECOND
+
+if TYPE_CHECKING:
+    from ksched.runs.builder import AssembledCluster
 
 _FINAL = (interruptions.NODE_PRESSURE, interruptions.OUT_OF_MEMORY, interruptions.DELETION)
 _IMMEDIATE_RETRIES = 5
@@ -35,13 +36,13 @@ class Recovery:
     """
 
     def __init__(
-        self, cluster: Cluster, ledger: JobLedger, *, resubmit_preempted: bool, resubmit_rejected: bool
+        self, cluster: AssembledCluster, ledger: JobLedger, *, resubmit_preempted: bool, resubmit_rejected: bool
     ) -> None:
         self.restarts: Counter[str] = Counter()
         """Interrupted pods that were due to be replaced, by reason."""
         self._kernel = cluster.kernel
         self._machines = cluster.kubelets.by_node
-        self._client = PersistentClient(cluster.api.client("trace"))
+        self._client = cluster.workload_client(cluster.api.client("trace"))
         self._ledger = ledger
         self._resubmit_preempted = resubmit_preempted
         self._resubmit_rejected = resubmit_rejected
@@ -51,7 +52,8 @@ class Recovery:
         """Bare pods to resubmit once their name is free, by uid, with the delay."""
         ledger.on_interrupted.append(self._interrupted)
         cluster.kubelets.on_machine.append(self._machine_changed)
-        cluster.api.observe(Pod, self._pod_changed)
+        cluster.pod_observers.changed.append(self._pod_changed)
+        cluster.pod_observers.deleted.append(self._pod_deleted)
 
     def _interrupted(self, replica: Replica, attempt: Attempt, cause: Interruption) -> None:
         if attempt.pod.metadata.controller is not None:
@@ -80,14 +82,13 @@ class Recovery:
         excess = self._ledger.futile_restarts[replica] - _IMMEDIATE_RETRIES
         return min(SECOND << excess, _MAX_BACKOFF) if excess > 0 else 0
 
-    def _pod_changed(self, event: WatchEvent) -> None:
-        pod: Pod = event.object
-        uid = pod.metadata.uid
-        if uid not in self._terminating:
-            return
-        if event.type == DELETED:
-            replica, delay = self._terminating.pop(uid)
+    def _pod_deleted(self, pod: Pod, t_us: int, requested: bool) -> None:
+        if self._terminating and pod.metadata.uid in self._terminating:
+            replica, delay = self._terminating.pop(pod.metadata.uid)
             self._kernel.call_later(delay, self._resubmit, replica, pod, priority=SUBMIT)
+
+    def _pod_changed(self, pod: Pod, t_us: int) -> None:
+        if not self._terminating or pod.metadata.uid not in self._terminating:
             return
         has_failed = pod.status.phase in FINISHED and pod.metadata.deletion_timestamp is None
         if has_failed or interruption_of(pod) is interruptions.NODE_UNREACHABLE:

@@ -133,6 +133,7 @@ class TableFile:
     """
 
     def __init__(self, path: Path) -> None:
+        path.unlink(missing_ok=True)  # the writer of an abandoned run may still have it open
         self.path = path
         self.num_rows = 0
         self._writer: pq.ParquetWriter | None = None

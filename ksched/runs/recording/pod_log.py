@@ -199,12 +199,12 @@ class PodLog:
         self._wasted_ns[row] += wasted_ns
         self._t_stopped[row] = NEVER if stopped_ns is None else stopped_ns // 1000
 
-    def deleted(self, pod: Pod, t_us: int) -> None:
-        """Record a pod's removal from the api-server."""
+    def deleted(self, pod: Pod, t_us: int, requested: bool = True) -> None:
+        """Record a pod's removal, which was ``requested`` or else garbage collection after its end."""
         row = self._row.pop(pod.metadata.uid or "", None)
         if row is None:
             return
-        if pod.metadata.deletion_timestamp:  # else it had ended, and was removed by garbage collection
+        if requested:
             self._t_deleted[row] = t_us
         if self._t_end[row] == NEVER:
             self._left(row, t_us)

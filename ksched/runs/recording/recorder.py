@@ -10,15 +10,15 @@ from array import array
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import MappingProxyType
+from typing import TYPE_CHECKING
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
-from ksched.cluster.apiserver.server import ApiServer
 from ksched.framework import Decision
-from ksched.objects import Node, Pod
+from ksched.objects import Node
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.columns import TableFile, integers
 from ksched.runs.recording.decision_log import DecisionLog
@@ -31,6 +31,9 @@ from ksched.traces import Trace
 from ksched.traces.specs import object_name
 from ksched.traces.times import first_submission
 from ksched.traces.trace import column, valid
+
+if TYPE_CHECKING:
+    from ksched.runs.builder import AssembledCluster
 
 
 class SampleLog:
@@ -71,7 +74,7 @@ class Recorder:
 
     def __init__(
         self,
-        api: ApiServer,
+        cluster: AssembledCluster,
         table: NodeTable,
         shapes: Mapping[Shape, int],
         probes: Mapping[str, Probe] = MappingProxyType({}),
@@ -80,7 +83,7 @@ class Recorder:
         counted: bool = False,
     ) -> None:
         self._folder = folder
-        self._kernel = api.kernel
+        self._kernel = cluster.kernel
         self._table = table
         self.pods = PodLog()
         self.nodes = NodeLog()
@@ -101,8 +104,10 @@ class Recorder:
         """Pods given up after a failed attempt (inflate)."""
         self.arrives_when_tried = False
         """Whether a pod counts as arrived at its first scheduling attempt (untimed modes) instead of at creation."""
-        api.observe(Pod, self._pod_changed)
-        api.observe(Node, self._node_changed)
+        cluster.pod_observers.added.append(self.pods.added)
+        cluster.pod_observers.changed.append(self.pods.changed)
+        cluster.pod_observers.deleted.append(self.pods.deleted)
+        cluster.api.observe(Node, self._node_changed)
 
     @property
     def now_us(self) -> int:
@@ -113,16 +118,6 @@ class Recorder:
     def arrived(self) -> int:
         """Number of pods that have arrived."""
         return self.pods.tried if self.arrives_when_tried else len(self.pods)
-
-    def _pod_changed(self, event: WatchEvent) -> None:
-        kind, pod = event.type, event.object
-        t_us = self._kernel.now // 1000
-        if kind == MODIFIED:
-            self.pods.changed(pod, t_us)
-        elif kind == ADDED:
-            self.pods.added(pod, t_us)
-        elif kind == DELETED:
-            self.pods.deleted(pod, t_us)
 
     def _node_changed(self, event: WatchEvent) -> None:
         t_us = self._kernel.now // 1000

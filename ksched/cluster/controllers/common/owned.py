@@ -140,6 +140,10 @@ class Owned:
         self._component = component_of(owner)
         self._expectations = Expectations(context.kernel, context.config.expectations_timeout)
         self._kernel = context.kernel
+        # The scheduler's notes on a pending pod give these owners nothing to do. The idle syncs are modelled only
+        # where the control plane itself is studied; the direct path does not store the notes.
+        is_studied = context.is_full_control_plane or context.client.api.load is not None
+        self._ignores_scheduler = owner.KIND in ("Job", "ReplicaSet") and not is_studied
         context.informer(cls).add_handler(self._added, self._updated, self._deleted)
         context.informer(cls).on_relist.append(self._relisted)
 
@@ -171,6 +175,8 @@ class Owned:
         before, after = old.metadata, new.metadata
         if after.deletion_timestamp is not None:
             self._deleted(new)
+            return
+        if self._ignores_scheduler and _is_scheduler_note(old, new):
             return
         handed_over = before.owner_references is not after.owner_references
         if handed_over:
@@ -295,6 +301,11 @@ class Owned:
             self._events.record(self._component, owner, f"Successful{verb}", message)
         else:
             self._events.record(self._component, owner, f"Failed{verb}", f"{message}: {error.message}", WARNING)
+
+
+def _is_scheduler_note(old: Any, new: Any) -> bool:
+    """Return whether an update wrote a condition or a nomination to a pod that stays pending."""
+    return not new.spec.node_name and old.status is not new.status and old.status.phase == new.status.phase
 
 
 def component_of(owner: type[KubeObject]) -> str:

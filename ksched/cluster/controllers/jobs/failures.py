@@ -83,12 +83,13 @@ class Failures(NamedTuple):
 
     def and_then(self, succeeded: Sequence[Pod], failed: Sequence[Pod], clock: Clock) -> Failures:
         """Extend the failure streak with these finished pods; a success resets it."""
-        if not succeeded and not failed:
-            return self
-        times = [finish_time(pod, clock) for pod in failed]
-        if not succeeded:
-            return Failures(self.number + len(times), max(times))
-        last_success = max(finish_time(pod, clock) for pod in succeeded)
+        last_success = max((finish_time(pod, clock) for pod in succeeded), default=None)
+        return self.after(last_success, [finish_time(pod, clock) for pod in failed])
+
+    def after(self, last_success: int | None, times: Sequence[int]) -> Failures:
+        """Extend the streak with failures at ``times``, of which only those after ``last_success`` count."""
+        if last_success is None:
+            return Failures(self.number + len(times), max(times)) if times else self
         later = [time for time in times if time > last_success]
         return Failures(len(later), max(later, default=0))
 

@@ -1,0 +1,175 @@
+"""Decide whether a run can take the direct path, and assemble its cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from ksched.cluster.apiserver.client import Client, Then
+from ksched.cluster.cluster import ClusterConfig
+from ksched.framework.configure.plugin_sources import names_in_user_code
+from ksched.framework.kubernetes.version import kubernetes_version
+from ksched.objects import Deployment, KubeObject, Pod, PodTemplateSpec
+from ksched.objects.core.tolerations import NO_EXECUTE
+from ksched.objects.machinery.base import camel
+from ksched.runs.builder import AssembledCluster
+from ksched.runs.direct.controllers import Deployments, GarbageCollectors
+from ksched.runs.direct.jobs import Jobs
+from ksched.runs.direct.nodes import Nodes
+from ksched.runs.direct.port import DirectPort
+from ksched.runs.direct.store import PodStore
+from ksched.runs.feature import Setup
+from ksched.runs.replay_options import claims_gpus
+from ksched.runs.source import expected_pods
+from ksched.runs.workloads import WorkloadClient
+from ksched.sim.kernel import Kernel
+from ksched.traces.nodes import cluster_nodes, node_changes
+from ksched.traces.replay import Arrival
+
+_COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
+_SUPPORTED_OPTIONS = frozenset({"job_backoff", "job_max_backoff", "terminated_pods", "default_toleration_seconds"})
+"""Options of those components that need not have their defaults."""
+_SUPPORTED_SPEC = frozenset(
+    {
+        "affinity",
+        "containers",
+        "node_selector",
+        "preemption_policy",
+        "priority",
+        "priority_class_name",
+        "restart_policy",
+        "scheduler_name",
+        "termination_grace_period_seconds",
+        "tolerations",
+        "topology_spread_constraints",
+    }
+)
+_UNAVAILABLE = frozenset(
+    {"conditions", "container_statuses", "resource_version", "ReplicaSet", "to_dict", "model_dump", "model_dump_json"}
+)
+"""Names by which a plugin reaches data that only the full model keeps current."""
+
+
+def full_model_reasons(setup: Setup) -> Iterator[str]:
+    """Yield the reasons why a run cannot take the direct path."""
+    if setup.options.full_model:
+        yield "cluster.full_model is set"
+    yield from _option_reasons(setup)
+    yield from filter(None, (feature.needs_full_model() for feature in setup.features()))
+    yield from _policy_reasons(setup)
+    yield from _trace_reasons(setup)
+
+
+def _option_reasons(setup: Setup) -> Iterator[str]:
+    assert setup.replay is not None
+    supported = _SUPPORTED_OPTIONS if setup.replay.get("expand") == "workloads" else _SUPPORTED_OPTIONS | {"enabled"}
+    for component in _COMPONENTS:
+        given, usual = getattr(setup.options, component), ClusterConfig.model_fields[component].default
+        if usual is not None:
+            changed = [name for name, value in given if value != getattr(usual, name) and name not in supported]
+            yield from (f"cluster.{component}.{name} is set" for name in changed)
+        elif given is not None:
+            yield f"cluster.{component} is set"
+    if setup.options.has_services:
+        yield "Services route to pods"
+    if setup.options.scheduler.instances > 1:
+        yield "there are several schedulers"
+
+
+def _policy_reasons(setup: Setup) -> Iterator[str]:
+    assert setup.scheduler is not None
+    for profile in setup.scheduler.profiles:
+        if profile.extenders:
+            yield "extenders receive whole pods"
+        for plugin in profile.plugins():
+            if used := _UNAVAILABLE & names_in_user_code(plugin.cls):
+                yield f"the code of {plugin.name} uses the name {min(used)}"
+
+
+def _trace_reasons(setup: Setup) -> Iterator[str]:
+    assert setup.replay is not None
+    if claims_gpus(setup.replay):
+        yield "pods claim their GPUs"
+    if setup.is_timed and node_changes(setup.trace()):
+        yield "the trace adds, changes or removes nodes"
+    nodes = cluster_nodes(setup.trace())
+    if not nodes:
+        yield "the trace begins without nodes"
+    if any(taint.effect == NO_EXECUTE for node in nodes for taint in node.spec.taints):
+        yield "a node has a NoExecute taint"
+    for pod in expected_pods(setup.trace()):
+        if fields := pod.info.spec.model_fields_set - _SUPPORTED_SPEC:
+            yield f"pods set spec.{camel(min(fields))}"
+
+
+class DirectCluster(AssembledCluster):
+    """A cluster whose api-server holds everything but pods and their owners."""
+
+    runs_kubelets = False
+
+    def __init__(self, setup: Setup, kernel: Kernel | None = None) -> None:
+        super().__init__(setup, kernel)
+        if self.config.kubelet.enabled:
+            Nodes(self, self._pods)
+            frameworks = self.scheduler.frameworks.values()
+            self._port.starts_at_binding = not any(each.post_binds or each.order_changes for each in frameworks)
+        self._workloads = _DirectClient(self, self._pods)
+
+    def connect_scheduler(self, user: str) -> DirectPort:
+        clears = kubernetes_version(self.config.kubernetes).features.nominated_node_name_for_expectation
+        self._pods = PodStore(self.api, self.pod_observers)
+        self._port = DirectPort(self.api.client(user), self._pods, binding_clears_nomination=clears)
+        return self._port
+
+    def workload_client(self, client: Client) -> WorkloadClient:
+        return self._workloads
+
+    def pods(self) -> dict[str, Pod]:
+        return {stored.pod.key: stored.pod for stored in self._pods.by_name.values()}
+
+    def close(self) -> None:
+        vars(self._pods).clear()
+        super().close()
+
+
+class _DirectClient(WorkloadClient):
+    """Sends pods to the store, workloads to their controllers and pod groups to the api-server.
+
+    Writes of pods and workloads are immediate and cannot fail, so their callbacks are not called.
+    """
+
+    def __init__(self, cluster: DirectCluster, store: PodStore) -> None:
+        super().__init__(cluster.api.client("trace"))
+        self._store = store
+        self._jobs = Jobs(cluster, store)
+        self._deployments = Deployments(cluster, store)
+        self._garbage = GarbageCollectors(cluster, store)
+
+    def submit(self, arrival: Arrival, then: Then) -> None:
+        for group in arrival.groups:
+            super().create(group, then)
+        for obj in arrival.objects:
+            if type(obj) is PodTemplateSpec:
+                self._jobs.create(arrival.workload, obj, len(arrival.run_ns))
+            elif type(obj) is Deployment:
+                self._deployments.create(obj)
+            else:
+                self._store.create(obj)
+
+    def withdraw(self, arrival: Arrival) -> None:
+        kind = type(arrival.objects[0])
+        if kind is Pod:
+            super().withdraw(arrival)
+        else:
+            self._garbage.collect((self._deployments if kind is Deployment else self._jobs).delete(arrival.workload))
+            self.delete_objects(arrival.groups)
+
+    def create(self, obj: KubeObject, then: Then | None = None) -> None:
+        assert isinstance(obj, Pod)
+        self._store.create(obj)
+
+    def delete(self, cls: type[KubeObject], namespace: str | None, name: str, **options: Any) -> None:
+        if cls is not Pod:
+            super().delete(cls, namespace, name, **options)
+        elif (stored := self._store.find(name, options.get("uid"))) is not None:
+            self._store.delete(stored, options.get("grace_seconds"))

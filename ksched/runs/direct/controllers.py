@@ -1,0 +1,140 @@
+"""The effects of the Deployment and ReplicaSet controllers and of the garbage collectors on the pods of a trace.
+
+They act rarely, so they keep the full model's work queues, which give concurrent writes the same order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.controllers.apps.deployment import new_replica_set
+from ksched.cluster.controllers.common.pods import controller_reference, is_finished, pod_from_template
+from ksched.cluster.controllers.common.workqueue import Call, Steps, Then, WorkQueue, in_batches
+from ksched.cluster.controllers.lifecycle.podgc import PERIOD
+from ksched.cluster.priorities import PERIODIC
+from ksched.objects import Deployment, Pod, ReplicaSet, default
+from ksched.objects.wellknown import FAILED
+from ksched.runs.direct.store import NeedsFullModel, PodStore, StoredPod
+from ksched.sim.kernel import Kernel
+
+
+def _request(kernel: Kernel, write: Callable[..., object], *args: object) -> Call:
+    """Wrap a write to the store as a request of a sync, which is answered in a later event."""
+
+    def send(then: Then) -> None:
+        write(*args)
+        kernel.post(then, None, None)
+
+    return send
+
+
+class _Replicas:
+    """The only ReplicaSet of a Deployment."""
+
+    def __init__(self, replica_set: ReplicaSet, queue: WorkQueue) -> None:
+        self.replica_set = replica_set
+        self.blank = pod_from_template(
+            replica_set.spec.template, replica_set, controller_reference(replica_set), generation=1
+        )
+        self.pods: dict[StoredPod, None] = {}
+        self.missing = replica_set.spec.replicas or 0
+        self._queue = queue
+
+    def pod_changed(self, stored: StoredPod, old: Pod) -> None:
+        """Request a sync when a pod is being evicted or deleted."""
+        pod = stored.pod
+        if pod.metadata.deletion_timestamp is not None:
+            self.missing += old.metadata.deletion_timestamp is None
+            self._queue.add(self)
+        elif pod.spec.node_name and pod.status.conditions:
+            self._queue.add(self)
+
+
+class Deployments:
+    """Keeps the replicas of Deployments. The scheduler sees their ReplicaSets, by which it spreads pods."""
+
+    def __init__(self, cluster: Cluster, store: PodStore) -> None:
+        self._kernel = cluster.kernel
+        self._names = cluster.api.names
+        self._listers = cluster.scheduler.objects
+        self._burst = cluster.config.controllers.burst_replicas
+        self._store = store
+        self._sets: dict[str, _Replicas] = {}
+        self._queue = WorkQueue(cluster.kernel, self._sync, cluster.config.controllers)
+
+    def create(self, deployment: Deployment) -> None:
+        """Create a Deployment's ReplicaSet, which then creates the pods."""
+        if deployment.name in self._sets:
+            raise NeedsFullModel(f"two Deployments are named {deployment.name}")
+        deployment = deployment.replaced(metadata=deployment.metadata.replaced(uid=self._names.uid()))
+        replica_set = new_replica_set(default(deployment), [])
+        replica_set = replica_set.replaced(metadata=replica_set.metadata.replaced(uid=self._names.uid()))
+        self._listers.put(replica_set)
+        replicas = self._sets[deployment.name] = _Replicas(replica_set, self._queue)
+        self._queue.add(replicas)
+
+    def delete(self, name: str) -> list[StoredPod]:
+        """Delete a Deployment and return its pods, which now have no owner."""
+        replicas = self._sets.pop(name)
+        self._listers.remove(replicas.replica_set)
+        for stored in replicas.pods:
+            stored.owner = None
+        return list(replicas.pods)
+
+    def _sync(self, replicas: _Replicas) -> Steps:
+        count, blank = min(replicas.missing, self._burst), replicas.blank
+        replicas.missing -= count
+        create = _request(self._kernel, self._store.generate, blank, replicas, blank.metadata.generate_name)
+        yield from in_batches([create] * count)
+        if replicas.missing:
+            self._queue.add(replicas)
+
+
+class GarbageCollectors:
+    """Deletes the pods of deleted workloads, and fails terminating pods that never got a node."""
+
+    def __init__(self, cluster: Cluster, store: PodStore) -> None:
+        kernel, config = cluster.kernel, cluster.config.controllers
+        self._kernel = kernel
+        self._store = store
+        self._releases = WorkQueue(kernel, partial(self._apply, store.remove_finalizers), config)
+        self._deletions = WorkQueue(
+            kernel, partial(self._apply, store.delete), config, config.garbage_collector_workers
+        )
+        self._scans = WorkQueue(kernel, self._scan, config)
+        self._unbound: list[StoredPod] = []
+        self._next_scan: int | None = None
+        store.on_unbound_deletion = self._unbound_deleted
+
+    def collect(self, orphans: Sequence[StoredPod]) -> None:
+        """Remove the finalizers of pods whose owner is gone, and delete them."""
+        for stored in orphans:
+            if stored.pod.metadata.finalizers:
+                self._releases.add(stored)
+        for stored in orphans:
+            self._deletions.add(stored)
+
+    def _apply(self, write: Callable[[StoredPod], object], stored: StoredPod) -> Steps:
+        yield _request(self._kernel, write, stored)
+
+    def _unbound_deleted(self, stored: StoredPod) -> None:
+        if stored.pod.metadata.finalizers or self._next_scan is not None:
+            self._unbound.append(stored)
+            self._scans.add(None)
+
+    def _scan(self, key: None) -> Steps:
+        """Follow :meth:`ksched.cluster.controllers.lifecycle.podgc.PodGarbageCollector.sync` for unbound pods."""
+        self._unbound = [stored for stored in self._unbound if stored.exists]
+        if not self._unbound:
+            self._next_scan = None
+        elif self._next_scan is None:
+            self._next_scan = self._kernel.now + PERIOD // 2
+            self._kernel.call_background(self._next_scan, self._scans.add, None, priority=PERIODIC)
+        elif self._kernel.now >= self._next_scan:
+            self._next_scan = None
+            for stored in sorted(self._unbound, key=lambda stored: stored.pod.name):
+                if not is_finished(stored.pod):
+                    yield _request(self._kernel, partial(self._store.set_status, stored, phase=FAILED))
+                    self._scans.add(None)

@@ -1,0 +1,96 @@
+"""Run the processes of bound pods, as kubelets and container runtimes without latencies do."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.kubelet.node.admission import Capacity, Needs, needs_of
+from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
+from ksched.cluster.priorities import END, KUBELET
+from ksched.objects.wellknown import FAILED, RUNNING, SUCCEEDED
+from ksched.runs.direct.store import NeedsFullModel, PodStore, StoredPod
+from ksched.sim.kernel import Timer
+
+_Process = tuple[Capacity, Needs, Timer | None, RuntimeContainer | None]
+"""What a running pod occupies, and its exit timer or, under a run-time model, the container that has the timer."""
+
+
+class Nodes:
+    """The kubelets of all nodes."""
+
+    def __init__(self, cluster: Cluster, store: PodStore) -> None:
+        self._kernel = cluster.kernel
+        self._clock = cluster.clock
+        self._processes = cluster.processes
+        self._find_node = partial(cluster.api.lookup.find, "nodes", None)
+        self._store = store
+        self._capacities: dict[str, Capacity] = {}
+        self._running: dict[StoredPod, _Process] = {}
+        self._changed: dict[str, list[StoredPod]] = {}
+        store.on_bound_pod = self._pod_changed
+
+    def _pod_changed(self, stored: StoredPod) -> None:
+        """Batch changes by node, as each kubelet's watch does. That orders the exits of one instant."""
+        node = stored.pod.spec.node_name or ""
+        if node in self._changed:
+            self._changed[node].append(stored)
+        else:
+            self._changed[node] = [stored]
+            self._kernel.post(self._sync, node)
+
+    def _sync(self, node: str) -> None:
+        for stored in self._changed.pop(node):
+            if stored.pod.metadata.deletion_timestamp is None:
+                if stored not in self._running:
+                    self._start(stored, node)
+            elif stored in self._running:
+                self._stop(stored)
+                self._kernel.call_later(0, self._report_killed, stored, priority=KUBELET)
+
+    def _start(self, stored: StoredPod, node: str) -> None:
+        pod, kernel, work = stored.pod, self._kernel, self._processes.work
+        capacity = self._capacities.get(node)
+        if capacity is None:
+            capacity = self._capacities[node] = Capacity(self._find_node(node))
+        spec = pod.spec
+        needs = needs_of(spec)
+        if (refusal := capacity.refusal(spec, needs)) is not None:
+            raise NeedsFullModel(f"a kubelet rejects a pod ({refusal[0]})")
+        capacity.take(needs)
+        if pod.status.phase != RUNNING:
+            kernel.call_later(0, self._report_running, stored, priority=KUBELET)
+        run_ns = self._processes.start(pod).run_ns
+        timer = container = None
+        if work is not None:
+            container = RuntimeContainer(PodSandbox(pod), spec.containers[0], 0)
+            work.begin(node, container, run_ns, partial(self._exit, stored))
+        elif run_ns is not None:
+            timer = kernel.call_at(kernel.now + run_ns, self._exit, stored, priority=END)
+        self._running[stored] = (capacity, needs, timer, container)
+
+    def _stop(self, stored: StoredPod) -> None:
+        capacity, needs, timer, container = self._running.pop(stored)
+        if container is not None and self._processes.work is not None:
+            self._processes.work.stop(container)
+            timer, container.process = container.process, None
+        if timer is not None:
+            timer.cancel()
+        self._processes.stop(stored.pod)
+        capacity.release(needs)
+
+    def _exit(self, stored: StoredPod) -> None:
+        self._stop(stored)
+        self._store.set_status(stored, phase=SUCCEEDED)
+        self._processes.forget(stored.pod)
+        if stored.owner is None:
+            self._store.remove(stored, False)
+
+    def _report_running(self, stored: StoredPod) -> None:
+        self._store.set_status(stored, phase=RUNNING, start_time=self._clock.timestamp())
+
+    def _report_killed(self, stored: StoredPod) -> None:
+        if stored.exists:
+            self._store.set_status(stored, phase=FAILED)
+            self._kernel.post(self._store.delete, stored, 0)
+        self._processes.forget(stored.pod)

@@ -1,0 +1,107 @@
+"""The scheduler's connection to the pod store. Nodes and other objects still come from the api-server."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from ksched.cluster.apiserver import errors
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.scheduler.api_port import ApiServerPort
+from ksched.cluster.scheduler.port import Done, Handlers, Subscription
+from ksched.framework import Api
+from ksched.objects import Condition
+from ksched.objects.machinery.meta import with_condition
+from ksched.objects.wellknown import RUNNING
+from ksched.runs.direct.store import NeedsFullModel, PodStore, PodWatch, StoredPod
+from ksched.sim.kernel import Kernel
+from ksched.tables import PodView
+
+
+class _NoApi:
+    """A ``cycle.api`` that hands the run over to the full model when it is used."""
+
+    def __init__(self, kernel: Kernel) -> None:
+        self._kernel = kernel
+
+    def _write(self, *args: Any, **options: Any) -> None:
+        self._kernel.post(self._give_up)  # raised here, it would be reported as the plugin's error
+
+    def _give_up(self) -> None:
+        raise NeedsFullModel("a plugin writes through cycle.api")
+
+    update = create = patch_status = delete = _write
+
+
+class DirectPort(ApiServerPort):
+    """A :class:`~ksched.cluster.scheduler.port.ClusterPort` whose pods are in a :class:`PodStore`."""
+
+    stores_conditions = False
+
+    def __init__(self, client: Client, store: PodStore, *, binding_clears_nomination: bool) -> None:
+        super().__init__(client)
+        self.starts_at_binding = False
+        """Whether one update both binds a pod and marks it as running. No plugin may run between the two."""
+        self._store = store
+        self._kernel = client.api.kernel
+        self._clock = client.api.clock
+        self._bound_specs = client.api.bound_specs
+        self._clears_nomination = binding_clears_nomination
+        self._api = _NoApi(self._kernel)
+
+    def watch_pods(self, handlers: Handlers) -> Subscription:
+        self._store.unfinished = PodWatch(self._kernel, handlers)
+        return self._store.unfinished
+
+    def watch_succeeded_pods(self, handlers: Handlers) -> Subscription:
+        self._store.succeeded = PodWatch(self._kernel, handlers)
+        return self._store.succeeded
+
+    def watch_all_pods(self, handlers: Handlers) -> Subscription:
+        self._store.everything = PodWatch(self._kernel, handlers)
+        return self._store.everything
+
+    def bind(self, pod: PodView, node: str, annotations: Mapping[str, str], done: Done) -> None:
+        stored = self._store.find(pod.name, pod.uid)
+        if stored is None or stored.pod.metadata.deletion_timestamp is not None or stored.pod.spec.node_name:
+            self._kernel.post(done, None, errors.conflict("pods/binding", pod.name, "the pod is deleted or bound"))
+            return
+        current = stored.pod
+        meta, status = current.metadata, current.status
+        if annotations:
+            meta = meta.replaced(annotations={**meta.annotations, **annotations})
+        if status.nominated_node_name and self._clears_nomination:
+            status = status.replaced(nominated_node_name=None)
+        if self.starts_at_binding:
+            status = status.replaced(phase=RUNNING, start_time=self._clock.timestamp())
+        bound = current.replaced(metadata=meta, spec=self._bound_specs.get(current.spec, node), status=status)
+        self._store.update(stored, bound)
+        self._kernel.post(done, bound, None)
+
+    def evict(self, victim: PodView, condition: Condition, done: Done) -> None:
+        stored = self._store.find(victim.name, victim.uid)
+        if stored is None:
+            self._kernel.post(done, False, None)
+            return
+        conditions = with_condition(stored.pod.status.conditions, condition)
+        if conditions != stored.pod.status.conditions:
+            self._store.set_status(stored, conditions=conditions)
+        self._kernel.post(self._delete_victim, stored, done)
+
+    def _delete_victim(self, stored: StoredPod, done: Done) -> None:
+        existed = stored.exists
+        self._store.delete(stored)
+        self._kernel.post(done, existed, None)
+
+    def nominate(self, pod: PodView, node: str | None) -> None:
+        stored = self._store.find(pod.name, pod.uid)
+        if stored is not None and stored.pod.status.nominated_node_name != (node or None):
+            self._store.set_status(stored, nominated_node_name=node or None)
+
+    def report_unschedulable(self, pod: PodView, reason: str, message: str, nominated: str | None) -> None:
+        stored = None if nominated is None else self._store.find(pod.name, pod.uid)
+        if stored is not None and not stored.pod.spec.node_name:
+            self.nominate(pod, nominated)
+
+    def plugin_api(self, on_response: Callable[[], object] | None = None) -> Api:
+        return self._api

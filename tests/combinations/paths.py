@@ -1,0 +1,41 @@
+"""Compare the direct path with the full model, which is its specification."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import zip_longest
+
+import pyarrow as pa
+
+from ksched.runs.run_spec import RunOutput, RunSpec
+from ksched.runs.simulation import simulate
+
+
+def run(spec: RunSpec, **cluster: object) -> RunOutput:
+    """Simulate a run in memory, with further cluster options."""
+    config = spec.config | {"cluster": spec.config["cluster"] | cluster}
+    return simulate(replace(spec, config=config), lambda done, total: None)
+
+
+def differences(spec: RunSpec, direct: RunOutput) -> Iterator[str]:
+    """Repeat a run in the full model, and describe the first difference in each table and fact."""
+    full = run(spec, full_model=True)
+    assert (direct.path, full.path) == ("direct", "full"), direct.path_reason
+    for name in dict.fromkeys([*direct.tables, *full.tables]):
+        ours, theirs = direct.tables.get(name), full.tables.get(name)
+        if ours is None or theirs is None or ours.schema != theirs.schema:
+            yield f"table {name} is missing on one path or has other columns"
+        elif not ours.equals(theirs):
+            yield f"table {name}: {_first_difference(ours, theirs)}"
+    for fact in ("t_end_us", "notes", "warnings"):
+        if getattr(direct, fact) != getattr(full, fact):
+            yield f"{fact} is {getattr(direct, fact)} on the direct path, {getattr(full, fact)} in the full model"
+
+
+def _first_difference(direct: pa.Table, full: pa.Table) -> str:
+    for number, (ours, theirs) in enumerate(zip_longest(direct.to_pylist(), full.to_pylist(), fillvalue={})):
+        if ours != theirs:
+            pairs = {key: (ours.get(key), theirs.get(key)) for key in ours | theirs if ours.get(key) != theirs.get(key)}
+            return f"row {number} ({ours.get('pod', '')}) differs, as (direct, full): {pairs}"
+    return "the dictionaries of a column differ"
