@@ -31,11 +31,14 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("seeds", type=seeds, nargs="+", help="a seed, or FIRST:STOP (STOP is excluded)")
     parser.add_argument("-j", "--jobs", type=int, default=1, help="number of processes")
     parser.add_argument("--features", type=features, metavar="A,B", help="use these instead of the drawn features")
+    parser.add_argument("--direct", action="store_true", help="draw for the direct path, and only compare the paths")
     parser.add_argument("--shrink", action="store_true", help="remove the features that a violation does not need")
     parser.add_argument("--write", type=Path, metavar="DIR", help="keep the experiment and its results in DIR/SEED")
     options = parser.parse_args(arguments)
     chosen = [seed for span in options.seeds for seed in span]
-    work = partial(check_seed, features=options.features, shrinks=options.shrink, root=options.write)
+    work = partial(
+        check_seed, features=options.features, shrinks=options.shrink, root=options.write, direct=options.direct
+    )
     refused, failed, by_invariant = 0, 0, Counter()
     with multiprocessing.get_context("spawn").Pool(options.jobs) if options.jobs > 1 else nullcontext() as pool:
         for scenario, outcome in (pool.imap if pool else map)(work, chosen):

@@ -24,6 +24,7 @@ class Feature:
     probability: float
     group: str | None
     needs: str | None
+    full_model: bool
 
 
 FEATURES: dict[str, Feature] = {}
@@ -38,27 +39,32 @@ REFUSED_PAIRS = (
 """Features or groups that ksched may refuse to combine. Any other refusal is a violation."""
 
 
-def feature(probability: float, *, group: str | None = None, needs: str | None = None, name: str | None = None):
-    """Register a feature. At most one of a ``group`` is drawn, and only if the earlier feature it ``needs`` was."""
+def feature(
+    probability: float, *, group: str | None = None, needs: str | None = None, name: str | None = None, full_model=False
+):
+    """Register a feature. At most one of a ``group`` is drawn, and only if the earlier feature it ``needs`` was.
+
+    A scenario has to take the direct path unless one of its features needs the ``full_model``.
+    """
 
     def register(apply):
-        FEATURES[name or apply.__name__] = Feature(apply, probability, group, needs)
+        FEATURES[name or apply.__name__] = Feature(apply, probability, group, needs, full_model)
         return apply
 
     return register
 
 
-def draw_features(seed: int) -> tuple[str, ...]:
-    chosen: list[str] = []
+def draw_features(seed: int, *, direct: bool = False) -> tuple[str, ...]:
+    chosen = ["direct"] if direct else []
     draws: dict[str, float] = {}
     for name, entry in FEATURES.items():
         key = entry.group or name
         draw = draws.setdefault(key, Random(f"{seed} choose {key}").random())
         draws[key] -= entry.probability
-        if 0 <= draw < entry.probability and entry.needs in (None, *chosen):
+        if 0 <= draw < entry.probability and entry.needs in (None, *chosen) and not (direct and entry.full_model):
             chosen.append(name)
     rng = Random(f"{seed} conflicts")
-    while (pair := refused_pair(chosen)) and rng.random() < 0.8:  # most seeds should get to run
+    while (pair := refused_pair(chosen)) and (direct or rng.random() < 0.8):  # most seeds should get to run
         dropped = rng.choice(pair)
         chosen = [name for name in chosen if dropped not in (name, FEATURES[name].group, FEATURES[name].needs)]
     return tuple(chosen)
@@ -81,7 +87,23 @@ def refused_pair(features: Iterable[str]) -> tuple[str, str] | None:
     return next(filter(present.issuperset, REFUSED_PAIRS), None)
 
 
+@feature(0)
+def direct(s, rng):
+    """Only compare the two paths. Features that need this one go beyond what the invariants describe."""
+
+
 # Trace
+
+
+@feature(0.5, needs="direct")
+def crowd(s, rng):
+    """Make more controllers act at one instant than they have workers."""
+    for number in range(rng.randint(7, 14)):
+        run_times = [rng.choice([20, 21, 40, 100]) for _ in range(rng.choice([1, 1, 2, 4]))]
+        job = Job(f"c{number}", rng.choice([0, 0, 0, 20]), 0.25, run_times, rng.choice(QUEUES))
+        if rng.random() < 0.3:
+            job.run_times, job.deleted = [None] * job.size, rng.choice([60, 120])
+        s.jobs.append(job)
 
 
 def _widen(job, rng, *, equal):
@@ -156,7 +178,49 @@ def priorities(s, rng):
         job.priority = rng.choice([0, 0, 100, 1000])
 
 
-@feature(0.2)
+@feature(0.4, needs="direct")
+def urgent_jobs(s, rng):
+    for number in range(rng.randint(2, 5)):
+        run_times = [rng.choice([0, 1, 9, 10, 20])] * rng.randint(1, 3)
+        s.jobs.append(Job(f"u{number}", rng.choice([1, 10, 20, 21, 30, 40]), 4, run_times, priority=2000 + number))
+
+
+@feature(0.3, needs="direct")
+def cancelled_jobs(s, rng):
+    for job in rng.sample(s.jobs, 3):
+        size = rng.choice([job.size, job.size, 23]) if job.gang_min == 1 else job.size
+        job.cpu *= 0.125 if size > job.size else 1
+        job.run_times, job.deleted = [None] * size, job.submit + rng.choice([0, 1, 20, 100])
+        job.cancelled = rng.random() < 0.7
+
+
+@feature(0.25, needs="direct")
+def staggered_replicas(s, rng):
+    for job in s.jobs:
+        job.stagger = 0 if job.deleted is not None else rng.choice([0, 1, 20])
+
+
+@feature(0.4, needs="direct")
+def short_times(s, rng):
+    """Let pods start and end within the controllers' batch periods and back-offs."""
+    scale = rng.choice([0.0125, 0.05, 0.1, 0.25])
+    for job in s.jobs:
+        job.submit *= scale
+        job.deleted = job.deleted and job.deleted * scale
+        job.run_times = [time and time * scale for time in job.run_times]
+
+
+@feature(0.15, needs="direct")
+def no_grace_period(s, rng):
+    s.template["terminationGracePeriodSeconds"] = 0
+
+
+@feature(0.15, needs="direct")
+def short_job_backoff(s, rng):
+    s.configure(controllers={"job_backoff": rng.choice(["0s", "1s", "2500ms"]), "job_max_backoff": "8s"})
+
+
+@feature(0.2, full_model=True)
 def node_churn(s, rng):
     s.nodes.append(Node("leaving", 4 + SPARE_CPU, "r1", leaves=rng.randrange(20, 240, 20)))
     s.nodes.append(Node("joining", 2 + SPARE_CPU, "r1", joins=rng.randrange(100, 400, 20)))
@@ -280,37 +344,37 @@ def _delay(rng):
     return rng.choice(["5ms", {"kind": "uniform", "low": "1ms", "high": "40ms"}])
 
 
-@feature(0.2)
+@feature(0.2, full_model=True)
 def apiserver_latency(s, rng):
     s.configure(apiserver={"request": _delay(rng), "response": _delay(rng), "watch": _delay(rng)})
     s.lag += 1
 
 
-@feature(0.12)
+@feature(0.12, full_model=True)
 def etcd_latency(s, rng):
     s.configure(etcd={"network": _delay(rng), "commit": _delay(rng), "disk": {"sync": "2ms"}})
     s.lag += 2
 
 
-@feature(0.15)
+@feature(0.15, full_model=True)
 def scheduler_latency(s, rng):
     s.configure(scheduler={"decision": _delay(rng)})
     s.lag += 1
 
 
-@feature(0.15)
+@feature(0.15, full_model=True)
 def runtime_latency(s, rng):
     stop = rng.choice([1, 8])
     s.configure(runtime={"run_pod_sandbox": "800ms", "start_container": _delay(rng), "stop_container": f"{stop}s"})
     s.lag += 1 + stop
 
 
-@feature(0.15)
+@feature(0.15, full_model=True)
 def schedulers(s, rng):
     s.configure(scheduler={"instances": rng.randint(2, 4)})
 
 
-@feature(0.15)
+@feature(0.15, full_model=True)
 def usage(s, rng):
     s.configure(usage={"cpu": {"share": 0.9, "spread": 0.5, "varies": 0.2}, "step": "1m"})
 
@@ -333,7 +397,7 @@ def run_time_model(s, rng):
     s.configure(run_time=model | {"gangs": rng.choice(["each", "lockstep"])})
 
 
-@feature(0.3, needs="services")
+@feature(0.3, needs="services", full_model=True)
 def traffic(s, rng):
     s.configure(traffic={"calls": [{"called": "web", "rate": 5}, {"caller": "web", "called": "db", "rate": 9}]})
 
@@ -357,18 +421,18 @@ def _autoscale(s, rng, scaler):
     s.configure(autoscaling={"groups": groups, "scaler": scaler, "trace_nodes": trace_nodes})
 
 
-@feature(0.1, group="autoscaler")
+@feature(0.1, group="autoscaler", full_model=True)
 def cluster_autoscaler(s, rng):
     delays = {"scale_down_unneeded_time": "30s", "scale_down_delay_after_add": "30s"}
     _autoscale(s, rng, {"kind": "cluster-autoscaler", **delays})
 
 
-@feature(0.1, group="autoscaler")
+@feature(0.1, group="autoscaler", full_model=True)
 def karpenter(s, rng):
     _autoscale(s, rng, {"kind": "karpenter", "pools": {"all": {"consolidate_after": rng.choice(["0s", "30s"])}}})
 
 
-@feature(0.12)
+@feature(0.12, full_model=True)
 def descheduler(s, rng):
     strategies = rng.choice(
         [
@@ -417,16 +481,16 @@ for _name, _probability, *_spec in (
     ("etcd_slow_disk", 0.02, "etcd_slow_disk", [{"member": 1, "sync": "300ms"}], [20]),
     ("slow_registry", 0.04, "slow_registry", [{"bandwidth": 0}, {"bandwidth": 0.1}], [60]),
 ):
-    feature(_probability, name=_name)(partial(_fault, *_spec))
+    feature(_probability, name=_name, full_model=True)(partial(_fault, *_spec))
 
 
-@feature(0.08)
+@feature(0.08, full_model=True)
 def node_loss(s, rng):
     s.configure(faults={"schedule": [{"at": f"{rng.randrange(20, 200, 10)}s", "node_crash": {"node": "n2"}}]})
     s.lag += 2 * RETRY_S
 
 
-@feature(0.08)
+@feature(0.08, full_model=True)
 def fault_rates(s, rng):
     kind, repair = rng.choice(["node_crash", "node_crash", "kubelet_stall", "partition"]), rng.choice([30, 400])
     s.configure(faults={"rates": [{"mtbf": "20m", "repair": f"{repair}s", kind: {"share": 1}}]})
@@ -466,14 +530,65 @@ def _rival(s, additions):
     s.lag += 1
 
 
-@feature(0.02, group="rival")
+@feature(0.02, group="rival", full_model=True)
 def rival_without_preemption(s, rng):
     _rival(s, {"disable": ["DefaultPreemption"]})
 
 
-@feature(0.02, group="rival")
+@feature(0.02, group="rival", full_model=True)
 def rival_refusing_work(s, rng):
     _rival(s, {"filter": [_refuse_wide(s)]})
+
+
+_WITNESS = '''
+from zlib import crc32
+
+
+class Witness:
+    """Score nodes by a checksum of all pod data seen so far, so that any difference changes the decisions."""
+
+    name = "Witness"
+    checksum = 0
+
+    def see(self, pod, *more):
+        meta, status = pod.pod.metadata, pod.pod.status
+        seen = (
+            (pod.key, pod.uid, pod.labels, pod.annotations, meta.owner_references, meta.finalizers, meta.generation),
+            (meta.creation_timestamp, meta.deletion_timestamp, pod.requests, pod.priority, pod.pod.spec.node_name),
+            (status.phase, status.start_time, status.nominated_node_name, status.qos_class, pod.tolerations, more),
+        )
+        self.checksum = crc32(repr(seen).encode(), self.checksum)
+
+    def score(self, cycle, pod, nodes):
+        self.see(pod)
+        return (nodes.allocatable("cpu") + self.checksum) % 101
+'''
+
+
+@feature(0.4, needs="direct")
+def witness(s, rng):
+    hooks = {"pod_gone": "pod, now", "pod_ended": "pod, node_name, phase", "post_bind": "cycle, pod, node_name"}
+    s.files["witness.py"] = _WITNESS + "".join(
+        f"\n    def {hook}(self, {parameters}):\n        self.see({parameters.removeprefix('cycle, ')})\n"
+        for hook, parameters in hooks.items()
+        if rng.random() < 0.6
+    )
+    s.policy.setdefault("score", {})["witness.py:Witness"] = 5
+
+
+@feature(0.1, needs="direct")
+def old_kubernetes(s, rng):
+    """Preempt synchronously, and requeue without hints."""
+    if not s.has("gang_scheduling"):
+        s.configure(kubernetes="1.30")
+
+
+@feature(0.06, needs="direct")
+def untimed(s, rng):
+    if "estimates" not in s.replay and not s.has("checkpoints", "gang_scheduling", "kueue"):
+        inflate = {"mode": "inflate", "resource": "cpu", "ratio": 2, "batch": rng.choice([1, 4])}
+        s.replay = rng.choice([inflate, {"mode": "snapshot"}])
+        s.configure(kubelet={"enabled": rng.random() < 0.5})
 
 
 @feature(0.1)

@@ -5,11 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import zip_longest
+from pathlib import Path
 
 import pyarrow as pa
 
+from ksched.experiments.file import load_experiment
+from ksched.experiments.plan import make_plan
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import simulate
+
+
+def compare_paths(experiment: Path) -> Iterator[str]:
+    """Run an experiment on both paths and describe the differences."""
+    for spec in make_plan(load_experiment(experiment)).selected:
+        output = run(spec)
+        if output.path == "direct":
+            yield from differences(spec, output)
+        else:
+            yield f"the direct path was not taken: {output.path_reason}"
 
 
 def run(spec: RunSpec, **cluster: object) -> RunOutput:
@@ -21,7 +34,7 @@ def run(spec: RunSpec, **cluster: object) -> RunOutput:
 def differences(spec: RunSpec, direct: RunOutput) -> Iterator[str]:
     """Repeat a run in the full model, and describe the first difference in each table and fact."""
     full = run(spec, full_model=True)
-    assert (direct.path, full.path) == ("direct", "full"), direct.path_reason
+    assert full.path == "full"
     for name in dict.fromkeys([*direct.tables, *full.tables]):
         ours, theirs = direct.tables.get(name), full.tables.get(name)
         if ours is None or theirs is None or ours.schema != theirs.schema:

@@ -18,8 +18,9 @@ from ksched.report.metrics import outcomes
 from ksched.runs import drivers
 from ksched.sim.kernel import SECOND, Kernel
 
-from .features import draw_scenario, refused_pair
+from .features import FEATURES, draw_features, draw_scenario, refused_pair
 from .invariants import COMPARISON_INVARIANTS, RUN_INVARIANTS
+from .paths import compare_paths
 from .reference import Observed
 from .scenario import Scenario
 
@@ -52,9 +53,11 @@ def check(scenario: Scenario, folder: Path | None = None, budget: int = EVENT_BU
             return Outcome({"crash": traceback.format_exc(limit=-2)})
 
 
-def check_seed(seed: int, features: list[str] | None, shrinks: bool, root: Path | None) -> tuple[Scenario, Outcome]:
+def check_seed(
+    seed: int, features: list[str] | None, shrinks: bool, root: Path | None, direct: bool = False
+) -> tuple[Scenario, Outcome]:
     """Check one seed for the command line; with ``shrinks``, return the smallest scenario with its first violation."""
-    scenario = draw_scenario(seed, features)
+    scenario = draw_scenario(seed, draw_features(seed, direct=direct) if features is None else features)
     if shrinks and (violations := check(scenario).violations):
         scenario = shrink(scenario, next(iter(violations)))
     return scenario, check(scenario, root / str(seed) if root else None)
@@ -74,6 +77,8 @@ def shrink(scenario: Scenario, invariant: str) -> Scenario:
 
 def _check(scenario: Scenario, folder: Path) -> Outcome:
     experiment, output = scenario.write(folder), folder / "results"
+    if scenario.has("direct"):
+        return _check_paths(experiment)
     try:
         sweep = ksched.run_experiment(experiment, output, jobs=1, progress=False)
     except InputError as error:
@@ -88,11 +93,16 @@ def _check(scenario: Scenario, folder: Path) -> Outcome:
     runs = [_observe(scenario, run, comparison) for run in results.finished]
     checks = [(invariant, invariant(run)) for invariant in RUN_INVARIANTS for run in runs]
     checks += [(invariant, invariant(runs, comparison)) for invariant in COMPARISON_INVARIANTS]
-    outcome = Outcome()
+    outcome = Outcome() if any(FEATURES[name].full_model for name in scenario.features) else _check_paths(experiment)
     for invariant, messages in checks:
         if message := next(messages, None):
             outcome.violations.setdefault(invariant.__name__, message)
     return outcome
+
+
+def _check_paths(experiment: Path) -> Outcome:
+    difference = next(compare_paths(experiment), None)
+    return Outcome({} if difference is None else {"paths": difference})
 
 
 def _observe(scenario: Scenario, run, comparison) -> Observed:

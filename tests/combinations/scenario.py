@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
@@ -44,6 +45,10 @@ class Job:
     deleted: int | None = None
     after: list[str] = field(default_factory=list)
     feasible: bool = True
+    cancelled: bool = False
+    """It has no run times and yet is a Job."""
+    stagger: int = 0
+    """Delay between the submissions of one pair of replicas and the next."""
 
     @property
     def size(self) -> int:
@@ -51,7 +56,7 @@ class Job:
 
     @property
     def is_service(self) -> bool:
-        return self.run_times[0] is None
+        return self.run_times[0] is None and not self.cancelled
 
     @property
     def requests(self) -> dict[str, int]:
@@ -75,6 +80,8 @@ class Scenario:
     replay: dict = field(default_factory=lambda: {"mode": "timestamp", "expand": "workloads"})
     rival: dict | None = None
     """A second policy, as additions to the first."""
+    template: dict = field(default_factory=dict)
+    """Fields of every pod's spec."""
     files: dict[str, str] = field(default_factory=dict)
     quotas: dict[tuple[str, ...], float] = field(default_factory=dict)
     """The most CPU that a set of queues may hold together."""
@@ -121,11 +128,15 @@ class Scenario:
         jobs = sorted(self.jobs, key=lambda job: job.submit)
         ids = {job.name: number for number, job in enumerate(jobs)}
         pods = [_pod_row(job, index, ids) for job in jobs for index in range(job.size)]
+        pods.sort(key=lambda pod: pod["t_submit"])
         rows = {
             "nodes": [_node_row(node) | {"node_id": number} for number, node in enumerate(self.nodes)],
             "workloads": [_workload_row(job, ids) for job in jobs],
             "pods": [pod | {"pod_id": number} for number, pod in enumerate(pods)],
         }
+        if self.template:
+            rows["templates"] = [{"spec_ref": 0, "spec": json.dumps(self.template)}]
+            rows["pods"] = [pod | {"spec_ref": 0} for pod in rows["pods"]]
         tables = {
             name: table_of(TABLES[name], {key: [row[key] for row in table] for key in table[0]})
             for name, table in rows.items()
@@ -157,8 +168,8 @@ def merged(base, more):
     return base + more if isinstance(base, list) else more
 
 
-def _us(seconds: int | None) -> int | None:
-    return None if seconds is None else seconds * US
+def _us(seconds: float | None) -> int | None:
+    return None if seconds is None else round(seconds * US)
 
 
 def _node_row(node: Node) -> dict:
@@ -197,7 +208,7 @@ def _pod_row(job: Job, index: int, ids: dict[str, int]) -> dict:
         "workload_id": ids[job.name],
         "index": index,
         "attempt": 0,
-        "t_submit": _us(job.submit),
+        "t_submit": _us(job.submit + index // 2 * job.stagger),
         "t_end": _us(job.deleted),
         "run_us": _us(job.run_times[index]),
         "censor_left": False,

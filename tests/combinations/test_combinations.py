@@ -11,11 +11,11 @@ from .features import FEATURES, draw_features, draw_scenario, refused_pair
 from .runner import Outcome, check
 
 
-def covering_seeds(at_least=24):
+def covering_seeds(at_least=24, *, direct=False):
     """Yield the first seeds, then those that run a feature that none before them did."""
-    missing = set(FEATURES)
+    missing = {name for name, entry in FEATURES.items() if ("direct" in (name, entry.needs)) == direct}
     for seed in itertools.count():
-        features = draw_features(seed)
+        features = draw_features(seed, direct=direct)
         new = set() if refused_pair(features) else missing.intersection(features)
         missing -= new
         if new or seed < at_least:
@@ -30,6 +30,13 @@ def covering_seeds(at_least=24):
 def test_a_combination_satisfies_every_invariant(seed):
     scenario = draw_scenario(seed)
     assert check(scenario).violations == {}, scenario.features
+
+
+@pytest.mark.parametrize("seed", list(covering_seeds(direct=True)))
+@pytest.mark.slow
+def test_both_paths_give_equal_tables(seed):
+    scenario = draw_scenario(seed, draw_features(seed, direct=True))
+    assert check(scenario) == Outcome(), scenario.features
 
 
 REGRESSIONS = {
