@@ -89,6 +89,7 @@ class DeviceColumns:
         self._set_free(np.full((1, capacity), NO_DEVICE, dtype=np.int64))
         self._set_holders(np.zeros((2, capacity), dtype=np.int32))
         self._set_summary(np.zeros((3, capacity), dtype=np.int64))
+        self._unsummarized: dict[int, list[int]] = {}
         self._lists: dict[int, list[int]] = {}
         """``free`` by row as lists: single numbers are read and written faster there."""
         self._states: dict[int, DeviceState] = {}
@@ -105,7 +106,17 @@ class DeviceColumns:
         self._holders, self.holders = array, readonly(array)
 
     def _set_summary(self, array: Int64Array) -> None:
-        self._summary, self.summary = array, readonly(array)
+        self._summary, self._summary_view = array, readonly(array)
+
+    @property
+    def summary(self) -> Int64Array:
+        """The aggregates of ``free``, updated when they are read."""
+        summary = self._summary
+        while self._unsummarized:
+            row, free = self._unsummarized.popitem()
+            summary[TOTAL, row], summary[WHOLLY_FREE, row] = sum(free), free.count(WHOLE)
+            summary[LARGEST, row] = max(free, default=0)
+        return self._summary_view
 
     def set_row(self, row: int, devices: NodeDevices | None) -> None:
         """Read a row's devices from its Node. If their number changed, all become free."""
@@ -133,9 +144,7 @@ class DeviceColumns:
         self._free_changed(row, free)
 
     def _free_changed(self, row: int, free: list[int]) -> None:
-        summary = self._summary
-        summary[TOTAL, row], summary[WHOLLY_FREE, row] = sum(free), free.count(WHOLE)
-        summary[LARGEST, row] = max(free) if free else 0
+        self._unsummarized[row] = free
         self._states.pop(row, None)
 
     def hold(self, row: int, request: GpuRequest | None, devices: tuple[int, ...], sign: int) -> None:
@@ -150,7 +159,8 @@ class DeviceColumns:
                 free[device] -= sign * request.milli
                 self._free[device, row] = free[device]
         if taken:
-            self._holders[taken if request.milli == WHOLE else 0, row] += sign
+            holder = taken if request.milli == WHOLE else 0, row
+            self._holders[holder] = self._holders.item(holder) + sign
         self._free_changed(row, free)
 
     def free_on(self, row: int) -> list[int]:
@@ -165,13 +175,14 @@ class DeviceColumns:
 
     def held(self, rows: IntArray) -> tuple[Int64Array, Int32Array, Int64Array]:
         """Snapshot the allocations on ``rows`` for :meth:`restore`."""
-        return self._free[:, rows], self._holders[:, rows], self._summary[:, rows]
+        return self._free[:, rows], self._holders[:, rows], self.summary[:, rows]
 
     def restore(self, rows: IntArray, held: tuple[Int64Array, Int32Array, Int64Array]) -> None:
         """Restore the allocations on ``rows``."""
         self._free[:, rows], self._holders[:, rows], self._summary[:, rows] = held
         for row in rows.tolist():
             self._lists.pop(row, None)
+            self._unsummarized.pop(row, None)
             self._states.pop(row, None)
 
     def states(self, rows: Sequence[int]) -> list[DeviceState]:
@@ -191,10 +202,10 @@ class DeviceColumns:
 
     def fullest_fitting(self, row: int, request: GpuRequest) -> tuple[int, ...]:
         """Return the ``request.count`` fullest devices with ``request.milli`` free each; () if there are too few."""
-        fitting = [(free, device) for device, free in enumerate(self._list(row)) if free >= request.milli]
-        if len(fitting) < request.count:
-            return ()
-        return tuple(device for _, device in sorted(fitting)[: request.count])
+        free, milli = self._list(row), request.milli
+        fitting = [device for device, amount in enumerate(free) if amount >= milli]
+        fitting.sort(key=free.__getitem__)
+        return tuple(fitting[: request.count]) if len(fitting) >= request.count else ()
 
     def grow(self, capacity: int) -> None:
         """Grow to ``capacity`` rows."""
@@ -213,7 +224,7 @@ class DeviceColumns:
         self._holders[:, count - 1] = 0
         self._lists.clear()
         self._states.clear()
-        self._summary[:, row : count - 1] = self._summary[:, row + 1 : count]
+        self._summary[:, row : count - 1] = self.summary[:, row + 1 : count]
         self._summary[:, count - 1] = 0
         for array in (self.count, self.memory, self.model_ids):
             array[row : count - 1] = array[row + 1 : count]

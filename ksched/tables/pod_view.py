@@ -7,7 +7,8 @@ kept in a :class:`SpecInfo`; a :class:`PodView` adds the pod's own metadata.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
+from operator import attrgetter
 from typing import NamedTuple
 
 from ksched.objects import (
@@ -298,12 +299,23 @@ class PodView:
 
 
 _specs: IdentityCache[PodSpec, SpecInfo] = IdentityCache(_SPEC_CACHE_SIZE)
+_unbound: IdentityCache[tuple[Container, ...], SpecInfo] = IdentityCache()
+"""The latest compiled spec without a node, by its containers, which its bound copies share."""
+_after_spec = attrgetter(*[field.name for field in fields(SpecInfo)[1:]])
 
 
 def compile_spec(spec: PodSpec) -> SpecInfo:
     """Return the compiled form of ``spec``, the same object for the same spec."""
     compiled = _specs.entries.get(id(spec))
-    return compiled[1] if compiled is not None else _specs.put(spec, _compile(spec))
+    if compiled is not None:
+        return compiled[1]
+    if not spec.node_name:
+        return _specs.put(spec, _unbound.put(spec.containers, _compile(spec)))
+    # Binding copies a spec once per node, and nothing that is compiled depends on the node.
+    pending = _unbound.get(spec.containers)
+    if pending is not None and vars(pending.spec) | {"node_name": spec.node_name} == vars(spec):
+        return _specs.put(spec, SpecInfo(spec, *_after_spec(pending)))
+    return _specs.put(spec, _compile(spec))
 
 
 def pairing_id(annotations: Mapping[str, str], key: str) -> str:

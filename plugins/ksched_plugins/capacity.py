@@ -41,19 +41,21 @@ def capacity_shortfall(pod: PodView, count: int, nodes: NodeView, among: frozens
 def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) -> int:
     """Return an upper bound on the number of such pods that fit on the nodes."""
     names = [name for name in (CPU, MEMORY, EPHEMERAL_STORAGE, GPU_MILLI) if pod.requests.get(name)]
-    free = np.array([nodes.free(name) for name in (PODS, *names)])
+    free = nodes.free_of((PODS, *names))
     fitting = count_fitting(free, np.array([1, *(pod.requests[name] for name in names)]))
+    if not np.count_nonzero(fitting):
+        return 0
     if pod.gpu is not None:
         # Without a plugin that chooses devices all of them stay free, and the sum above decides.
         if pod.gpu.milli < WHOLE:
-            devices = (nodes.devices.free.clip(0) // pod.gpu.milli).sum(axis=1)
+            devices = (np.maximum(nodes.devices.free, 0) // pod.gpu.milli).sum(axis=1)
         else:
             devices = nodes.devices.wholly_free // pod.gpu.count
         fitting = np.minimum(fitting, devices)
     allowed = selected_by(pod.spec, nodes)
     if among is not None:
         allowed &= np.isin(nodes.names, list(among))
-    return int(fitting[allowed].clip(0).sum())
+    return int(fitting[allowed].sum())
 
 
 class FreeCapacity:

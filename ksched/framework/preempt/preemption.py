@@ -163,7 +163,10 @@ class DryRuns:
     def row_count(self) -> int:
         """The number of ``rows``; mostly known without making them."""
         filtered = self._failure.filtered
-        if filtered is None or filtered.rows is not None:
+        if filtered is None:
+            status = self._failure.evaluation.outcome.status
+            return self.n if status is not None and status.code is Code.UNSCHEDULABLE else 0
+        if filtered.rows is not None:
             return len(self.rows)
         resolvable = self._verdicts.resolvable()
         return sum([count for verdict, count in filtered.nodes_by_verdict.items() if resolvable[verdict]])
@@ -183,7 +186,7 @@ class DryRuns:
 
     def name(self, row: int) -> str:
         """Return the name of a row's node."""
-        return self._table.nodes[row].metadata.name or ""
+        return self._table.node_names[row]
 
     def pods_on(self, row: int) -> Iterable[PlacedPod]:
         """Return a node's pods in arrival order."""

@@ -239,7 +239,7 @@ class DefaultPreemption:
             return PostFilterResult(Status.unschedulable(f"preemption: {ineligible}"))
         if not helper.lower_priority_anywhere(pod.priority):
             # No pod can be evicted, as where all have one priority: no dry run is needed.
-            return PostFilterResult(_no_victims(helper.n, helper.row_count), nominated_node="")
+            return _no_victims(helper.n, helper.row_count)
         search = self._search(cycle, pod, helper)
         if not len(search.candidates):
             message = search.message(helper.n)
@@ -316,10 +316,10 @@ class DefaultPreemption:
 
 
 @lru_cache(maxsize=1024)
-def _no_victims(n: int, helpful: int) -> Status:
+def _no_victims(n: int, helpful: int) -> PostFilterResult:
     """Report that no pod has a lower priority; ``helpful`` of ``n`` nodes were resolvable."""
     message = _message(n, ((_NO_VICTIMS, helpful), (_NOT_HELPFUL, n - helpful)))
-    return Status.unschedulable(f"preemption: {message}")
+    return PostFilterResult(Status.unschedulable(f"preemption: {message}"), nominated_node="")
 
 
 def _message(n: int, counted: Iterable[tuple[Status, int]]) -> str:

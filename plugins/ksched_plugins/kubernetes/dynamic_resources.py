@@ -46,6 +46,7 @@ from ksched_plugins.plugin_args import PluginArgs
 
 _STATE = "DynamicResources"
 _NONE_LEFT = "cannot allocate all claims"
+_NO_CLAIMS = PostFilterResult(Status.unschedulable("no new claims to deallocate"))
 _ALTERNATIVES = 8
 """The score of a request's first alternative (upstream: FirstAvailableDeviceRequestMaxSize)."""
 _MOST_CONSUMERS = 256
@@ -247,7 +248,7 @@ class DynamicResources:
             # An earlier plugin rejected the pod as unresolvable; upstream reports the missing PreFilter state.
             return PostFilterResult(Status.error("not found"))
         if state is None or not (state.claims or state.extended):
-            return PostFilterResult(Status.unschedulable("no new claims to deallocate"))
+            return _NO_CLAIMS
         for place in sorted(state.unavailable):
             claim = state.claims[place]
             if all(consumer.uid == pod.uid for consumer in claim.status.reserved_for):

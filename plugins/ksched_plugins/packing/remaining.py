@@ -36,8 +36,10 @@ def remaining(resources: dict[str, float], cycle: Cycle, pod: PodView, nodes: No
     """
     total = np.zeros(len(nodes))
     weights = 0.0
+    cluster = cycle.cluster
     for resource, weight in sorted(resources.items()):
-        largest = int(_capacity(cycle.cluster, resource).max(initial=0))
+        capacity = _capacity(cluster, resource)
+        largest = capacity.item(capacity.argmax()) if len(capacity) else 0  # faster than max
         if largest:
             total += weight * (_free(nodes, resource) - _wanted(pod, resource)) / largest
             weights += weight

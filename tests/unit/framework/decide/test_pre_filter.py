@@ -6,6 +6,7 @@ import pytest
 
 from ksched.errors import PluginError
 from ksched.framework import Code, Outcome, PreFilterResult, Status
+from ksched.objects import Service
 from tests.unit.framework.build import SKIP, framework, pod, pre_filtering, table_of
 
 U = Status.unschedulable("for now")
@@ -134,3 +135,32 @@ def test_what_a_pre_filter_computes_reaches_its_filter() -> None:
         fw = framework(table_of("abcd"), *classes)
         views = [pod(f"p{i}", cpu=i) for i in (1, 2, 3)]
         assert [fw.schedule(view).node for view in (*views, *views)] == ["b", "c", "d"] * 2
+
+
+class NeedsServices:
+    name = "NeedsServices"
+
+    def is_dormant(self, pod, kinds, affinity_terms):
+        return Service not in kinds and not affinity_terms
+
+    def pre_filter(self, cycle, pod):
+        return Status.unschedulable("called")
+
+
+def test_a_dormant_plugin_is_called_only_while_the_cluster_concerns_it() -> None:
+    fw, incoming = framework(table_of(["a"]), NeedsServices), pod()
+    terms = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "zone", "labelSelector": {}}]}
+    assert fw.schedule(incoming).node == "a"
+    with fw.table.fork():
+        fw.table.add_pod(pod("other", affinity={"podAntiAffinity": terms}), "a")
+        assert fw.schedule(incoming).pre_filter_reasons == ("called",)
+    assert fw.schedule(incoming).node == "a"
+    fw.objects.put(Service.model_validate({"metadata": {"name": "web"}}))
+    assert fw.schedule(incoming).pre_filter_reasons == ("called",)
+
+
+def test_a_subclass_does_not_inherit_dormancy() -> None:
+    class Derived(NeedsServices):
+        pass
+
+    assert framework(table_of(["a"]), Derived).schedule(pod()).pre_filter_reasons == ("called",)
