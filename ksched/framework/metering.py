@@ -62,6 +62,8 @@ class Meter:
             for method, point in METHODS.items()
             if callable(getattr(cls, method, None))
         }
+        if "is_dormant" in vars(cls):  # not inherited
+            methods["is_dormant"] = cls.is_dormant
         # A subclass without attributes of its own has the same layout, so a living instance can be given it.
         plugin.__class__ = type(cls.__name__, (cls,), {"__slots__": (), "__module__": cls.__module__, **methods})
 
