@@ -6,7 +6,7 @@ here are the public Python interface; everything the command line does is a few 
 
 from __future__ import annotations
 
-import importlib
+import importlib.util
 from importlib import metadata as _metadata
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,8 @@ from ksched import _compat
 
 if TYPE_CHECKING:
     from ksched.contract.check import check_plugin as check_plugin
+    from ksched.evaluation import Evaluation as Evaluation
+    from ksched.evaluation import evaluate as evaluate
     from ksched.experiments import run_experiment as run_experiment
     from ksched.framework import Framework as Framework
     from ksched.framework import Status as Status
@@ -44,6 +46,7 @@ except _metadata.PackageNotFoundError:  # a source tree that was never installed
     __version__ = "0+source"
 
 _PUBLIC = {
+    "Evaluation": "ksched.evaluation:Evaluation",
     "Framework": "ksched.framework:Framework",
     "NodeTable": "ksched.tables:NodeTable",
     "RunSession": "ksched.inspection.session:RunSession",
@@ -52,6 +55,7 @@ _PUBLIC = {
     "compare": "ksched.report:compare",
     "diff": "ksched.inspection.diff:diff",
     "divergences": "ksched.inspection.divergence:divergences",
+    "evaluate": "ksched.evaluation:evaluate",
     "explain": "ksched.inspection.manifests.explain:explain_objects",
     "explain_run": "ksched.inspection.explain:explain_run",
     "life": "ksched.inspection.life:life",
@@ -72,8 +76,14 @@ __all__ = ["__version__", *sorted(_PUBLIC)]
 
 
 def __getattr__(name: str) -> Any:
-    """Import a public name when it is first used, so that a worker loads only what it needs."""
+    """Import a public name or a subpackage when it is first used, so that a worker loads only what it needs."""
     if name not in _PUBLIC:
+        if name.isidentifier() and not name.startswith("_") and importlib.util.find_spec(f"ksched.{name}"):
+            return importlib.import_module(f"ksched.{name}")
         raise AttributeError(f"module 'ksched' has no attribute {name!r}")
     module, _, attribute = _PUBLIC[name].partition(":")
     return getattr(importlib.import_module(module), attribute)
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__, "report", "traces"})

@@ -9,6 +9,7 @@ from __future__ import annotations
 import difflib
 import sys
 from collections.abc import Iterable
+from pathlib import Path
 from types import TracebackType
 
 
@@ -68,3 +69,11 @@ def nearest(name: str, candidates: Iterable[str]) -> str | None:
 
 class PluginWarning(UserWarning):
     """A likely mistake in a plugin that does not prevent it from running."""
+
+
+def short_path(path: Path) -> str:
+    """Format a path for a message, relative to the working directory if it is inside."""
+    try:
+        return str(path.relative_to(Path.cwd()))
+    except ValueError:
+        return str(path)

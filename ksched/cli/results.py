@@ -9,8 +9,8 @@ import typer
 from rich.console import Console
 from typer.core import TyperGroup
 
-from ksched.cli.run import short_path
 from ksched.cli.wide_table import print_table, same_in_all
+from ksched.errors import short_path
 
 if TYPE_CHECKING:
     import pandas as pd

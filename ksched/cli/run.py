@@ -14,13 +14,12 @@ from rich.console import Console
 
 from ksched.cli.timing_text import print_timing
 from ksched.cli.wide_table import print_table, same_in_all
-from ksched.errors import InputError
+from ksched.errors import short_path
 
 if TYPE_CHECKING:
     from ksched.experiments.plan import Plan
     from ksched.experiments.sweep import Sweep
     from ksched.report.analysis.precision import Target
-    from ksched.report.metrics.registry import Metric
 
 console = Console(stderr=True)
 out = Console()
@@ -88,7 +87,7 @@ def run(
     sweep = _announced(partial(_run, output, jobs, executor, profile_plugins, events), plan)
     if profile_plugins:
         print_timing(sweep)
-    _raise_failures(sweep)
+    sweep.raise_failures()
 
 
 def compare(
@@ -105,10 +104,11 @@ def compare(
 ) -> None:
     """Run an experiment and report: a table here, and one HTML file that opens offline."""
     from ksched.cli.report import report_if_changed
+    from ksched.evaluation.run import checked_metrics
     from ksched.report.analysis.precision import parse_target
 
     plan = _plan(experiment, only, data, yes)
-    known = _checked_metrics(plan)
+    known = checked_metrics(plan.experiment)
     target = parse_target(until, known) if until is not None else None
     if dry_run:
         _show_plan(plan, output)
@@ -120,21 +120,7 @@ def compare(
         report_if_changed(sweep.directory)
     if profile_plugins:
         print_timing(sweep)
-    _raise_failures(sweep)
-
-
-def _checked_metrics(plan: Plan) -> dict[str, Metric]:
-    """Every metric the report will have. What the file names wrongly is said before the first run."""
-    from ksched.report.analysis.primary import find_name
-    from ksched.report.metrics.registry import all_metrics, find_metric
-
-    written = plan.experiment.document
-    where = written.where(("metrics",))
-    named = [find_metric(one, base=plan.experiment.folder, where=where) for one in written.data.get("metrics", ())]
-    known = all_metrics(named)
-    for name in written.data.get("primary", ()):
-        find_name(name, known, where=written.where(("primary",)))
-    return known
+    sweep.raise_failures()
 
 
 def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
@@ -198,21 +184,6 @@ def _announced(run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
     return sweep
 
 
-def _raise_failures(sweep: Sweep) -> None:
-    from ksched.experiments.plan import describe_run
-
-    failed = sweep.result.failed
-    if not failed:
-        return
-    run_id, message = next(iter(failed.items()))
-    label = describe_run(next(spec.axes for spec in sweep.plan.selected if spec.run_id == run_id))
-    raise InputError(
-        f"{len(failed)} of {len(sweep.plan.selected)} runs failed; the first ({label}): {message}",
-        hint=f"its traceback: {short_path(sweep.directory)}/runs/{run_id}.failed/traceback.txt; "
-        "the same command tries failed runs again",
-    )
-
-
 def _show_plan(plan: Plan, output: Path | None) -> None:
     from ksched.experiments.sweep import default_output
     from ksched.result_directory.layout import ResultDirectory
@@ -232,11 +203,3 @@ def _show_plan(plan: Plan, output: Path | None) -> None:
     console.print(
         f"{len(states)} runs, {states.count('done')} of them finished in {short_path(directory.root)}", markup=False
     )
-
-
-def short_path(path: Path) -> str:
-    """A path as a user would type it from here."""
-    try:
-        return str(path.relative_to(Path.cwd()))
-    except ValueError:
-        return str(path)

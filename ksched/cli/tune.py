@@ -7,7 +7,8 @@ from typing import Annotated
 import typer
 from rich.console import Console
 
-from ksched.cli.run import Data, ExecutorName, ExperimentFile, Jobs, Output, short_path
+from ksched.cli.run import Data, ExecutorName, ExperimentFile, Jobs, Output
+from ksched.errors import short_path
 
 console = Console(stderr=True)
 

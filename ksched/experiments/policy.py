@@ -1,9 +1,10 @@
 """Policy fragments, translated into genuine KubeSchedulerConfiguration v1.
 
-A fragment is a ``profile`` file, or ``plugins`` and ``pluginConfig`` of one profile inline, or the short form
-``score: {FreeMemory: 5, NodeResourcesFit: 1}`` (exactly these plugins score), ``filter: [GpuShare]`` (more plugins that
-filter), ``place: BatchAssignment`` (places several pods at once), ``disable: [ImageLocality]``. ``args`` and
-``configuration`` go with each of them.
+A fragment is a ``profile`` file, or upstream's ``plugins`` and ``pluginConfig`` of one profile, or the short form:
+``plugins: [ShortestJobFirst]`` (added to the default profile at all their extension points), ``score: {FreeMemory: 5,
+NodeResourcesFit: 1}`` (replaces the default scores), ``filter: [GpuShare]`` (added without their scores), ``place:
+BatchAssignment`` (places several pods at once), ``disable: [ImageLocality]``. ``args`` and ``configuration`` go with
+each form.
 """
 
 from __future__ import annotations
@@ -35,7 +36,11 @@ class PolicyFragment(Options):
     model_config = ConfigDict(populate_by_name=True)
 
     profile: str | None = Field(None, description="a KubeSchedulerConfiguration file, relative to the experiment file")
-    plugins: dict[str, Any] | None = Field(None, description="`plugins` of a profile, in upstream's own form")
+    plugins: list[str] | dict[str, Any] | None = Field(
+        None,
+        description="a list of plugins to enable at all their extension points; one that scores has weight 1 unless "
+        "`score` gives another. Or a mapping: `plugins` of a profile, in upstream's form",
+    )
     plugin_config: list[Any] | None = Field(None, alias="pluginConfig", description="`pluginConfig` of a profile")
     score: dict[str, NonNegativeInt] | None = Field(
         None, description="exactly these plugins score, with these weights; weight 0 leaves one out"
@@ -55,13 +60,15 @@ class PolicyFragment(Options):
     @model_validator(mode="before")
     @classmethod
     def _no_extension_points(cls, keys: Any) -> Any:
-        """The short form has one list for plugins that do not score, whichever extension points they have."""
+        """Reject the name of an extension point as a key, and a single name in place of a list."""
         found = [key for key in keys if key in _OTHER_POINTS] if isinstance(keys, dict) else []
         if found:
             raise ValueError(
-                f"{found[0]!r} is no key of a policy: write filter: [MyPlugin], which enables a plugin at every "
+                f"{found[0]!r} is no key of a policy: write plugins: [MyPlugin], which enables a plugin at every "
                 "extension point it has; upstream's form goes under 'plugins'"
             )
+        if isinstance(keys, dict) and isinstance(keys.get("plugins"), str):
+            raise ValueError(f"'plugins' is a list: write plugins: [{keys['plugins']}]")
         return keys
 
 
@@ -86,7 +93,7 @@ def scheduler_source(
         profile: dict[str, Any] = {"schedulerName": DEFAULT_SCHEDULER}
         if fragment.plugins is not None or _is_short(fragment):
             profile["plugins"] = (
-                fragment.plugins if fragment.plugins is not None else _short_form(fragment, base, where)
+                fragment.plugins if isinstance(fragment.plugins, dict) else _short_form(fragment, base, where)
             )
         if fragment.plugin_config:
             profile["pluginConfig"] = fragment.plugin_config
@@ -115,11 +122,11 @@ def keeping_gangs_whole(source: SchedulerSource) -> SchedulerSource:
 
 
 def _is_short(fragment: PolicyFragment) -> bool:
-    return any(getattr(fragment, key) is not None for key in _SHORT_FORM)
+    return isinstance(fragment.plugins, list) or any(getattr(fragment, key) is not None for key in _SHORT_FORM)
 
 
 def _check_form(fragment: PolicyFragment, where: str) -> None:
-    inline = fragment.plugins is not None or fragment.plugin_config is not None
+    inline = isinstance(fragment.plugins, dict) or fragment.plugin_config is not None
     if sum([fragment.profile is not None, inline, _is_short(fragment)]) > 1:
         raise InputError(
             "a policy is a 'profile' file, or inline 'plugins' and 'pluginConfig', or the short form "
@@ -142,11 +149,13 @@ def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, A
     # Upstream reads weight 0 as 1; in a sweep over weights 0 has to mean none.
     score = None if fragment.score is None else {name: weight for name, weight in fragment.score.items() if weight}
     extra = [*(fragment.filter or ()), *([] if fragment.place is None else [fragment.place])]
-    named = dict.fromkeys([*(score or ()), *extra])
+    listed = list(fragment.plugins or ())
+    extra = [name for name in extra if name not in listed]
+    named = dict.fromkeys([*(score or ()), *listed, *extra])
     plugins: dict[str, Any] = {"multiPoint": {"enabled": [{"name": name} for name in named]}}
     classes = {name: registry.find(name, base=base, where=where).cls for name in named}
     for name in fragment.filter or ():
-        if name not in (score or ()) and set(registry.points_of(classes[name])) <= {"preScore", "score"}:
+        if name not in (*(score or ()), *listed) and set(registry.points_of(classes[name])) <= {"preScore", "score"}:
             text = f"{where}: {name} does nothing but score, and under 'filter' its scores do not count"
             warnings.warn(f"{text}: write score: {{{name}: 1}}", stacklevel=2)
     sorting = [name for name, cls in classes.items() if implements(cls, "queueSort")]
@@ -155,6 +164,9 @@ def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, A
     if fragment.disable:
         plugins["multiPoint"]["disabled"] = [{"name": name} for name in fragment.disable]
     if score is not None:
+        score |= {
+            name: 1 for name in listed if name not in (fragment.score or ()) and implements(classes[name], "score")
+        }
         plugins["score"] = {
             "disabled": [{"name": "*"}],
             "enabled": [{"name": name, "weight": weight} for name, weight in score.items()],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from collections import deque
 from types import TracebackType
@@ -19,7 +20,10 @@ class ConsoleWatcher:
     """Shows runs done, pods replayed a second and the time left; a context manager."""
 
     def __init__(self, total: int, console: Console | None = None) -> None:
-        self.console = console or Console(stderr=True)
+        # A live bar in a notebook would need ipywidgets.
+        self.console = console or Console(
+            stderr=True, force_jupyter=False, force_terminal=False if "ipykernel" in sys.modules else None
+        )
         self.total = total
         self._finished = 0
         self._computed = 0

@@ -12,8 +12,8 @@ import os
 import shutil
 import socket
 import threading
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +29,7 @@ except ImportError:  # Windows: no claims, the atomic rename alone keeps results
     fcntl = None  # type: ignore[assignment]
 
 
+INPUTS = "inputs"
 ORIGIN = "origin.json"
 """Where an experiment's own files were, because policies and traces in its text are paths relative to them."""
 
@@ -55,12 +56,28 @@ class ResultStore(ResultDirectory):
             store.write(store.root / "plan.json", pretty_json(plan))
         return store
 
+    def inputs_folder(self, experiment: str) -> Path:
+        """Return the folder for inputs given as Python objects. Raise InputError as :meth:`create` does."""
+        self._check_owner(experiment)
+        return self.root / INPUTS
+
+    def restore(self, cache: Path, run_ids: Iterable[str]) -> None:
+        """Take missing runs from ``cache``, a folder of runs that several result directories share."""
+        for run_id in run_ids:
+            _link_run(cache / run_id, self.run_folder(run_id))
+
+    def share(self, cache: Path, run_ids: Iterable[str]) -> None:
+        """Add finished runs to ``cache``."""
+        for run_id in run_ids:
+            _link_run(self.run_folder(run_id), cache / run_id)
+
     def _check_owner(self, experiment: str) -> None:
         if self.root.exists() and not self.root.is_dir():
             raise InputError("this is not a directory", where=str(self.root), hint="choose another with -o DIR")
         plan_file = self.root / "plan.json"
         if not plan_file.exists():
-            if self.root.is_dir() and any(self.root.iterdir()) and not (self.root / "runs").is_dir():
+            others = self.root.is_dir() and any(path.name != INPUTS for path in self.root.iterdir())
+            if others and not (self.root / "runs").is_dir():
                 raise InputError(
                     "this directory holds other files and no results",
                     where=str(self.root),
@@ -180,6 +197,18 @@ def writing(root: Path, temporary: Path | None = None) -> Iterator[None]:
             where=str(error.filename or root),
             hint="choose a writable directory with -o DIR; finished runs are whole and will be kept",
         ) from error
+
+
+def _link_run(source: Path, target: Path) -> None:
+    """Copy a run atomically, by hard links if possible. A failure only means that the run is simulated again."""
+    if source.is_dir() and not target.exists():
+        staging = target.with_name(f".{target.name}.{os.getpid()}")
+        for copy in (os.link, shutil.copyfile):
+            with suppress(OSError):
+                shutil.copytree(source, staging, copy_function=copy)
+                staging.rename(target)
+                return
+            shutil.rmtree(staging, ignore_errors=True)
 
 
 def _sha256_of(path: Path) -> str:

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import ksched
-from ksched.errors import InputError
+from ksched.errors import InputError, short_path
 from ksched.experiments.dataset import update_dataset
 from ksched.experiments.executors import PROCESSES, default_jobs, make_executor
 from ksched.experiments.file import load_experiment
-from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.inline import Inputs
+from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher
 from ksched.experiments.runner import Silent, SweepResult, run_all
 from ksched.experiments.store import ResultStore
@@ -53,6 +54,19 @@ class Sweep:
         """
         return self.results.table(name, columns, **where)
 
+    def raise_failures(self) -> None:
+        """Raise InputError with the first failure, if any run failed."""
+        failed = self.result.failed
+        if not failed:
+            return
+        run_id, message = next(iter(failed.items()))
+        label = describe_run(next(spec.axes for spec in self.plan.selected if spec.run_id == run_id))
+        raise InputError(
+            f"{len(failed)} of {len(self.plan.selected)} runs failed; the first ({label}): {message}",
+            hint=f"its traceback: {short_path(self.directory)}/runs/{run_id}.failed/traceback.txt; "
+            "the same command tries failed runs again",
+        )
+
 
 def default_output(name: str) -> Path:
     """Where results go unless told otherwise."""
@@ -60,7 +74,7 @@ def default_output(name: str) -> Path:
 
 
 def run_experiment(
-    experiment: Path | str,
+    experiment: Path | str | Mapping[str, Any],
     output: Path | str | None = None,
     *,
     only: Iterable[str] = (),
@@ -71,7 +85,7 @@ def run_experiment(
     progress: bool = True,
     profile_plugins: bool = False,
 ) -> Sweep:
-    """Run every run of an experiment file that is not finished yet.
+    """Run every run of an experiment (a file, or a mapping with its keys) that is not finished yet.
 
     ``output`` is the result directory (default ``results/<name>``), ``only`` selects runs as ``axis=value``, ``data``
     is the folder of outside traces (default $KSCHED_DATA), ``jobs`` the number of processes (default: one per CPU, at
@@ -82,7 +96,13 @@ def run_experiment(
     In a script it needs no ``if __name__ == "__main__":``.
     """
     check_no_plugin_import()
-    plan = make_plan(load_experiment(experiment), only=only, data=_folder(data), many=many)
+    if isinstance(experiment, Mapping):
+        name = str(experiment.get("name"))
+        inputs = Inputs(ResultStore(Path(output or default_output(name))).inputs_folder(name))
+        loaded = inputs.experiment(experiment, "ksched.run_experiment")
+    else:
+        loaded = load_experiment(experiment)
+    plan = make_plan(loaded, only=only, data=_folder(data), many=many)
     return run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, profile_plugins=profile_plugins)
 
 
@@ -95,11 +115,12 @@ def run_plan(
     progress: bool = True,
     profile_plugins: bool = False,
     events: Path | None = None,
+    cache: Path | None = None,
 ) -> Sweep:
     """Run what a plan selects; see :func:`run_experiment`.
 
     ``events`` is a file for the log of the run's events (:mod:`ksched.sim.event_log`); with several runs it becomes a
-    folder with one for each.
+    folder with one for each. ``cache`` is a folder of finished runs that is shared with other result directories.
     """
     from ksched.inspection.divergence import divergences
     from ksched.inspection.policy_ideas import write_policy_ideas
@@ -113,11 +134,16 @@ def run_plan(
     if events is not None and len(plan.selected) > 1:
         _make_folder(events)
     work = partial(simulate, profile_plugins=profile_plugins, events=events)
+    run_ids = [spec.run_id for spec in plan.selected]
+    if cache is not None:
+        store.restore(cache, run_ids)
     try:
         with ConsoleWatcher(len(plan.selected)) if progress else nullcontext(Silent()) as watcher:
             result = run_all(plan.selected, store, work, workers, watcher)
     finally:
         update_dataset(store)
+        if cache is not None:
+            store.share(cache, run_ids)
     divergences(store, jobs=jobs)
     write_policy_ideas(store, plan.selected)
     return Sweep(store.root, plan, result)

@@ -37,8 +37,8 @@ class Episodes:
         cluster: Mapping[str, Any] | None,
         data: Path | str | None,
     ) -> None:
-        path = Path(source)
-        if path.is_file() or (path / FILE).is_file():
+        path = Path(source) if isinstance(source, str | Path) else None
+        if path is not None and (path.is_file() or (path / FILE).is_file()):
             if replay or cluster or isinstance(policy, Mapping):
                 raise InputError(
                     "an experiment file says itself what is replayed, and where",

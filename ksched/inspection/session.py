@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
-from ksched.experiments.file import is_trace_name, load_experiment
+from ksched.experiments.expand import merge
+from ksched.experiments.file import load_experiment
+from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
 from ksched.framework.configure.profile import Profile
@@ -315,26 +317,30 @@ def start_run(
 
 
 def start_trace(
-    trace: Path | str,
+    trace: Any,
     *,
-    policy: Mapping[str, Any] | str | None = None,
+    nodes: Any = None,
+    policy: Any = None,
     seed: int = 42,
     replay: Mapping[str, Any] | None = None,
     cluster: Mapping[str, Any] | None = None,
     data: Path | str | None = None,
 ) -> RunSession:
-    """Begin a run of a trace (a folder, or a name such as "quickstart") without an experiment file.
+    """Begin a run of a trace without an experiment file.
 
-    ``policy``, ``replay`` and ``cluster`` are what an experiment file says under these keys; a policy may be a
-    profile file. Paths are relative to the working directory.
+    ``trace``, ``nodes`` and ``policy`` take the same forms as in :func:`ksched.evaluate`. ``replay`` and ``cluster``
+    are as in an experiment file. Paths are relative to the working directory.
     """
-    return RunSession(spec_of_trace(trace, policy=policy, seed=seed, replay=replay, cluster=cluster, data=data))
+    return RunSession(
+        spec_of_trace(trace, nodes=nodes, policy=policy, seed=seed, replay=replay, cluster=cluster, data=data)
+    )
 
 
 def spec_of_trace(
-    trace: Path | str,
+    trace: Any,
     *,
-    policy: Mapping[str, Any] | str | None = None,
+    nodes: Any = None,
+    policy: Any = None,
     seed: int = 42,
     replay: Mapping[str, Any] | None = None,
     cluster: Mapping[str, Any] | None = None,
@@ -342,10 +348,10 @@ def spec_of_trace(
     caller: str = "start_trace",
 ) -> RunSpec:
     """Build the run specification for :func:`start_trace`; errors name the ``caller``."""
-    source = str(trace)
-    fragments: dict[str, Any] = {
-        "policy": {"profile": policy} if isinstance(policy, str) else dict(policy or {}),
-        "trace": {"name" if is_trace_name(source) else "path": source, "replay": dict(replay or {})},
-        "cluster": dict(cluster or {}),
+    inputs = Inputs()
+    fragments = {
+        "policy": inputs.policy(policy),
+        "trace": merge(inputs.trace(trace, nodes), {"replay": inputs.plain(replay or {})}),
+        "cluster": inputs.plain(cluster or {}),
     }
     return spec_of_fragments(fragments, seed, Path(caller), data)

@@ -37,11 +37,11 @@ class Source(NamedTuple):
 
 def trace_of(spec: RunSpec) -> Trace:
     """Load a run's trace and apply its edits."""
-    return _load(spec.trace_source, spec.trace_edits, spec.data)
+    return _load(spec.trace_source, spec.trace_edits, spec.data, spec.trace["content_hash"])
 
 
 @lru_cache(maxsize=1)
-def _load(source: str, edits: str, data: Path | None) -> Trace:
+def _load(source: str, edits: str, data: Path | None, content_hash: str) -> Trace:
     # Drop results cached for the previous trace: a sweep has many traces.
     forget_results()
     trace = load_trace(source, data=data)

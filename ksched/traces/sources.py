@@ -27,14 +27,21 @@ class TraceSource:
     where: Path
 
 
-def load_trace(source: str | Path, *, data: Path | None = None) -> Trace:
+def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) -> Trace:
     """The trace ``source`` names, its required tables read and checked.
 
     ``source`` is a directory in canonical format, the name of a trace in one of :func:`trace_folders`, or FORMAT:NAME
     (``openb:default``, ``swf:KTH-SP2-1996-2.1-cln``; FORMAT alone where there is one), read from the public files under
     ``data`` or ``$KSCHED_DATA``. InputError when there is no such trace or it is damaged.
     """
-    text = str(source)
+    if isinstance(source, Trace):
+        return source
+    if not isinstance(source, str | os.PathLike):
+        raise InputError(
+            f"expected the name or folder of a trace, found a value of type {type(source).__name__}",
+            hint="ksched.traces.from_jobs(jobs, nodes) converts a job table",
+        )
+    text, data = str(source), None if data is None else Path(data)
     name, colon, variant = text.partition(":")
     if colon and name in format_names():
         return read_format(name, variant, data)

@@ -55,6 +55,9 @@ class Trace:
         rows = {name: done[name].num_rows for name in TABLES if name in done}
         return cls(manifest.model_copy(update={"rows": rows}), where, done.get)
 
+    def __repr__(self) -> str:
+        return f"<Trace {self.name}: {self.workloads.num_rows:,} jobs, {self.pods.num_rows:,} pods>"
+
     @property
     def name(self) -> str:
         """The manifest's short name."""
@@ -162,12 +165,13 @@ def _read_table(path: Path, schema: TableSchema) -> pa.Table:
 # ------------------------------------------------------------------------------------------------- writing
 
 
-def write_trace(trace: Trace, directory: Path, *, force: bool = False) -> Manifest:
+def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> Manifest:
     """Writes the trace into ``directory`` and returns its manifest (with row counts and content hash).
 
     The same trace gives the same bytes. A directory that is not empty is refused unless ``force``; then the
     trace's own files are replaced and others (a README) stay. InputError when it cannot be written.
     """
+    directory = Path(directory)
     if directory.exists() and not directory.is_dir():
         raise InputError("is not a directory", where=str(directory))
     if directory.is_dir() and any(directory.iterdir()) and not force:

@@ -96,7 +96,7 @@ class Profile:
             "pluginConfig": [
                 {"name": plugin.name, "args": _args_of(plugin, self.args.get(plugin.name), version)}
                 for plugin in self.plugins()
-                if hasattr(plugin.cls, "Args")
+                if getattr(plugin.cls, "Args", None)
             ],
         }
 
@@ -193,10 +193,10 @@ def _check_args(profile: Profile, spec: ProfileSpec, document: Document, index: 
     plugins = {name: plugin for plugin in profile.plugins() for name in (plugin.name, plugin.reference)}
     for number, entry in enumerate(spec.plugin_config):
         plugin = plugins.get(entry.name)
-        if plugin is not None and entry.args and hasattr(plugin.cls, "Args"):
+        if plugin is not None and entry.args and getattr(plugin.cls, "Args", None):
             at = ("profiles", index, "pluginConfig", number, "args")
             written = document.part(entry.args, at, f"pluginConfig args of {plugin.name}")
-            validated(plugin.cls.Args, written, strict=True)
+            validated(plugin.cls.Args, written, strict=True)  # type: ignore[attr-defined]
             check_files(plugin.cls, written, base)
 
 
@@ -294,7 +294,7 @@ def _expand(
         plugin = find(entry.name)
         if not takes_part(plugin):
             points = ", ".join(registry.points_of(plugin.cls))
-            hint = f"it has {points}: name it there, or under filter in the short form of a policy, which finds them"
+            hint = f"it has {points}: name it there, or write plugins: [{entry.name}] in the policy"
             raise InputError(f"plugin {entry.name} does not implement {point}", where=where, hint=hint)
         if plugin.name in explicit:
             raise InputError(f"plugin {entry.name} is enabled twice at {point}", where=where)

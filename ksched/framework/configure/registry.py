@@ -39,6 +39,8 @@ PLUGINS = Family("ksched.plugins", POINTS)
 STRATEGIES = Family("ksched.strategies", STRATEGY_POINTS)
 """Descheduler plugins."""
 FAMILIES = (PLUGINS, STRATEGIES)
+SNAPSHOT = ".pkl"
+"""File suffix of a class or instance stored by :mod:`ksched.framework.configure.snapshots`."""
 
 
 def points_of(cls: type) -> list[str]:
@@ -98,11 +100,15 @@ def source_hash(found: Any, what: str, *, where: str | None = None, read: Read =
 
     InputError calls it ``what``.
     """
+    if (snapshot := getattr(found, "__snapshot__", None)) is not None:
+        return str(snapshot.source_hash(read))
     module = sys.modules.get(getattr(found, "__module__", ""))
     file = getattr(module, "__file__", None)
     if module is None or file is None or read(Path(file)) is None:
         raise InputError(
-            f"{what} has no source file to identify it by", where=where, hint="define it in a module or a .py file"
+            f"{what} has no source file to identify it by",
+            where=where,
+            hint="define it in a module or a .py file, or pass the class itself to ksched.evaluate",
         )
     return source_digest(module.__name__, Path(file), read)
 
@@ -115,6 +121,13 @@ def _entry_points(group: str) -> dict[str, importlib.metadata.EntryPoint]:
 def registered(family: Family = PLUGINS) -> list[str]:
     """Return names of all plugins installed through the entry point group of their family, sorted."""
     return sorted(_entry_points(family.group))
+
+
+def registered_name(cls: type) -> str | None:
+    """Return the entry point under which this very class is installed, if any."""
+    value = f"{cls.__module__}:{cls.__qualname__}"
+    points = (point for family in FAMILIES for point in _entry_points(family.group).values())
+    return next((point.name for point in points if point.value == value and point.load() is cls), None)
 
 
 def find(
@@ -148,6 +161,10 @@ def find(
 def load_class(reference: str, *, base: Path | None = None, where: str | None = None) -> type:
     """Load any class named ``module:Class`` or ``path/to/file.py:Class``."""
     target, _, attribute = reference.rpartition(":")
+    if target.endswith(SNAPSHOT):
+        from ksched.framework.configure import snapshots  # most runs need no cloudpickle
+
+        return snapshots.load((base or Path()) / target, where)
     module = load_file(target, base, where) if target.endswith(".py") else import_module(target, where)
     cls = getattr(module, attribute, None)
     if not isinstance(cls, type):
@@ -167,6 +184,8 @@ def of_class(cls: type) -> PluginClass:
 
 def _checked_name(cls: type, reference: str, where: str | None, family: Family) -> str:
     name = getattr(cls, "name", None)
+    if hasattr(cls, "__snapshot__"):
+        reference = cls.__name__
     if not isinstance(name, str) or not name:
         raise InputError(
             f"plugin class {reference} has no name",

@@ -225,5 +225,7 @@ def _read_experiment(path: Path) -> dict[str, Any]:
     if not isinstance(document.data, dict):
         return {}
     # YAML reads the names `on` and 2024 as a boolean and a number: take them as they are written.
-    names = {key: document.written((key,)) for key in ("name", "question") if key in document.data}
+    names = {
+        key: document.written((key,)) for key in ("name", "question") if not isinstance(document.data.get(key, ""), str)
+    }
     return {**document.data, **names}

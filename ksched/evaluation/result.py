@@ -1,0 +1,124 @@
+"""The result of ``ksched.evaluate``: tables, statistics, figures and explanations of one experiment."""
+
+from __future__ import annotations
+
+import io
+import shutil
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from rich.console import Console
+
+import ksched
+from ksched import report
+from ksched.experiments.store import writing
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from ksched.experiments.sweep import Sweep
+    from ksched.framework.explain import Explanation
+    from ksched.inspection.diff import RunDiff
+    from ksched.inspection.life import Life
+    from ksched.report.metrics.registry import Function, Metric
+
+SUMMARY = (
+    "submitted_jobs", "completed_jobs", "lost_jobs", "never_started_jobs", "job_completion_mean", "job_completion_p99",
+    "job_wait_mean", "job_wait_p99", "makespan", "allocation_mean",
+)  # fmt: skip
+_WIDTH = 110
+_HTML = '<pre style="line-height: 1.25; white-space: pre; overflow-x: auto">{code}</pre>'
+
+
+class Evaluation:
+    """The results of an experiment. It can be passed wherever a result directory is expected.
+
+    Attributes:
+        directory: The result directory.
+        results: The runs, as :func:`ksched.open_results` returns them.
+        sweep: The plan, and which runs were simulated (``sweep.result.done``) or reused (``sweep.result.kept``).
+    """
+
+    def __init__(self, sweep: Sweep, metrics: Iterable[Metric | Function] = ()) -> None:
+        self.sweep = sweep
+        self.directory = sweep.directory.absolute()
+        self.results = sweep.results
+        self._metrics = tuple(metrics)
+
+    @cached_property
+    def comparison(self) -> report.Comparison:
+        """Paired differences from the baseline; ``comparison.frame`` has the confidence intervals and p-values."""
+        return report.compare(self.results, metrics=self._metrics)
+
+    def table(self, name: str, columns: Sequence[str] | None = None, **where: Any) -> pd.DataFrame:
+        """Return a result table (jobs, pods, nodes, ...) of all runs, or of some: ``table("jobs", policy="mine")``."""
+        return self.results.table(name, columns, **where)
+
+    def summary(self, metrics: Iterable[str] | str | None = None) -> pd.DataFrame:
+        """Return one row per policy (and workload, if there are several) with each metric's mean over the seeds.
+
+        ``metrics`` defaults to the job balance, JCT, wait, makespan, allocation, and the primary and custom metrics.
+        Times are in seconds. A metric with parts has a column for each, such as ``allocation_mean.cpu``.
+        """
+        from ksched.report.analysis.primary import find_name
+
+        comparison = self.comparison
+        if metrics is None:
+            custom = sorted(comparison.metrics.keys() - report.all_metrics().keys())
+            metrics = [*SUMMARY, *(name for name, _ in comparison.primary), *custom]
+        for failure in comparison.failed_metrics.values():
+            raise failure
+        rows = comparison.summary()
+        rows["column"] = (rows["metric"] + "." + rows["part"]).str.removesuffix(".")
+        columns: dict[str, None] = {}
+        for text in [metrics] if isinstance(metrics, str) else metrics:
+            name, part = find_name(text, comparison.metrics, where="summary")
+            columns |= dict.fromkeys(rows["column"][(rows["metric"] == name) & ((rows["part"] == part) | (not part))])
+        index = ["workload", "policy"] if len(comparison.workloads) > 1 else ["policy"]
+        return rows.pivot_table("mean", index, "column", sort=False)[list(columns)].rename_axis(columns=None)
+
+    def plot(self, name: str, **options: Any) -> Any:
+        """Draw a figure of the report, such as "jct_cdf"; see :func:`ksched.report.plot` for names and options."""
+        return report.plot(self.comparison, name, **options)
+
+    def report(self, directory: Path | str = "report", **options: Any) -> Path:
+        """Write the HTML report, its tables and its figures into ``directory``; return the path of ``index.html``.
+
+        ``options`` are those of :func:`ksched.report.write_report`.
+        """
+        if not {"baseline", "metrics"} & options.keys():
+            options["comparison"] = self.comparison
+        page, target = report.write_report(self.directory, **{"metrics": self._metrics, **options}), Path(directory)
+        if target.resolve() != page.parent.resolve():
+            with writing(target):
+                shutil.copytree(page.parent, target, dirs_exist_ok=True)
+        return target / page.name
+
+    def explain(self, pod: str, **selection: Any) -> Explanation:
+        """Explain a pod's placement in one run: ``explain("train-3", policy="mine")``."""
+        return ksched.explain_run(self.directory, pod, **selection)
+
+    def life(self, pod: str, **selection: Any) -> Life:
+        """Build a pod's timeline in one run: ``life("train-3", policy="mine")``."""
+        return ksched.life(self.directory, pod, **selection)
+
+    def diff(self, a: str, b: str, *, count: int = 3, **axes: Any) -> RunDiff:
+        """Find and explain the first ``count`` decisions in which the policies ``a`` and ``b`` differ."""
+        return ksched.diff({"policy": a, **axes}, {"policy": b, **axes}, results=self.directory, count=count)
+
+    def __fspath__(self) -> str:
+        return str(self.directory)
+
+    def __repr__(self) -> str:
+        return self._printed.export_text(clear=False).rstrip()
+
+    def _repr_html_(self) -> str:
+        return self._printed.export_html(clear=False, inline_styles=True, code_format=_HTML)
+
+    @cached_property
+    def _printed(self) -> Console:
+        console = Console(file=io.StringIO(), record=True, width=_WIDTH, force_jupyter=False)
+        console.print(report.comparison_table(self.comparison, width=_WIDTH))
+        return console

@@ -1,0 +1,139 @@
+"""Translate the arguments of ``ksched.evaluate`` into an experiment, and run it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any
+
+from ksched.errors import InputError
+from ksched.evaluation.result import Evaluation
+from ksched.experiments.executors import PROCESSES
+from ksched.experiments.expand import merge
+from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
+from ksched.experiments.inline import Inputs, scratch_folder
+from ksched.experiments.plan import make_plan
+from ksched.experiments.store import ResultStore
+from ksched.experiments.sweep import run_plan
+from ksched.framework.configure.plugin_modules import check_no_plugin_import
+from ksched.report.analysis.primary import find_name
+from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
+
+_CALLER = "ksched.evaluate"
+_TRACE_KEYS = ("edit", "replay", "replicates")
+
+
+def evaluate(
+    policies: Any,
+    workload: Any = None,
+    *,
+    nodes: Any = None,
+    metrics: Iterable[str | Metric | Function] = (),
+    output: Path | str | None = None,
+    data: Path | str | None = None,
+    jobs: int | None = None,
+    executor: str = PROCESSES,
+    progress: bool = True,
+    **keys: Any,
+) -> Evaluation:
+    """Run policies on a workload and compare them with the first one::
+
+        result = ksched.evaluate({"default": {}, "mine": MyPolicy}, jobs, nodes=nodes)
+        result.summary()
+
+    A repeated call simulates only the runs whose policy, workload or options changed.
+
+    Args:
+        policies: Policies by label, a list of policies, or one to compare with the default profile. A policy is a
+            plugin (name, class or instance), a list of plugins, a profile file, or the mapping used in YAML.
+        workload: A job table or its file, a Trace, a trace's name or folder, or the mapping used in YAML.
+        nodes: A node table or its file. For a trace, also a count or a share such as "50%".
+        metrics: Further metrics: functions of a run's tables, or their references.
+        output: The result directory. By default results are deleted when Python exits.
+        data: The folder of public traces (default: $KSCHED_DATA).
+        jobs: The number of worker processes (default: one per CPU; 1 runs in this process).
+        executor: "processes" or "dask://HOST:PORT". Dask workers must be able to reach ``output``.
+        progress: Whether to show progress and warnings.
+        **keys: Any key of an experiment file, and the trace's ``edit``, ``replay`` and ``replicates``. ``seed`` may be
+            a list or range.
+
+    Raises:
+        InputError: An argument is invalid, or a run failed.
+    """
+    check_no_plugin_import()
+    if jobs is not None and not (isinstance(jobs, int) and jobs > 0):
+        raise InputError(
+            "jobs= is the number of worker processes", where=_CALLER, hint="pass a job table as the second argument"
+        )
+    keys = {"name": "evaluate", **keys}
+    metrics = list(metrics)
+    functions = [metric for metric in metrics if not isinstance(metric, str)]
+    if references := [metric for metric in metrics if isinstance(metric, str)]:
+        keys["metrics"] = references
+    inputs = Inputs(None if output is None else ResultStore(Path(output)).inputs_folder(keys["name"]))
+    experiment = inputs.experiment(_experiment_keys(inputs, policies, workload, nodes, keys), _CALLER)
+    checked_metrics(experiment, functions)
+    plan = make_plan(experiment, data=None if data is None else Path(data), many=True)
+    cache = None
+    if output is None:  # a directory for each call, so that earlier results stay valid
+        cache = scratch_folder() / "runs"
+        output = scratch_folder() / sha256(experiment.document.text + canonical_json(plan.to_json()))[:ID_LENGTH]
+    sweep = run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, cache=cache)
+    sweep.raise_failures()
+    if experiment.exports:
+        from ksched.report.export.exports import write_exports
+
+        write_exports(sweep.directory)
+    return Evaluation(sweep, functions)
+
+
+def checked_metrics(experiment: Experiment, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
+    """Collect the metrics of an experiment's report, so that a wrong name is reported before the first run."""
+    written = experiment.document
+    where = written.where(("metrics",))
+    named = [find_metric(one, base=experiment.folder, where=where) for one in written.data.get("metrics", ())]
+    known = all_metrics([*named, *more])
+    for name in written.data.get("primary", ()):
+        find_name(name, known, where=written.where(("primary",)))
+    return known
+
+
+def _experiment_keys(inputs: Inputs, policies: Any, workload: Any, nodes: Any, keys: dict[str, Any]) -> dict[str, Any]:
+    axes = dict(keys.pop("axes", None) or {})
+    for key, argument in (("policy", policies), ("trace", workload)):
+        if argument is not None and (key in keys or key in axes):
+            raise InputError(f"{key!r} is given both as an argument and as a key", where=_CALLER, hint="keep one")
+    if isinstance(keys.get(SEED), Iterable) and SEED not in axes:
+        axes[SEED] = keys.pop(SEED)
+    if isinstance(keys.get("baseline"), str):
+        keys["baseline"] = {"policy": keys["baseline"]}
+    options = {key: keys.pop(key) for key in _TRACE_KEYS if key in keys}
+    if "trace" in axes:
+        labelled = _labelled(axes["trace"])
+        axes["trace"] = {label: merge(inputs.trace(one, nodes), options) for label, one in labelled.items()}
+    else:
+        keys["trace"] = merge(inputs.trace(keys.get("trace", workload), nodes), options)
+    if not isinstance(policies, Mapping | list | tuple):
+        policies = {"default": {}, label_of(policies): policies}
+    return keys | {"axes": {"policy": _labelled(policies), **axes}}
+
+
+def _labelled(values: Iterable[Any]) -> dict[str, Any]:
+    if isinstance(values, Mapping):
+        return {str(label): value for label, value in values.items()}
+    labelled: dict[str, Any] = {}
+    for number, value in enumerate(values, 1):
+        label = label_of(value)
+        labelled[f"{label}-{number}" if label in labelled else label] = value
+    return labelled
+
+
+def label_of(value: Any) -> str:
+    """Derive a label for a policy or workload that was given without one."""
+    if isinstance(value, str | Path):
+        return Path(str(value).rpartition(":")[2]).stem
+    if value is None or (isinstance(value, Mapping) and not value):
+        return "default"
+    name = getattr(value, "name", None)
+    return name if isinstance(name, str) else "custom"

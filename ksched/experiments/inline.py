@@ -1,0 +1,189 @@
+"""Experiments given as Python objects. Classes, instances and tables are stored as files that the experiment names.
+
+Everything after that (planning, workers, re-simulation) sees an ordinary experiment file.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import shutil
+import tempfile
+from collections.abc import Mapping, Sequence
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import yaml
+from pydantic import BaseModel
+
+from ksched import traces
+from ksched.documents import Document, load_documents
+from ksched.errors import InputError
+from ksched.experiments.file import Experiment, is_trace_name, read_experiment
+from ksched.experiments.identity import ID_LENGTH, sha256
+from ksched.experiments.store import writing
+from ksched.framework.configure import registry
+from ksched.framework.configure.about import about
+from ksched.framework.protocols import implements
+from ksched.traces import Trace
+
+
+@cache
+def scratch_folder() -> Path:
+    """Return a temporary folder that is deleted when this process exits."""
+    folder = Path(tempfile.mkdtemp(prefix="ksched-"))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return folder
+
+
+class Inputs:
+    """Converts Python objects to the plain data of an experiment file.
+
+    Files are named by their content, and stored in ``folder`` (default: until this process exits).
+    """
+
+    def __init__(self, folder: Path | None = None) -> None:
+        self._folder = folder
+
+    def experiment(self, keys: Mapping[str, Any], caller: str) -> Experiment:
+        """Read the keys of an experiment file. Paths are relative to the working directory; errors name ``caller``."""
+        keys = dict(keys)
+        for kind, convert in (("policy", self.policy), ("trace", self.trace)):
+            axes = keys.get("axes")
+            if keys.get(kind) is not None:
+                keys[kind] = convert(keys[kind])
+            elif isinstance(axes, Mapping) and isinstance(axes.get(kind), Mapping) and "target" not in axes[kind]:
+                keys["axes"] = {**axes, kind: {name: convert(value) for name, value in axes[kind].items()}}
+        (document,) = load_documents(yaml.safe_dump(self.plain(keys), sort_keys=False, allow_unicode=True), caller)
+        return read_experiment(_Unnumbered(document), Path(caller).absolute())
+
+    def policy(self, given: Any) -> dict[str, Any]:
+        """Convert a mapping, a profile file, a plugin (name, class or instance) or a list of plugins to a fragment.
+
+        Plugins are enabled at all their extension points. If any of them scores, they replace the default scores.
+        """
+        if given is None or (isinstance(given, str) and given == "default"):
+            return {}
+        if isinstance(given, Mapping):
+            return dict(self.plain(given))
+        if isinstance(given, str | os.PathLike) and _is_profile(Path(given)):
+            return {"profile": os.fspath(given)}
+        names = [self._reference(plugin) for plugin in (given if isinstance(given, list | tuple) else [given])]
+        classes = {name: registry.find(name).cls for name in names}
+        own = {getattr(cls, "name", None) for cls in classes.values()}
+        fragment = {
+            "plugins": names,
+            "score": {name: 1 for name, cls in classes.items() if implements(cls, "score")},
+            "filter": [name for cls in classes.values() for name in _companions(cls) if name not in own],
+        }
+        return {key: value for key, value in fragment.items() if value}
+
+    def trace(self, given: Any, nodes: Any = None) -> dict[str, Any]:
+        """Convert a job table (or its file), a Trace, a trace's name or folder, or a mapping to a fragment."""
+        if isinstance(given, Mapping):
+            fragment = dict(self.plain(given))
+        elif isinstance(given, Trace):
+            fragment = {"path": self._store_trace(given)}
+        elif isinstance(given, str | os.PathLike) and not os.path.isfile(given):
+            fragment = {"name" if is_trace_name(os.fspath(given)) else "path": os.fspath(given)}
+        else:
+            return {"path": self._store_trace(traces.from_jobs(_table(given, "workload"), _table(nodes, "nodes")))}
+        if nodes is not None:
+            fragment["edit"] = {**fragment.get("edit", {}), "nodes": self._nodes(nodes)}
+        return fragment
+
+    def plain(self, value: Any) -> Any:
+        """Convert a value, at any depth, to what YAML can hold."""
+        if isinstance(value, np.generic | np.ndarray):
+            return value.tolist()
+        if value is None or isinstance(value, str | int | float):
+            return value
+        if isinstance(value, Mapping):
+            return {self.plain(key): self.plain(item) for key, item in value.items()}
+        if isinstance(value, list | tuple | range):
+            return [self.plain(item) for item in value]
+        if isinstance(value, Trace):
+            return self._store_trace(value)
+        if isinstance(value, BaseModel) and not registry.points_of(type(value)):
+            return value.model_dump(mode="json", by_alias=True, exclude_unset=True)
+        return self._reference(value)
+
+    def _reference(self, plugin: Any) -> str:
+        from ksched.framework.configure import snapshots
+
+        if isinstance(plugin, str | os.PathLike):
+            return str(os.fspath(plugin))
+        cls = plugin if isinstance(plugin, type) else type(plugin)
+        if plugin is not cls and not registry.points_of(cls):
+            raise InputError(
+                f"a value of type {cls.__name__} is neither a plugin nor plain data",
+                hint="a plugin is a class with a name and a method such as score(self, cycle, pod, nodes)",
+            )
+        if plugin is cls and (name := registry.registered_name(cls)):
+            return name
+        digest, content = snapshots.dump(plugin)
+        return f"{self._store(f'{cls.__name__}-{digest[:ID_LENGTH]}{registry.SNAPSHOT}', content)}:{cls.__name__}"
+
+    def _nodes(self, nodes: Any) -> str:
+        """Return the ``nodes`` edit for a count, a share, a file or a table."""
+        if isinstance(nodes, str | int | os.PathLike):
+            return str(nodes)
+        import pandas as pd
+
+        table = _table(nodes, "nodes")
+        text = pd.DataFrame(table.to_pandas() if hasattr(table, "to_pandas") else table).to_csv(index=False)
+        return str(self._store(f"nodes-{sha256(text)[:ID_LENGTH]}.csv", text.encode()))
+
+    def _store_trace(self, trace: Trace) -> str:
+        digest = sha256(trace.content_hash + trace.manifest.model_dump_json())[:ID_LENGTH]
+        folder = self._path(digest) / (Path(trace.name).name.strip(".") or "trace")
+        if not folder.exists():
+            traces.write_trace(trace, folder)
+        return str(folder)
+
+    def _store(self, name: str, content: bytes) -> Path:
+        path, staging = self._path(name), self._path(f".{name}.{os.getpid()}")
+        with writing(path.parent):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            staging.write_bytes(content)
+            staging.replace(path)
+        return path
+
+    def _path(self, name: str) -> Path:
+        return (self._folder or scratch_folder() / "inputs").absolute() / name
+
+
+class _Unnumbered(Document):
+    """A generated document. Messages leave out line numbers, since the user never saw its text."""
+
+    def __init__(self, parsed: Document) -> None:
+        super().__init__(parsed.data, parsed.file, parsed.text)
+        self._parsed = parsed
+
+    def written(self, path: Sequence[str | int]) -> str | None:
+        return self._parsed.written(path)
+
+
+def _is_profile(path: Path) -> bool:
+    return path.suffix in (".yaml", ".yml", ".json") or (path.suffix != ".py" and os.path.isfile(path))
+
+
+def _companions(cls: type) -> list[str]:
+    """List the plugins that a shipped plugin needs, such as GpuShare for FGD, from its docstring's ``Use:`` line."""
+    shipped = (base for base in cls.__mro__ if base.__module__.startswith("ksched_plugins.") and about(base).use)
+    if (base := next(shipped, None)) is None:
+        return []
+    usage = load_documents(f"use: {{{about(base).use}}}")[0].data["use"]
+    return [name for name in usage.get("filter", ()) if name != base.__name__]
+
+
+def _table(given: Any, where: str) -> Any:
+    if (given is None and where == "nodes") or isinstance(given, str | os.PathLike | list) or hasattr(given, "columns"):
+        return given
+    raise InputError(
+        f"expected a table, found a value of type {type(given).__name__}",
+        where=where,
+        hint="pass a DataFrame, an Arrow table, a list of records or the path of a CSV or Parquet file",
+    )
