@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from ksched.common.times import DATE_FORMAT, format_timestamp
+from ksched.common.times import DATE_FORMAT
 from ksched.sim.kernel import SECOND, Kernel
 
 EPOCH = "2025-01-01T00:00:00Z"
 """The date of virtual time 0. Any date would do; results never show it."""
 
-_TO_MINUTES = len("2025-01-01T00:00:")
+_DAY = 86_400
+_MINUTES = [f"T{hour:02}:{minute:02}:" for hour in range(24) for minute in range(60)]
 _SECONDS = [f"{second:02}Z" for second in range(60)]
 
 
@@ -20,17 +21,18 @@ class Clock:
     def __init__(self, kernel: Kernel, epoch: str = EPOCH) -> None:
         self.kernel = kernel
         self._epoch = datetime.strptime(epoch, DATE_FORMAT).replace(tzinfo=UTC)
-        # Cache: the texts of the last minute formatted, and its first second.
-        self._since = 0
-        self._texts: list[str] = []
+        self._into_day = int(self._epoch.timestamp()) % _DAY
+        self._dates: dict[int, str] = {}
+        self._second, self._text = 0, self.format(0)
         self._unix_epoch = int(self._epoch.timestamp()) * SECOND
         self._last_moment = 0
 
     def timestamp(self) -> str:
         """The current time, truncated to seconds as metav1.Time is."""
         second = self.kernel.now // SECOND
-        into = second - self._since
-        return self._texts[into] if 0 <= into < len(self._texts) else self.format(second)
+        if second != self._second:
+            self._second, self._text = second, self.format(second)
+        return self._text
 
     def micro_timestamp(self) -> str:
         """The current time with microseconds, as metav1.MicroTime is."""
@@ -43,15 +45,11 @@ class Clock:
 
     def format(self, second: int) -> str:
         """The text of a time given in seconds since the start."""
-        into = second - self._since
-        if into < 0:  # of something that began before; the minute that is now stays at hand
-            return format_timestamp(self._epoch + timedelta(seconds=second))
-        if into >= len(self._texts):
-            into = (self._epoch.second + second) % 60
-            self._since = second - into
-            minute = (self._epoch + timedelta(seconds=self._since)).isoformat()[:_TO_MINUTES]
-            self._texts = [minute + seconds for seconds in _SECONDS]
-        return self._texts[into]
+        day, second = divmod(second + self._into_day, _DAY)
+        date = self._dates.get(day)
+        if date is None:
+            date = self._dates[day] = (self._epoch.date() + timedelta(days=day)).isoformat()
+        return f"{date}{_MINUTES[second // 60]}{_SECONDS[second % 60]}"
 
     def parse(self, text: str) -> int:
         """Nanoseconds since the start of a time as :meth:`timestamp` writes it."""

@@ -99,7 +99,7 @@ class AssembledCluster(Cluster):
 
     def workload_client(self, client: Client) -> WorkloadClient:
         """Wrap a client for writing the workloads of a trace."""
-        return WorkloadClient(client)
+        return WorkloadClient(client, self.processes)
 
     def feature(self, cls: type[FeatureT]) -> FeatureT | None:
         """Find a feature by class; None if it is not enabled."""

@@ -18,7 +18,6 @@ from ksched.cluster.priorities import END, OBSERVE, SUBMIT
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.objects import KubeObject, Pod
-from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.jobs.dependencies import Dependencies
 from ksched.runs.jobs.recovery import Recovery
@@ -63,7 +62,7 @@ class Driver:
         self.arrived_replicas: int | None = None
         """Replicas due for submission so far, if the mode keeps a job ledger."""
         self._arrivals: Iterator[Arrival] = iter(source.replay)
-        self._submitted = 0
+        self._submitted, self._total = 0, len(source.replay)
         self._over = False
         for scheduler in cluster.schedulers:
             scheduler.on_decision.append(recorder.decided)
@@ -84,6 +83,7 @@ class Driver:
     def finish(self) -> None:
         """Record the final state, once the run is over."""
         self.end_ns = self.kernel.now
+        self.client.finish()
         self.recorder.finish()
         self.progress(self._submitted, len(self.replay))
 
@@ -100,17 +100,9 @@ class Driver:
         return derive_accounts(pods, t_end_us=self.end_ns // 1000, timed=False, config={})
 
     def _submit(self, arrival: Arrival, then: Then | None = None) -> None:
-        if arrival.run_ns.count(None) < len(arrival.run_ns):  # pods without an entry run until they are deleted
-            first = arrival.objects[0]
-            if type(first) is Pod and COMPLETION_INDEX in first.metadata.annotations:
-                # Bare pods of one workload may arrive separately.
-                run_ns = dict(zip(arrival.indexes, arrival.run_ns, strict=True))
-                self.cluster.processes.add_pods(arrival.workload, run_ns)
-            else:
-                self.cluster.processes.add(arrival.workload, arrival.run_ns)
         self.client.submit(arrival, then or _must_succeed)
         self._submitted += 1
-        if self._submitted % 64 == 0 or self._submitted == len(self.replay):
+        if self._submitted % 64 == 0 or self._submitted == self._total:
             self.progress(self._submitted, len(self.replay))
 
     def _stop(self) -> None:
@@ -154,7 +146,7 @@ class Timestamp(Driver):
     def _wait_for_next(self) -> None:
         arrival = next(self._arrivals, None)
         if arrival is None:
-            self._end.changed()
+            self._end.all_arrived()
         else:
             self._end.expected += 1
             self.kernel.call_at(max(arrival.time_ns, self.kernel.now), self._arrive, arrival, priority=SUBMIT)

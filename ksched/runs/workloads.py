@@ -2,22 +2,42 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
-from ksched.cluster.apiserver.client import PersistentClient, Then
+from ksched.cluster.apiserver.client import Client, PersistentClient, Then
 from ksched.cluster.apiserver.server import ApiServer
+from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.objects import KubeObject, Pod
+from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.traces.replay import Arrival
 
 
 class WorkloadClient(PersistentClient):
     """The client of a trace's users."""
 
+    def __init__(self, client: Client, processes: Processes) -> None:
+        super().__init__(client)
+        self._processes = processes
+
     def submit(self, arrival: Arrival, then: Then) -> None:
-        """Create the objects of an arrival; ``then`` receives each response."""
+        """Register the run times of an arrival and create its objects; ``then`` receives each response."""
+        if arrival.run_ns.count(None) < len(arrival.run_ns):  # pods without an entry run until they are deleted
+            first = arrival.objects[0]
+            if type(first) is Pod and COMPLETION_INDEX in first.metadata.annotations:
+                # Bare pods of one workload may arrive separately.
+                self._processes.add_pods(arrival.workload, dict(zip(arrival.indexes, arrival.run_ns, strict=True)))
+            else:
+                self._processes.add(arrival.workload, arrival.run_ns)
         for obj in (*arrival.groups, *arrival.objects):
             self.create(obj, then)
+
+    def resubmit(self, arrival: Arrival, position: int, then: Then) -> None:
+        """Create one of an arrival's bare pods again."""
+        self.create(arrival.objects[position], then)
+
+    def finish(self) -> None:
+        """Complete any deferred work at the end of the run."""
 
     def withdraw(self, arrival: Arrival) -> None:
         """Delete the objects of an arrival."""
@@ -35,16 +55,15 @@ class PodObservers:
     def __init__(self, api: ApiServer) -> None:
         self.added: list[Callable[[Pod, int], object]] = []
         self.changed: list[Callable[[Pod, int], object]] = []
-        self.deleted: list[Callable[[Pod, int, bool], object]] = []
-        """These also receive whether the deletion was requested. Otherwise a finished pod was garbage-collected."""
+        self.deleted: list[Callable[[Pod, int], object]] = []
+        # The direct path builds no object for a running pod that succeeds, and calls these with uids instead.
+        self.succeeded: list[Callable[[str, int], object]] = []
+        self.purged: list[Callable[[Sequence[str], int | None], object]] = []
+        """Such pods were deleted at that time or, without one, garbage-collected."""
+        self._by_event = {ADDED: self.added, MODIFIED: self.changed, DELETED: self.deleted}
         self._kernel = api.kernel
         api.observe(Pod, self._dispatch)
 
     def _dispatch(self, event: WatchEvent) -> None:
-        pod, t_us = event.object, self._kernel.now // 1000
-        if event.type == DELETED:
-            for deleted in self.deleted:
-                deleted(pod, t_us, pod.metadata.deletion_timestamp is not None)
-        elif event.type in (ADDED, MODIFIED):
-            for notify in self.added if event.type == ADDED else self.changed:
-                notify(pod, t_us)
+        for notify in self._by_event[event.type]:
+            notify(event.object, self._kernel.now // 1000)

@@ -51,7 +51,10 @@ class PodMetadata:
         ]
         models = workloads.column("model")
         self._models = _Texts(models) if models.null_count < workloads.num_rows else None
-        self._sets: dict[tuple[int, ...], tuple[dict[str, str], dict[str, str]]] = {}
+        self._sets: dict[int, tuple[dict[str, str], dict[str, str]]] = {}
+        self._set_of = np.zeros(workloads.num_rows, dtype=np.int64)
+        for _, texts in self._columns:
+            _, self._set_of = np.unique(self._set_of * len(texts.values) + texts.codes, return_inverse=True)
         due = np.maximum(column(workloads, "deadline") - first_submission(trace), 0)
         times = [(REQUESTED_RUN, column(workloads, "requested_runtime_us"), valid(workloads, "requested_runtime_us"))]
         times += [(DEADLINE, due, valid(workloads, "deadline"))] if mode == "timestamp" else []
@@ -77,12 +80,12 @@ class PodMetadata:
 
     def _named(self, workload: int) -> tuple[dict[str, str], dict[str, str]]:
         """Labels, and as annotations the texts that no label can hold."""
-        codes = tuple([texts.codes.item(workload) for _, texts in self._columns])
-        made = self._sets.get(codes)
+        number = self._set_of.item(workload)
+        made = self._sets.get(number)
         if made is None:
-            said = [(key, texts.values[code]) for (key, texts), code in zip(self._columns, codes, strict=True)]
+            said = [(key, texts.of(workload)) for key, texts in self._columns]
             labels = {key: label_text(text) for key, text in said if text}
-            made = self._sets[codes] = (labels, {key: text for key, text in said if text and labels[key] != text})
+            made = self._sets[number] = (labels, {key: text for key, text in said if text and labels[key] != text})
         return made
 
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 from functools import cache, lru_cache
+from itertools import chain, pairwise
 from types import MappingProxyType
 from typing import Any, Literal, NamedTuple
 
@@ -34,17 +35,19 @@ _ENDLESS = (None,)
 """``run_ns`` of an arrival of one pod that never ends."""
 _NO_BACKOFF_LIMIT = 2**31 - 1
 """A trace does not say when its user would give up; by default a Job fails with its seventh interrupted pod."""
-_CHUNK = 1024
-"""Arrivals whose columns are converted to Python objects at a time."""
+_CHUNK = 256
+"""Approximate number of pods whose arrivals are built at a time."""
 _TEMPLATE = PodTemplateSpec.model_construct(
     metadata=ObjectMeta.model_construct(labels={}, annotations={}), spec=PodSpec.model_construct()
 )
 
 Array = np.ndarray[Any, np.dtype[Any]]
+_Contents = Iterator[tuple[str, tuple[Any, ...]]]
+"""The workload annotation and the objects of some arrivals."""
 Expand = Literal["workloads", "pods"]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # immutable by convention: a frozen one takes five times as long to build
 class Arrival:
     """Objects to create at one time.
 
@@ -178,7 +181,7 @@ def timestamp(
         "timestamp",
         len(groups),
         len(work.rows),
-        lambda: groups.arrivals(bare=expand == "pods", job_templates=job_templates),
+        lambda: chain.from_iterable(groups.chunks(bare=expand == "pods", job_templates=job_templates)),
         awaited={workload: count for workload, count in pods if workload in awaited},
         last_ns=groups.last_ns,
     )
@@ -316,9 +319,8 @@ class _LogicalPods:
     def _pod_name(self, name: str, workload: int, row: int) -> str:
         return name if self.siblings.item(workload) == 1 else f"{name}-{self.index[row]}"
 
-    def spec(self, row: int) -> PodSpec:
-        policy = "Always" if self.service.item(self.workload_row.item(row)) else "Never"
-        return self.shapes.spec(self.shapes.code.item(row), policy, claims=self._claims)
+    def spec(self, shape: int, is_service: bool) -> PodSpec:
+        return self.shapes.spec(shape, "Always" if is_service else "Never", claims=self._claims)
 
     def _blank_pod(self, row: int, workload: int) -> Pod:
         """A pod of the row's spec whose metadata are still to be filled in."""
@@ -326,7 +328,7 @@ class _LogicalPods:
         blank = self._blank.get(key)
         if blank is None:
             meta = {"name": "x", "namespace": DEFAULT_NAMESPACE, "labels": {}, "annotations": {}}
-            blank = self._blank[key] = Pod.model_validate({"metadata": meta, "spec": self.spec(row)})
+            blank = self._blank[key] = Pod.model_validate({"metadata": meta, "spec": self.spec(*key)})
         return blank
 
     def pod(self, i: int, name: str | None = None, workload_name: str | None = None) -> tuple[str, Pod]:
@@ -428,41 +430,46 @@ class _Submissions:
         time, lasts = (np.maximum(ns, 0).astype(np.uint64) for ns in (self._time, self._lasts))
         return int((time + lasts).max(initial=0))
 
-    def arrivals(self, *, bare: bool, job_templates: bool) -> Iterator[Arrival]:
-        """Build the arrivals one by one."""
-        work, after = self.work, self.dependencies.after
-        objects: tuple[Any, ...]
-        for name, number, workload, row, part, start, stop, time, lasts, completes, censored in self._groups():
-            if bare:
-                objects = tuple([work.pod(i, None, name)[1] for i in self._members[start:stop].tolist()])
-            else:
-                name, template = self._template(name, workload, row, part)
-                if work.service.item(workload):
-                    objects = (_deployment(name, template, stop - start),)
-                else:
-                    objects = (template if job_templates else _job(name, template, stop - start),)
+    def chunks(self, *, bare: bool, job_templates: bool) -> Iterator[list[Arrival]]:
+        """Build the arrivals a chunk at a time, which bounds their memory and keeps this code in the CPU caches."""
+        chunk_of = np.cumsum(self._stop - self._start) // _CHUNK
+        for begin, end in pairwise([*np.flatnonzero(np.diff(chunk_of, prepend=-1)).tolist(), len(self)]):
+            chunk = slice(begin, end)
+            yield self._arrivals(chunk, self._bare_pods(chunk) if bare else self._controllers(chunk, job_templates))
+
+    def _arrivals(self, chunk: slice, contents: _Contents) -> list[Arrival]:
+        arrivals, after = [], self.dependencies.after
+        numbers = self.work.workload_id[self._workload[chunk]].tolist()
+        columns = (self._start, self._stop, self._time, self._lasts, self._completes, self._censored)
+        groups = zip(contents, numbers, *(values[chunk].tolist() for values in columns), strict=True)
+        for (name, objects), number, start, stop, time, lasts, completes, censored in groups:
             run = tuple(self._run[start:stop].tolist()) if completes else _ENDLESS * (stop - start)
             delete = None if completes or lasts < 0 else time + lasts
-            yield Arrival(time, objects, run, delete, name, censored, number, after.get(number, ()))
+            arrivals.append(Arrival(time, objects, run, delete, name, censored, number, after.get(number, ())))
+        return arrivals
 
-    def _groups(self) -> Iterator[tuple[Any, ...]]:
-        """Yield each group's workload name and id and its columns, converting a chunk at a time."""
-        identity = (self.work.workload_id[self._workload], self._workload, self._row, self._part)
-        columns = (*identity, self._start, self._stop, self._time, self._lasts, self._completes, self._censored)
-        for begin in range(0, len(self), _CHUNK):
-            chunk = slice(begin, begin + _CHUNK)
-            names = self.work.workload_names(self._workload[chunk])
-            yield from zip(names, *(values[chunk].tolist() for values in columns), strict=True)
+    def _bare_pods(self, chunk: slice) -> _Contents:
+        names = self.work.workload_names(self._workload[chunk])
+        for name, start, stop in zip(names, self._start[chunk].tolist(), self._stop[chunk].tolist(), strict=True):
+            yield name, tuple([self.work.pod(i, None, name)[1] for i in self._members[start:stop].tolist()])
 
-    def _template(self, name: str, workload: int, row: int, part: int) -> tuple[str, PodTemplateSpec]:
-        """Return the name of a group's controller and its pod template."""
-        annotations = self.work.metadata.annotations(workload, name)
-        if part:
-            annotations[JOB_ANNOTATION] = name
-            name = f"{name}-part-{part}"
-        annotations[WORKLOAD_ANNOTATION] = name
-        metadata = _TEMPLATE.metadata.replaced(labels=self.work.metadata.labels(workload), annotations=annotations)
-        return name, _TEMPLATE.replaced(metadata=metadata, spec=self.work.spec(row))
+    def _controllers(self, chunk: slice, job_templates: bool) -> _Contents:
+        work, workloads = self.work, self._workload[chunk]
+        sizes, shapes = self._stop[chunk] - self._start[chunk], work.shapes.code[self._row[chunk]]
+        columns = (workloads, shapes, work.service[workloads], self._part[chunk], sizes)
+        groups = zip(work.workload_names(workloads), *(values.tolist() for values in columns), strict=True)
+        for name, workload, shape, is_service, part, size in groups:
+            annotations = work.metadata.annotations(workload, name)
+            if part:
+                annotations[JOB_ANNOTATION] = name
+                name = f"{name}-part-{part}"
+            annotations[WORKLOAD_ANNOTATION] = name
+            metadata = _TEMPLATE.metadata.replaced(labels=work.metadata.labels(workload), annotations=annotations)
+            template = _TEMPLATE.replaced(metadata=metadata, spec=work.spec(shape, is_service))
+            if is_service:
+                yield name, (_deployment(name, template, size),)
+            else:
+                yield name, (template if job_templates else _job(name, template, size),)
 
 
 def _deployment(name: str, template: PodTemplateSpec, replicas: int) -> Deployment:

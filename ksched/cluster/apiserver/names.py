@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import numpy as np
+
 from ksched.sim.streams import Streams
 
 # Upstream's alphabet for generated names (apimachinery pkg/util/rand): no vowels, nothing easily confused.
 ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
+_LETTERS = np.array(list(ALPHABET))
 _SUFFIX = 5
 _MAX_BASE = 63 - _SUFFIX
 _BLOCK = 256
@@ -34,5 +37,5 @@ class Names:
         """``base`` and five random characters; a base too long for a name is cut."""
         if not self._ready:
             drawn = self._generator.integers(0, len(ALPHABET), size=(_BLOCK, _SUFFIX))
-            self._ready = ["".join(ALPHABET[i] for i in row) for row in drawn.tolist()]
+            self._ready = _LETTERS[drawn].view(f"U{_SUFFIX}").ravel().tolist()
         return base[:_MAX_BASE] + self._ready.pop()

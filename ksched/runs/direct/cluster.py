@@ -17,12 +17,13 @@ from ksched.runs.direct.controllers import Deployments, GarbageCollectors
 from ksched.runs.direct.jobs import Jobs
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.port import DirectPort
-from ksched.runs.direct.store import PodStore
+from ksched.runs.direct.store import PodStore, StoredPod
 from ksched.runs.feature import Setup
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import expected_pods
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.kernel import Kernel
+from ksched.tables.pod_view import completion_index
 from ksched.traces.nodes import cluster_nodes, node_changes
 from ksched.traces.replay import Arrival
 
@@ -139,7 +140,7 @@ class _DirectClient(WorkloadClient):
     """
 
     def __init__(self, cluster: DirectCluster, store: PodStore) -> None:
-        super().__init__(cluster.api.client("trace"))
+        super().__init__(cluster.api.client("trace"), cluster.processes)
         self._store = store
         self._jobs = Jobs(cluster, store)
         self._deployments = Deployments(cluster, store)
@@ -147,14 +148,23 @@ class _DirectClient(WorkloadClient):
 
     def submit(self, arrival: Arrival, then: Then) -> None:
         for group in arrival.groups:
-            super().create(group, then)
-        for obj in arrival.objects:
-            if type(obj) is PodTemplateSpec:
-                self._jobs.create(arrival.workload, obj, len(arrival.run_ns))
-            elif type(obj) is Deployment:
-                self._deployments.create(obj)
-            else:
-                self._store.create(obj)
+            self.create(group, then)
+        first = arrival.objects[0]
+        if type(first) is PodTemplateSpec:
+            self._jobs.create(arrival.workload, first, arrival.run_ns)
+        elif type(first) is Deployment:
+            self._deployments.create(first)
+        else:
+            for position in range(len(arrival.objects)):
+                self.resubmit(arrival, position, then)
+
+    def resubmit(self, arrival: Arrival, position: int, then: Then) -> None:
+        pod = arrival.objects[position]
+        work = (arrival.workload, completion_index(pod.metadata.annotations))
+        self._store.create(StoredPod(None, work, arrival.run_ns[position]), pod)
+
+    def finish(self) -> None:
+        self._jobs.catch_up()
 
     def withdraw(self, arrival: Arrival) -> None:
         kind = type(arrival.objects[0])
@@ -163,10 +173,6 @@ class _DirectClient(WorkloadClient):
         else:
             self._garbage.collect((self._deployments if kind is Deployment else self._jobs).delete(arrival.workload))
             self.delete_objects(arrival.groups)
-
-    def create(self, obj: KubeObject, then: Then | None = None) -> None:
-        assert isinstance(obj, Pod)
-        self._store.create(obj)
 
     def delete(self, cls: type[KubeObject], namespace: str | None, name: str, **options: Any) -> None:
         if cls is not Pod:

@@ -15,8 +15,8 @@ from ksched.cluster.controllers.common.workqueue import Call, Steps, Then, WorkQ
 from ksched.cluster.controllers.lifecycle.podgc import PERIOD
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects import Deployment, Pod, ReplicaSet, default
-from ksched.objects.wellknown import FAILED
-from ksched.runs.direct.store import NeedsFullModel, PodStore, StoredPod
+from ksched.objects.wellknown import FAILED, WORKLOAD_ANNOTATION
+from ksched.runs.direct.store import NeedsFullModel, Owner, PodStore, StoredPod
 from ksched.sim.kernel import Kernel
 
 
@@ -30,7 +30,7 @@ def _request(kernel: Kernel, write: Callable[..., object], *args: object) -> Cal
     return send
 
 
-class _Replicas:
+class _Replicas(Owner):
     """The only ReplicaSet of a Deployment."""
 
     def __init__(self, replica_set: ReplicaSet, queue: WorkQueue) -> None:
@@ -84,12 +84,17 @@ class Deployments:
         return list(replicas.pods)
 
     def _sync(self, replicas: _Replicas) -> Steps:
-        count, blank = min(replicas.missing, self._burst), replicas.blank
+        count = min(replicas.missing, self._burst)
         replicas.missing -= count
-        create = _request(self._kernel, self._store.generate, blank, replicas, blank.metadata.generate_name)
-        yield from in_batches([create] * count)
+        yield from in_batches([_request(self._kernel, self._create_pod, replicas)] * count)
         if replicas.missing:
             self._queue.add(replicas)
+
+    def _create_pod(self, replicas: _Replicas) -> None:
+        blank, meta = replicas.blank, replicas.blank.metadata
+        stored = StoredPod(replicas, (meta.annotations[WORKLOAD_ANNOTATION], 0), None)
+        prefix = meta.generate_name or ""
+        self._store.generate(stored, blank, prefix, meta.labels, meta.annotations, meta.owner_references)
 
 
 class GarbageCollectors:
@@ -134,7 +139,7 @@ class GarbageCollectors:
             self._kernel.call_background(self._next_scan, self._scans.add, None, priority=PERIODIC)
         elif self._kernel.now >= self._next_scan:
             self._next_scan = None
-            for stored in sorted(self._unbound, key=lambda stored: stored.pod.name):
+            for stored in sorted(self._unbound, key=lambda stored: stored.name):
                 if not is_finished(stored.pod):
                     yield _request(self._kernel, partial(self._store.set_status, stored, phase=FAILED))
                     self._scans.add(None)

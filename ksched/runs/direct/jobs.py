@@ -2,11 +2,13 @@
 
 A Job is synced one batch period after an event, unless a sync is due earlier. The syncs decide when a pod is replaced
 and when finished pods are deleted, so their times and order are those of :mod:`ksched.cluster.controllers.jobs.job`.
+Only syncs that the scheduler can notice are kernel events. The others are made up for later, in batches.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from heapq import heappop, heappush
 from itertools import zip_longest
 from operator import attrgetter
 
@@ -19,10 +21,9 @@ from ksched.cluster.priorities import RECONCILE
 from ksched.objects import Job, ObjectMeta, OwnerReference, Pod, PodSpec, PodTemplateSpec
 from ksched.objects.apis.batch import job_labels
 from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, SUCCEEDED
-from ksched.runs.direct.store import NeedsFullModel, PodStore, StoredPod
+from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE
+from ksched.runs.direct.store import NeedsFullModel, Owner, PodStore, StoredPod
 from ksched.sim.kernel import SECOND
-from ksched.tables.pod_view import completion_index
 
 _REFERENCE = OwnerReference(
     api_version=Job.API_VERSION, kind=Job.KIND, name="", uid="", controller=True, block_owner_deletion=True
@@ -33,13 +34,16 @@ _METADATA = ObjectMeta(namespace=DEFAULT_NAMESPACE, generation=1, finalizers=(TR
 )
 _POD = Pod(metadata=_METADATA)
 _NO_FAILURES = Failures()
+_MAX_DEFERRED = 256
+"""Instants with syncs after which a new Job triggers those that are overdue."""
 _ORDER = attrgetter("order")
 
 
-class TraceJob:
+class TraceJob(Owner):
     """The state of one Job."""
 
     __slots__ = (
+        "alarm",
         "annotations",
         "blank",
         "controller",
@@ -47,29 +51,30 @@ class TraceJob:
         "failed",
         "failures",
         "has_changed",
-        "is_timed",
+        "is_queued",
         "labels",
         "last_success",
-        "left",
         "name",
         "order",
         "owners",
-        "pods",
-        "size",
+        "run_ns",
+        "succeeded",
         "vacant",
     )
 
-    def __init__(self, controller: Jobs, name: str, uid: str, template: ObjectMeta, blank: Pod, size: int) -> None:
+    def __init__(
+        self, controller: Jobs, name: str, uid: str, template: ObjectMeta, blank: Pod, run_ns: Sequence[int | None]
+    ) -> None:
         self.controller = controller
         self.name = name
         self.blank = blank
         self.labels = job_labels(name, uid) | template.labels
         self.annotations = template.annotations
         self.owners = (_REFERENCE.replaced(name=name, uid=uid),)
-        self.size = self.left = size
-        """Completions in all, and those still missing."""
-        self.pods: dict[StoredPod, None] = {}
-        self.vacant = list(range(MAX_PODS_PER_SYNC, size))
+        self.run_ns = run_ns
+        self.pods = {}
+        self.succeeded: list[str] = []
+        self.vacant = list(range(MAX_PODS_PER_SYNC, len(run_ns))) if len(run_ns) > MAX_PODS_PER_SYNC else []
         """Indexes that need a pod."""
         self.failures = _NO_FAILURES
         self.failed: dict[StoredPod, int] = {}
@@ -78,58 +83,61 @@ class TraceJob:
         """When a pod last succeeded since the last sync."""
         self.has_changed = False
         """Whether the next sync would write the Job's status."""
-        self.due = self.order = 0
-        """The time of the next sync, if that is in the future, and its rank among the syncs of that instant."""
-        self.is_timed = False
-        """Whether an event is scheduled for that sync. One that would do nothing needs none."""
+        self.due, self.order = 0, (0, False, 0)
+        """The time of the latest sync requested, and a sort key among the syncs of that instant."""
+        self.is_queued = False
+        """Whether that sync is still to be run. One that would do nothing is not."""
+        self.alarm = 0
+        """The time of the latest kernel event scheduled for this Job."""
 
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
-        """Count a pod that has started, succeeded or was interrupted, and request a sync."""
-        pod, controller = stored.pod, self.controller
-        now = controller.kernel.now
-        if pod.metadata.deletion_timestamp is not None:
-            if old.metadata.deletion_timestamp is None:
-                self.failed[stored] = now - now % SECOND
-                self.vacant.append(_index(stored))
-        elif pod.status.phase == SUCCEEDED:
-            self.left -= 1
-            self.last_success = now - now % SECOND
-        elif not pod.spec.node_name:
-            return
-        self.has_changed = True
-        controller.sync_at(self, now + controller.batch_period)
+        pod = stored.pod
+        if pod.metadata.deletion_timestamp is not None and old.metadata.deletion_timestamp is None:
+            self.failed[stored] = self.controller.note_event(self)
+            self.vacant.append(_index(stored))
+            self.controller.set_alarm(self)
+        elif pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
+            self.controller.note_event(self)
+
+    def pod_succeeded(self, stored: StoredPod) -> None:
+        self.last_success = self.controller.note_event(self)
+        self.succeeded.append(stored.uid)
 
 
 class Jobs:
     """Creates the pods of Jobs, replaces interrupted ones after a back-off, and deletes Jobs that are complete."""
 
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
-        self.kernel = cluster.kernel
-        self.batch_period = cluster.config.controllers.job_sync_batch
+        self._kernel = cluster.kernel
+        self._batch_period = cluster.config.controllers.job_sync_batch
         self._config = cluster.config.controllers
         self._names = cluster.api.names
-        self._processes = cluster.processes
         self._store = store
         self._jobs: dict[str, TraceJob] = {}
         self._blanks: IdentityCache[PodSpec, Pod] = IdentityCache()
         self._due: dict[int, dict[TraceJob, None]] = {}
+        self._times: list[int] = []
+        """A heap of the keys of ``_due``."""
         self._requests = 0
 
-    def create(self, name: str, template: PodTemplateSpec, size: int) -> None:
+    def create(self, name: str, template: PodTemplateSpec, run_ns: Sequence[int | None]) -> None:
         """Create a Job and its first pods."""
+        if len(self._times) > _MAX_DEFERRED or name in self._jobs:
+            self.catch_up()
         if name in self._jobs:
             raise NeedsFullModel(f"two Jobs are named {name}")
         spec = template.spec
         blank = self._blanks.get(spec)
         if blank is None:
             blank = self._blanks.put(spec, _POD.replaced(spec=spec, status=_POD.status))
-        job = self._jobs[name] = TraceJob(self, name, self._names.uid(), template.metadata, blank, size)
-        for index in range(size - len(job.vacant)):
+        job = self._jobs[name] = TraceJob(self, name, self._names.uid(), template.metadata, blank, run_ns)
+        for index in range(len(run_ns) - len(job.vacant)):
             self._create_pod(job, index)
-        self.sync_at(job, self.kernel.now + self.batch_period)
+        self._request(job, self._kernel.now, self._batch_period)
 
     def delete(self, name: str) -> list[StoredPod]:
         """Delete a Job and return its pods, which now have no owner."""
+        self.catch_up()
         job = self._jobs.pop(name)
         self._cancel_sync(job)
         for stored in job.pods:
@@ -138,62 +146,83 @@ class Jobs:
 
     def _create_pod(self, job: TraceJob, index: int) -> None:
         prefix, labels, annotations = f"{job.name}-", job.labels, job.annotations
-        if job.size > 1:
+        if len(job.run_ns) > 1:
             mark = {COMPLETION_INDEX: str(index)}
             prefix, labels, annotations = f"{prefix}{index}-", labels | mark, annotations | mark
-        self._store.generate(
-            job.blank, job, prefix, labels=labels, annotations=annotations, owner_references=job.owners
-        )
+        stored = StoredPod(job, (job.name, index), job.run_ns[index])
+        self._store.generate(stored, job.blank, prefix, labels, annotations, job.owners)
 
     # -- syncs ----------------------------------------------------------------------------------------------
 
-    def sync_at(self, job: TraceJob, time: int) -> None:
+    def note_event(self, job: TraceJob) -> int:
+        """Request a sync for a change that is about to be counted. Return the time in whole seconds, as in a status."""
+        now = self._kernel.now
+        if job.is_queued and job.due <= now:
+            self.catch_up()
+        job.has_changed = True
+        self._request(job, now, self._batch_period)
+        return now - now % SECOND
+
+    def set_alarm(self, job: TraceJob) -> None:
+        """Make the Job's next sync run on time."""
+        if job.alarm != job.due:
+            job.alarm = job.due
+            self._kernel.call_at(job.due, self.catch_up, priority=RECONCILE)
+
+    def catch_up(self) -> None:
+        """Run the syncs that are due. They precede all other events of pods at their instant."""
+        while self._times and self._times[0] <= self._kernel.now:
+            self._sync(heappop(self._times))
+
+    def _request(self, job: TraceJob, now: int, delay: int, *, after_syncs: bool = True) -> None:
         """Request a sync, unless one is due by then."""
-        if not self.kernel.now < job.due <= time:
-            if job.is_timed:
+        if not now < job.due <= now + delay:
+            if job.is_queued:
                 self._cancel_sync(job)
             self._requests += 1
-            job.due, job.order = time, self._requests
-        if not job.is_timed and (job.has_changed or job.vacant):
-            job.is_timed = True
+            job.due, job.order = now + delay, (now, after_syncs, self._requests)
+        if not job.is_queued and (job.has_changed or job.vacant):
+            job.is_queued = True
             if job.due in self._due:
                 self._due[job.due][job] = None
             else:
                 self._due[job.due] = {job: None}
-                self.kernel.call_at(job.due, self._sync_due, priority=RECONCILE)
+                heappush(self._times, job.due)
+            if job.vacant:
+                self.set_alarm(job)
 
     def _cancel_sync(self, job: TraceJob) -> None:
         self._due.get(job.due, {}).pop(job, None)
-        job.is_timed = False
+        job.is_queued = False
 
-    def _sync_due(self) -> None:
-        """Sync the Jobs of this instant. Those that write take a worker each, and so proceed in groups."""
-        group: list[tuple[TraceJob, list[int]]] = []
-        for job in sorted(self._due.pop(self.kernel.now), key=_ORDER):
-            job.is_timed = False
-            if job.failed or job.failures.number:
+    def _sync(self, now: int) -> None:
+        """Sync the Jobs of one instant. Those that write take a worker each, and so proceed in groups."""
+        jobs = self._due.pop(now)
+        group: list[tuple[TraceJob, Sequence[int]]] = []
+        for job in sorted(jobs, key=_ORDER) if len(jobs) > 1 else jobs:
+            job.is_queued = False
+            if job.failed or job.failures is not _NO_FAILURES:
                 job.failures = job.failures.after(job.last_success, list(job.failed.values()))
             job.last_success = None
-            indexes = self._take_vacancies(job) if job.vacant else []
+            indexes = self._take_vacancies(job, now) if job.vacant else ()
             if indexes or job.has_changed:
                 group.append((job, indexes))
                 if len(group) == self._config.workers:
-                    self._write(group)
+                    self._write(group, now)
                     group = []
         if group:
-            self._write(group)
+            self._write(group, now)
 
-    def _take_vacancies(self, job: TraceJob) -> list[int]:
+    def _take_vacancies(self, job: TraceJob, now: int) -> list[int]:
         """Return the indexes that get a pod now: none during a back-off."""
-        now = self.kernel.now
         if wait := job.failures.wait(now, self._config.job_backoff, self._config.job_max_backoff):
-            self.sync_at(job, now + max(wait, self.batch_period))
+            self._request(job, now, max(wait, self._batch_period), after_syncs=False)
             return []
         job.vacant.sort()
         indexes, job.vacant = job.vacant[:MAX_PODS_PER_SYNC], job.vacant[MAX_PODS_PER_SYNC:]
         return indexes
 
-    def _write(self, group: list[tuple[TraceJob, list[int]]]) -> None:
+    def _write(self, group: list[tuple[TraceJob, Sequence[int]]], now: int) -> None:
         """Apply concurrent syncs, each given with the indexes that it creates pods for."""
         concurrent = []
         for job, indexes in group:
@@ -204,18 +233,15 @@ class Jobs:
             for _ in zip_longest(*concurrent):
                 pass
             # Each sync's first write requests the next sync, and pods and Jobs arrive through separate watches.
-            pods_first = bool(group[0][1])
-            group.sort(key=lambda sync: bool(sync[1]) != pods_first)
+            group.sort(key=lambda sync: bool(sync[1]), reverse=bool(group[0][1]))
         for job, _ in group:
-            if job.left:
-                self.sync_at(job, self.kernel.now + self.batch_period)
-                continue
-            del self._jobs[job.name]
-            self._processes.discard(job.name)
-            for stored in list(job.pods):
-                self._store.remove(stored)
+            if len(job.succeeded) < len(job.run_ns):
+                self._request(job, now, self._batch_period, after_syncs=False)
+            else:
+                del self._jobs[job.name]
+                self._store.purge(job.succeeded, now // 1000)
 
-    def _pod_writes(self, job: TraceJob, indexes: list[int]) -> Iterator[None]:
+    def _pod_writes(self, job: TraceJob, indexes: Sequence[int]) -> Iterator[None]:
         """Create pods in batches of 1, 2, 4 ... and release the failed ones. Yield for each round trip."""
         size = 1
         while size <= len(indexes):
@@ -233,4 +259,4 @@ class Jobs:
 
 
 def _index(stored: StoredPod) -> int:
-    return completion_index(stored.pod.metadata.annotations)
+    return stored.work[1]

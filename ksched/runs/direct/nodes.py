@@ -8,7 +8,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.node.admission import Capacity, Needs, needs_of
 from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import END, KUBELET
-from ksched.objects.wellknown import FAILED, RUNNING, SUCCEEDED
+from ksched.objects.wellknown import FAILED, RUNNING
 from ksched.runs.direct.store import NeedsFullModel, PodStore, StoredPod
 from ksched.sim.kernel import Timer
 
@@ -30,9 +30,8 @@ class Nodes:
         self._changed: dict[str, list[StoredPod]] = {}
         store.on_bound_pod = self._pod_changed
 
-    def _pod_changed(self, stored: StoredPod) -> None:
+    def _pod_changed(self, stored: StoredPod, node: str) -> None:
         """Batch changes by node, as each kubelet's watch does. That orders the exits of one instant."""
-        node = stored.pod.spec.node_name or ""
         if node in self._changed:
             self._changed[node].append(stored)
         else:
@@ -45,7 +44,8 @@ class Nodes:
                 if stored not in self._running:
                     self._start(stored, node)
             elif stored in self._running:
-                self._stop(stored)
+                if (timer := self._stop(stored)) is not None:
+                    timer.cancel()
                 self._kernel.call_later(0, self._report_killed, stored, priority=KUBELET)
 
     def _start(self, stored: StoredPod, node: str) -> None:
@@ -60,7 +60,8 @@ class Nodes:
         capacity.take(needs)
         if pod.status.phase != RUNNING:
             kernel.call_later(0, self._report_running, stored, priority=KUBELET)
-        run_ns = self._processes.start(pod).run_ns
+        progress = self._processes.progress
+        run_ns = stored.run_ns if progress is None else progress.start(pod, stored.work, stored.run_ns)
         timer = container = None
         if work is not None:
             container = RuntimeContainer(PodSandbox(pod), spec.containers[0], 0)
@@ -69,22 +70,22 @@ class Nodes:
             timer = kernel.call_at(kernel.now + run_ns, self._exit, stored, priority=END)
         self._running[stored] = (capacity, needs, timer, container)
 
-    def _stop(self, stored: StoredPod) -> None:
+    def _stop(self, stored: StoredPod) -> Timer | None:
+        """End a pod's process and return its exit timer."""
         capacity, needs, timer, container = self._running.pop(stored)
         if container is not None and self._processes.work is not None:
             self._processes.work.stop(container)
             timer, container.process = container.process, None
-        if timer is not None:
-            timer.cancel()
-        self._processes.stop(stored.pod)
+        if self._processes.progress is not None:
+            self._processes.progress.stop(stored.uid)
         capacity.release(needs)
+        return timer
 
     def _exit(self, stored: StoredPod) -> None:
         self._stop(stored)
-        self._store.set_status(stored, phase=SUCCEEDED)
-        self._processes.forget(stored.pod)
-        if stored.owner is None:
-            self._store.remove(stored, False)
+        self._store.succeed(stored)
+        if self._processes.work is not None:
+            self._processes.work.forget(stored.uid)
 
     def _report_running(self, stored: StoredPod) -> None:
         self._store.set_status(stored, phase=RUNNING, start_time=self._clock.timestamp())

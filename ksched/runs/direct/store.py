@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, Protocol
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from ksched.cluster.apiserver.deletion import DeleteOptions, Remove, begin_deletion, ready_to_remove
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.scheduler.port import Handlers
-from ksched.objects import ObjectMeta, Pod
+from ksched.objects import ObjectMeta, OwnerReference, Pod
 from ksched.objects.core.pod import POD
-from ksched.objects.wellknown import FINISHED, SUCCEEDED
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, GANG, SUCCEEDED
 from ksched.runs.workloads import PodObservers
 from ksched.sim.kernel import Kernel
 
@@ -20,23 +20,33 @@ class NeedsFullModel(Exception):
     """The run has met something that only the full model covers. The message is the reason."""
 
 
-class Owner(Protocol):
+class Owner:
     """The controller of some pods. The store keeps its ``pods``, in order of creation."""
+
+    __slots__ = ("pods",)
 
     pods: dict[StoredPod, None]
 
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
         """React to an update of one of its pods."""
 
+    def pod_succeeded(self, stored: StoredPod) -> None:
+        """Take note of a pod that has succeeded, to :meth:`PodStore.purge` it later."""
+
 
 class StoredPod:
-    """The latest version of a pod, and its controller."""
+    """The latest version of a pod, its controller, and the replica whose ``work`` takes ``run_ns`` (None: forever)."""
 
-    __slots__ = ("exists", "owner", "pod")
+    __slots__ = ("exists", "name", "owner", "pod", "run_ns", "uid", "work")
 
-    def __init__(self, pod: Pod, owner: Owner | None) -> None:
-        self.pod = pod
+    pod: Pod
+    name: str
+    uid: str
+
+    def __init__(self, owner: Owner | None, work: tuple[str, int], run_ns: int | None) -> None:
         self.owner = owner
+        self.work = work
+        self.run_ns = run_ns
         self.exists = True
 
 
@@ -50,7 +60,7 @@ class PodWatch:
     def __init__(self, kernel: Kernel, handlers: Handlers) -> None:
         self.store: dict[tuple[str, str], Any] = {}
         self._post = kernel.post
-        self._handlers = handlers
+        self._on_add, self._on_update, self._on_delete = handlers
         self._changes: list[tuple[Any, bool]] = []
 
     def send(self, pod: Pod, is_gone: bool = False) -> None:
@@ -59,22 +69,24 @@ class PodWatch:
             self._post(self._deliver)
         self._changes.append((pod, is_gone))
 
+    def drop(self, name: str, pod: Pod) -> None:
+        """Deliver the removal of a pod now."""
+        if self.store.pop((DEFAULT_NAMESPACE, name), None) is not None and self._on_delete is not None:
+            self._on_delete(pod)
+
     def _deliver(self) -> None:
         changes, self._changes = self._changes, []
-        store, (on_add, on_update, on_delete) = self.store, self._handlers
         for pod, is_gone in changes:
-            meta = pod.metadata
-            key = (meta.namespace, meta.name)
             if is_gone:
-                if store.pop(key, None) is not None and on_delete is not None:
-                    on_delete(pod)
+                self.drop(pod.name, pod)
                 continue
-            old, store[key] = store.get(key), pod
+            key = (DEFAULT_NAMESPACE, pod.metadata.name)
+            old, self.store[key] = self.store.get(key), pod
             if old is None:
-                if on_add is not None:
-                    on_add(pod)
-            elif on_update is not None:
-                on_update(old, pod)
+                if self._on_add is not None:
+                    self._on_add(pod)
+            elif self._on_update is not None:
+                self._on_update(old, pod)
 
 
 class PodStore:
@@ -87,10 +99,10 @@ class PodStore:
     """The scheduler's watch."""
 
     def __init__(self, api: ApiServer, observers: PodObservers) -> None:
-        self.by_name: dict[str | None, StoredPod] = {}
+        self.by_name: dict[str, StoredPod] = {}
         self.everything: PodWatch | None = None
         self.succeeded: PodWatch | None = None
-        self.on_bound_pod: Callable[[StoredPod], object] = lambda stored: None
+        self.on_bound_pod: Callable[[StoredPod, str], object] = lambda stored, node: None
         """Called after each update of a pod that has a node and has not finished."""
         self.on_unbound_deletion: Callable[[StoredPod], object] = lambda stored: None
         """Called when the deletion of a pod without a node begins."""
@@ -103,36 +115,54 @@ class PodStore:
     def find(self, name: str, uid: str | None) -> StoredPod | None:
         """Return the pod of this name, unless a ``uid`` is given and differs."""
         stored = self.by_name.get(name)
-        return stored if stored is not None and uid in (None, stored.pod.metadata.uid) else None
+        return stored if stored is not None and (uid == stored.uid or uid is None) else None
 
-    def create(self, pod: Pod) -> None:
+    def create(self, stored: StoredPod, pod: Pod) -> None:
         """Create a bare pod."""
-        if pod.metadata.name in self.by_name:
+        stored.name, stored.uid = pod.name, self._names.uid()
+        if stored.name in self.by_name:
             raise NeedsFullModel(f"two pods are named {pod.name}")
-        uid, now = self._names.uid(), self._clock.timestamp()
-        self._add(pod, pod.metadata.replaced(uid=uid, creation_timestamp=now, generation=1), None)
+        now = self._clock.timestamp()
+        self._add(stored, pod, pod.metadata.replaced(uid=stored.uid, creation_timestamp=now, generation=1))
 
-    def generate(self, blank: Pod, owner: Owner, prefix: str, **metadata: Any) -> None:
-        """Create a copy of ``blank`` with further ``metadata`` and a generated name."""
+    def generate(
+        self,
+        stored: StoredPod,
+        blank: Pod,
+        prefix: str,
+        labels: dict[str, Any],
+        annotations: dict[str, str],
+        owners: tuple[OwnerReference, ...],
+    ) -> None:
+        """Create a controller's pod: a copy of ``blank`` with this metadata and a generated name."""
         while (name := self._names.generate(prefix)) in self.by_name:
             pass
-        uid, now = self._names.uid(), self._clock.timestamp()
-        meta = blank.metadata.replaced(name=name, generate_name=prefix, uid=uid, creation_timestamp=now, **metadata)
-        owner.pods[self._add(blank, meta, owner)] = None
+        stored.name, stored.uid = name, self._names.uid()
+        metadata = blank.metadata.replaced(
+            name=name,
+            generate_name=prefix,
+            uid=stored.uid,
+            creation_timestamp=self._clock.timestamp(),
+            labels=labels,
+            annotations=annotations,
+            owner_references=owners,
+        )
+        self._add(stored, blank, metadata)
 
-    def _add(self, pod: Pod, metadata: ObjectMeta, owner: Owner | None) -> StoredPod:
+    def _add(self, stored: StoredPod, pod: Pod, metadata: ObjectMeta) -> None:
         try:
-            pod = self._admit(pod, metadata)
+            pod = stored.pod = self._admit(pod, metadata)
         except ApiError as error:
             raise NeedsFullModel(f"admission refuses a pod: {error}") from None
-        stored = self.by_name[metadata.name] = StoredPod(pod, owner)
+        self.by_name[stored.name] = stored
+        if stored.owner is not None:
+            stored.owner.pods[stored] = None
         t_us = self._kernel.now // 1000
         for added in self._observers.added:
             added(pod, t_us)
         self.unfinished.send(pod)
         if self.everything is not None:
             self.everything.send(pod)
-        return stored
 
     def update(self, stored: StoredPod, pod: Pod) -> None:
         """Store a new version of a pod."""
@@ -146,13 +176,37 @@ class PodStore:
         self.unfinished.send(old if is_finished else pod, is_finished)
         if self.everything is not None:
             self.everything.send(pod)
-        if not is_finished:
-            if pod.spec.node_name:
-                self.on_bound_pod(stored)
-        elif phase == SUCCEEDED and self.succeeded is not None:
-            # The scheduler only asks for additions, so the watch need not keep the pod.
-            self.succeeded.send(pod)
-            self.succeeded.send(pod, True)
+        if not is_finished and (node := pod.spec.node_name):
+            self.on_bound_pod(stored, node)
+
+    def succeed(self, stored: StoredPod) -> None:
+        """Drop a running pod whose process has done its work.
+
+        The scheduler is notified at once: after the exit of a process, no other event precedes its watch.
+        """
+        pod, t_us = stored.pod, self._kernel.now // 1000
+        stored.exists = False
+        del self.by_name[stored.name]
+        for succeeded in self._observers.succeeded:
+            succeeded(stored.uid, t_us)
+        if stored.owner is None:
+            self.purge((stored.uid,), None)
+        else:
+            del stored.owner.pods[stored]
+            stored.owner.pod_succeeded(stored)
+        # The scheduler asks for successes only to count the members of gangs.
+        successes = self.succeeded if GANG in pod.metadata.annotations else None
+        if self.everything is not None or successes is not None:
+            finished = pod.replaced(status=pod.status.replaced(phase=SUCCEEDED))
+            for watch in filter(None, (self.everything, successes)):
+                watch.send(finished)
+                watch.send(finished, True)
+        self.unfinished.drop(stored.name, pod)
+
+    def purge(self, uids: Sequence[str], t_us: int | None) -> None:
+        """Report when pods that had succeeded were deleted; None for garbage collection."""
+        for purged in self._observers.purged:
+            purged(uids, t_us)
 
     def set_status(self, stored: StoredPod, **changes: Any) -> None:
         """Change fields of a pod's status."""
@@ -168,26 +222,25 @@ class PodStore:
             if not marked.spec.node_name:
                 self.on_unbound_deletion(stored)
         if ready_to_remove(stored.pod):
-            self.remove(stored)
+            self._remove(stored)
 
     def remove_finalizers(self, stored: StoredPod) -> None:
         """Remove a pod's finalizers, and the pod if its deletion waits only for them."""
         if stored.exists and stored.pod.metadata.finalizers:
             released = stored.pod.replaced(metadata=stored.pod.metadata.replaced(finalizers=()))
             if ready_to_remove(released):
-                self.remove(stored)
+                self._remove(stored)
             else:
                 self.update(stored, released)
 
-    def remove(self, stored: StoredPod, requested: bool = True) -> None:
-        """Drop a pod. ``requested``: it was deleted, not garbage-collected after its end."""
+    def _remove(self, stored: StoredPod) -> None:
         pod, t_us = stored.pod, self._kernel.now // 1000
         stored.exists = False
-        del self.by_name[pod.metadata.name]
+        del self.by_name[stored.name]
         if stored.owner is not None:
             del stored.owner.pods[stored]
         for deleted in self._observers.deleted:
-            deleted(pod, t_us, requested)
+            deleted(pod, t_us)
         if pod.status.phase not in FINISHED:
             self.unfinished.send(pod, True)
         if self.everything is not None:

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 from ksched.accounting import states
 from ksched.cluster.kubelet.execution.progress import Progress
 from ksched.objects import Deployment, Pod
-from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import FINISHED, GANG_MIN, SUCCEEDED, WORKLOAD_ANNOTATION
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.interruptions import Interruption, interruption_of
@@ -116,6 +115,7 @@ class JobLedger:
         cluster.kubelets.on_machine.append(self._machine_changed)
         cluster.pod_observers.added.append(self._pod_added)
         cluster.pod_observers.changed.append(self._pod_changed)
+        cluster.pod_observers.succeeded.append(self._pod_succeeded)
         cluster.pod_observers.deleted.append(self._pod_deleted)
 
     def open_replicas(self) -> Iterator[Replica]:
@@ -137,8 +137,8 @@ class JobLedger:
             workload = self._workloads[arrival.workload] = _Workload(deque() if type(first) is Deployment else None)
         quorum = template.metadata.annotations.get(GANG_MIN)
         gang = None if quorum is None else self._gangs.setdefault(arrival.workload_id, Gang(int(quorum)))
-        rows = self.log.append(job_name(template), arrival, self._kernel.now // 1000)
-        for row, number in zip(rows, arrival.indexes, strict=True):
+        numbers = arrival.indexes
+        for row, number in enumerate(numbers, self.log.append(arrival, template, numbers, self._kernel.now // 1000)):
             replica = workload.replicas[number] = Replica(row, arrival, number, gang)
             self.unsettled.add(replica)
             if workload.vacant is not None:
@@ -171,8 +171,8 @@ class JobLedger:
         for replica in [replica for replica in self.open_replicas() if replica.lost_to is not None]:
             self._close(replica, states.KILLED)
         for arrival in held:
-            job = job_name(pods_of(arrival.objects[0]))
-            self.log.append(job, arrival, arrival.time_ns // 1000, states.WAITING_FOR_DEPENDENCY)
+            template, t_us = pods_of(arrival.objects[0]), arrival.time_ns // 1000
+            self.log.append(arrival, template, arrival.indexes, t_us, states.WAITING_FOR_DEPENDENCY)
 
     def _close(self, replica: Replica, state: str) -> None:
         reason = None
@@ -220,12 +220,17 @@ class JobLedger:
         uid = pod.metadata.uid or ""
         attempt = self.attempts[uid] = Attempt(uid, len(self._pods) - 1, pod)  # the recorder has seen it first
         self._assign(attempt)
-        if pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
+        if pod.spec.node_name:
             self._pod_changed(pod, t_us)
         for listener in self.on_change:
             listener()
 
-    def _pod_deleted(self, pod: Pod, t_us: int, requested: bool) -> None:
+    def _pod_succeeded(self, uid: str, t_us: int) -> None:
+        self._release(self.attempts[uid], completed=True)
+        for listener in self.on_change:
+            listener()
+
+    def _pod_deleted(self, pod: Pod, t_us: int) -> None:
         if pod.metadata.uid in self.attempts:
             self._pod_changed(pod, t_us, is_gone=True)
 
@@ -260,26 +265,32 @@ class JobLedger:
             replica = workload.replicas.get(completion_index(annotations))
         else:
             replica = workload.vacant.popleft() if workload.vacant else None
-        if replica is None or replica.active is not None:
+        if replica is None or (replica.attempt is not None and replica.attempt.interruption is None):
             workload.surplus.append(attempt)
             return
         attempt.replica, replica.attempt = replica, attempt
         self._pods.assigned(attempt.row, replica.number)
-        self._settle_if_endless(attempt)
+        if attempt.node:
+            self._settle_if_endless(attempt)
 
     def _settle_if_endless(self, attempt: Attempt) -> None:
         replica = attempt.replica
-        if attempt.node and replica is not None and replica.is_endless and replica.active is attempt:
+        if replica is not None and replica.is_endless and replica.active is attempt:
             self.unsettled.discard(replica)
 
     def _end(self, attempt: Attempt) -> None:
         meta, succeeded = attempt.pod.metadata, attempt.pod.status.phase == SUCCEEDED
         if succeeded and attempt.replica is None and attempt.interruption is None:
             self._supersede(attempt)
-        replica = attempt.replica
         # A process may reach its end while it is being evicted. Its Job counts it as long as it has the finalizer.
         counts = succeeded and self._is_current(attempt.uid) and (meta.controller is None or bool(meta.finalizers))
         completed = counts and (attempt.interruption is None or self.progress.is_done(attempt.uid))
+        # It may also have exited with 0 on SIGTERM, which its Job takes for success.
+        self._release(attempt, completed=completed, is_last=counts and meta.controller is not None)
+
+    def _release(self, attempt: Attempt, *, completed: bool, is_last: bool = False) -> None:
+        """Settle the work of a pod that has ended. ``is_last``: its controller will not replace it."""
+        replica = attempt.replica
         if completed:
             self._pods.completed(attempt.row)
             self.progress.end(attempt.uid)
@@ -295,8 +306,7 @@ class JobLedger:
             self.unsettled.discard(replica)
         elif completed:
             self._close(replica, states.COMPLETED)
-        elif attempt.interruption and (replica.lost_to or (counts and meta.controller is not None)):
-            # In the second case it exited with 0 on SIGTERM, which its Job takes for success.
+        elif attempt.interruption and (replica.lost_to or is_last):
             self.abandon(replica, attempt.interruption)
 
     def _supersede(self, surplus: Attempt) -> None:

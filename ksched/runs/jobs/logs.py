@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import math
 from array import array
+from collections.abc import Iterable, Sequence
+from itertools import chain, repeat
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -11,12 +14,12 @@ import pyarrow as pa
 from ksched.accounting.arrays import nullable_floats
 from ksched.accounting.tables import REQUESTS, job_table, replica_rows, replica_table
 from ksched.objects import CPU, Pod
-from ksched.runs.recording.columns import NEVER, Labels, Texts, integers, numbers, times
+from ksched.objects.job_identity import job_name
+from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
 from ksched.runs.recording.pod_log import requested
 from ksched.sim.kernel import SECOND
 from ksched.tables import compile_spec
 from ksched.tables.pod_view import pairing_id
-from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
 
 
@@ -33,29 +36,56 @@ class ReplicaLog:
         self._requests = array("q")
         self._state = Labels()
         self._reason = Labels()
+        self._rows = 0
+        self._submitted: list[tuple[Arrival, Any, Sequence[int], int, str | None]] = []
+        self._closed: list[tuple[int, int, str, str | None]] = []
 
-    def append(self, job: str, arrival: Arrival, t_us: int, reason: str | None = None) -> range:
-        """Add the replicas of an arrival, and return their rows."""
-        first, count = len(self._number), len(arrival.run_ns)
-        self._job.extend([job] * count)
-        self._workload.extend([arrival.workload] * count)
-        self._number.extend(arrival.indexes)
-        self._t_submit.extend([t_us] * count)
-        self._t_end.extend([NEVER] * count)
-        self._nominal_s.extend([math.nan if ns is None else ns / SECOND for ns in arrival.run_ns])
-        self._requests.extend(requested(compile_spec(pods_of(arrival.objects[0]).spec)) * count)
-        self._state.fill(None, count)
-        self._reason.fill(reason, count)
-        return range(first, first + count)
+    def append(
+        self, arrival: Arrival, template: Any, indexes: Sequence[int], t_us: int, reason: str | None = None
+    ) -> int:
+        """Add the replicas of an arrival, given its first pod or its ``template``, and return the first one's row."""
+        first = self._rows
+        self._rows += len(indexes)
+        self._submitted.append((arrival, template, indexes, t_us, reason))
+        return first
 
     def close(self, row: int, t_us: int, state: str, reason: str | None) -> None:
         """Record a replica's final state."""
-        self._t_end[row] = t_us
-        self._state[row] = state
-        self._reason[row] = reason
+        self._closed.append((row, t_us, state, reason))
+        if len(self._closed) == BLOCK:
+            self._write()
+
+    def _write(self) -> None:
+        """Move the buffered records to the columns."""
+        if self._submitted:
+            self._write_submitted()
+        states, reasons = self._state, self._reason
+        for row, t_us, state, reason in self._closed:
+            self._t_end[row], states.codes[row], reasons.codes[row] = t_us, states.code(state), reasons.code(reason)
+        self._submitted, self._closed = [], []
+
+    def _write_submitted(self) -> None:
+        arrivals, templates, indexes, times_us, reasons = zip(*self._submitted, strict=True)
+        added = self._rows - len(self._number)
+
+        def per_replica(values: Iterable[Any]) -> Iterable[Any]:
+            return values if added == len(arrivals) else chain.from_iterable(map(repeat, values, map(len, indexes)))
+
+        infos = [compile_spec(template.spec) for template in templates]
+        requests = {info: requested(info) for info in set(infos)}
+        self._job.extend(per_replica(map(job_name, templates)))
+        self._workload.extend(per_replica([arrival.workload for arrival in arrivals]))
+        self._number.extend(chain.from_iterable(indexes))
+        self._t_submit.extend(per_replica(times_us))
+        self._t_end.extend(array("q", [NEVER]) * added)
+        self._nominal_s.extend([math.nan if ns is None else ns / SECOND for each in arrivals for ns in each.run_ns])
+        self._requests.extend(chain.from_iterable(per_replica(map(requests.__getitem__, infos))))
+        self._state.fill(None, added)
+        self._reason.extend(per_replica(reasons))
 
     def tables(self, pods: pa.Table, t_end_us: int) -> dict[str, pa.Table]:
         """Build ``replicas`` and ``jobs``."""
+        self._write()
         submitted = pa.table(
             {
                 "job": self._job.to_arrow(),

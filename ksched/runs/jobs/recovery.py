@@ -82,7 +82,7 @@ class Recovery:
         excess = self._ledger.futile_restarts[replica] - _IMMEDIATE_RETRIES
         return min(SECOND << excess, _MAX_BACKOFF) if excess > 0 else 0
 
-    def _pod_deleted(self, pod: Pod, t_us: int, requested: bool) -> None:
+    def _pod_deleted(self, pod: Pod, t_us: int) -> None:
         if self._terminating and pod.metadata.uid in self._terminating:
             replica, delay = self._terminating.pop(pod.metadata.uid)
             self._kernel.call_later(delay, self._resubmit, replica, pod, priority=SUBMIT)
@@ -101,7 +101,8 @@ class Recovery:
                 self._client.delete(Pod, pod.namespace, pod.name)
 
         if replica.is_open:
-            self._client.create(next(obj for obj in replica.arrival.objects if obj.name == pod.name), created)
+            position = next(i for i, obj in enumerate(replica.arrival.objects) if obj.name == pod.name)
+            self._client.resubmit(replica.arrival, position, created)
 
     def _delete(self, pod: Pod, grace_seconds: int | None = None) -> None:
         self._client.delete(Pod, pod.namespace, pod.name, uid=pod.metadata.uid, grace_seconds=grace_seconds)

@@ -59,10 +59,14 @@ class RunEnd:
         self._last_change = 0
         self._idle_checks = 0
         self._timer: Timer | None = None
-        ledger.on_change.append(self.changed)
-        ledger.on_closed.append(self._replica_closed)
         if horizon is not None:
             self._kernel.call_at(max(horizon, self._kernel.now), stop, priority=OBSERVE + 1)
+
+    def all_arrived(self) -> None:
+        """Begin to follow the ledger. Before the last arrival, only the horizon can end the run."""
+        self._ledger.on_change.append(self.changed)
+        self._ledger.on_closed.append(self._replica_closed)
+        self.changed()
 
     def changed(self) -> None:
         """Note that a pod has changed state, or that ``expected`` has."""

@@ -82,38 +82,32 @@ class _Codes(dict[str | None, int]):
 class Labels:
     """A dictionary-encoded string column, with codes in first-seen order; None is null."""
 
-    __slots__ = ("_codes", "_values")
+    __slots__ = ("_codes", "code", "codes")
 
     def __init__(self) -> None:
         self._codes = _Codes()
-        self._values = array("i")
+        self.codes = array("i")
+        """The code of each row; writable."""
+        self.code = self._codes.__getitem__
+        """``code(text)`` returns the code of a value."""
 
     def append(self, text: str | None) -> None:
-        self._values.append(self._codes[text])
+        self.codes.append(self._codes[text])
 
     def extend(self, texts: Iterable[str | None]) -> None:
         """Append values in bulk."""
-        self._values.extend(map(self._codes.__getitem__, texts))
+        self.codes.extend(map(self._codes.__getitem__, texts))
 
     def fill(self, text: str | None, count: int) -> None:
         """Append ``count`` copies of a value."""
-        self._values.extend(array("i", [self._codes[text]]) * count)
+        self.codes.extend(array("i", [self._codes[text]]) * count)
 
     def __setitem__(self, row: int, text: str | None) -> None:
-        self._values[row] = self._codes[text]
-
-    def code(self, text: str) -> int:
-        """Return the code of a value."""
-        return self._codes[text]
-
-    @property
-    def codes(self) -> array[int]:
-        """The code of each row; writable."""
-        return self._values
+        self.codes[row] = self._codes[text]
 
     def to_arrow(self, rows: slice = _ALL) -> pa.Array:
         """Return the column as dictionary<int32, string>."""
-        codes = numbers(self._values)[rows]
+        codes = numbers(self.codes)[rows]
         texts = pa.array(self._codes.texts, pa.string())
         return pa.DictionaryArray.from_arrays(pa.array(codes, mask=codes == NEVER), texts)
 

@@ -127,8 +127,9 @@ class PodLog:
         self._workload.extend(map(pairing_id, annotations, names))
         self._job.extend(map(job_name, pods))
         self._index.extend(map(completion_index, annotations))
-        codes, requests = self._codes, [_requests_of(compile_spec(pod.spec)) for pod in pods]
-        self._requests.extend([codes.setdefault(request, len(codes)) for request in requests])
+        codes, infos = self._codes, [compile_spec(pod.spec) for pod in pods]
+        code_of = {info: codes.setdefault(_requests_of(info), len(codes)) for info in dict.fromkeys(infos)}
+        self._requests.extend(map(code_of.__getitem__, infos))
 
     def _grow(self) -> None:
         self._room += _GROWTH
@@ -158,10 +159,10 @@ class PodLog:
         node = pod.spec.node_name
         if node and self._t_scheduled[row] == NEVER:
             self._t_scheduled[row] = t_us
-            self._node[row] = node
+            self._node.codes[row] = self._node.code(node)
             if row not in self._interrupted:
-                self._outcome[row] = "scheduled"
-                self._reason[row] = None
+                self._outcome.codes[row] = self._outcome.code("scheduled")
+                self._reason.codes[row] = NEVER
             self.pending -= 1
             self.running += 1
             self.scheduled += 1
@@ -177,6 +178,16 @@ class PodLog:
             if cause is not None:
                 self.interrupted(row, cause)
 
+    def succeeded(self, uid: str, t_us: int) -> None:
+        """Record that a running pod has succeeded."""
+        self._t_end[self._row[uid]] = t_us
+        self.running -= 1
+
+    def purged(self, uids: Sequence[str], t_us: int | None) -> None:
+        """Record that such pods were deleted, or garbage-collected if there is no time."""
+        for uid in uids:
+            self._t_deleted[self._row.pop(uid)] = NEVER if t_us is None else t_us
+
     def assigned(self, row: int, replica: int) -> None:
         """Record which replica a pod is an attempt of."""
         self._replica[row] = replica
@@ -190,8 +201,8 @@ class PodLog:
     def completed(self, row: int) -> None:
         """Record that a pod which has just ended did all its work."""
         self._t_finished[row] = self._t_end[row]
-        self._outcome[row] = "scheduled"
-        self._reason[row] = None
+        self._outcome.codes[row] = self._outcome.code("scheduled")
+        self._reason.codes[row] = NEVER
 
     def worked(self, row: int, useful_ns: int, wasted_ns: int, stopped_ns: int | None) -> None:
         """Add one execution of a pod's process."""
@@ -199,12 +210,12 @@ class PodLog:
         self._wasted_ns[row] += wasted_ns
         self._t_stopped[row] = NEVER if stopped_ns is None else stopped_ns // 1000
 
-    def deleted(self, pod: Pod, t_us: int, requested: bool = True) -> None:
-        """Record a pod's removal, which was ``requested`` or else garbage collection after its end."""
+    def deleted(self, pod: Pod, t_us: int) -> None:
+        """Record a pod's removal from the api-server."""
         row = self._row.pop(pod.metadata.uid or "", None)
         if row is None:
             return
-        if requested:
+        if pod.metadata.deletion_timestamp:  # else it had ended, and was removed by garbage collection
             self._t_deleted[row] = t_us
         if self._t_end[row] == NEVER:
             self._left(row, t_us)

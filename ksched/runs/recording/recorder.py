@@ -107,6 +107,8 @@ class Recorder:
         cluster.pod_observers.added.append(self.pods.added)
         cluster.pod_observers.changed.append(self.pods.changed)
         cluster.pod_observers.deleted.append(self.pods.deleted)
+        cluster.pod_observers.succeeded.append(self.pods.succeeded)
+        cluster.pod_observers.purged.append(self.pods.purged)
         cluster.api.observe(Node, self._node_changed)
 
     @property

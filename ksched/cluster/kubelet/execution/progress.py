@@ -149,7 +149,7 @@ class Progress:
         if run is None:
             return None
         self._freeze(run)
-        self._settle(uid, run)
+        self._settle(uid, run, self._elapsed(run))
         if run.left is None:
             return 0
         return self._worked(run) - run.saved + (self._restart(run.pod) if self._saved.get(run.work) else 0)
@@ -158,15 +158,16 @@ class Progress:
         """Settle a pod that keeps all its work: it completed, its user deleted it, or the simulation is over."""
         run = self._runs.get(uid)
         if run is not None:
-            self._save(run, self._worked(run))
-            self._saved.pop(run.work, None)
-            self._settle(uid, run)
+            elapsed = self._elapsed(run)
+            gain = run.done + max(elapsed - run.restart, 0) - self._saved.pop(run.work, 0)
+            if gain > 0:
+                run.saved += gain
+            self._settle(uid, run, elapsed)
 
-    def _settle(self, uid: str, run: _Run) -> None:
+    def _settle(self, uid: str, run: _Run, elapsed: int) -> None:
         del self._runs[uid]
         if self._latest.get(run.work) is run:
             del self._latest[run.work]
-        elapsed = self._elapsed(run)
         useful = elapsed if run.left is None else run.saved
         self.on_settled(uid, useful, elapsed - useful, run.stopped_ns)
 
@@ -185,7 +186,7 @@ class Progress:
 
     def _elapsed(self, run: _Run) -> int:
         elapsed = (self._clock(run.pod.metadata.uid or "") if run.until is None else run.until) - run.since
-        return elapsed if run.left is None else min(elapsed, run.left)
+        return elapsed if run.left is None or elapsed < run.left else run.left
 
     def _worked(self, run: _Run) -> int:
         return max(self._elapsed(run) - run.restart, 0)

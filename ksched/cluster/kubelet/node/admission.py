@@ -62,10 +62,8 @@ class Capacity:
         if limit is not None and self._pods + 1 > limit:
             return _out_of(PODS, 1, self._pods, limit)
         for name, requested in needs.requests.items():
-            if requested == 0 or _is_served_by_devices(name, self.allocatable):
-                continue
             used, capacity = self.used.get(name, 0), self.allocatable.get(name, 0)
-            if requested > capacity - used:
+            if requested > capacity - used and requested and not _is_served_by_devices(name, self.allocatable):
                 return _out_of(name, requested, used, capacity)
         if (spec.node_selector or spec.affinity is not None) and not selects(spec, self.node):
             return _broken("NodeAffinity")
