@@ -153,5 +153,5 @@ def test_a_plugin_that_only_scores_is_warned_of_among_the_filters():
 
 @pytest.mark.parametrize("key", ["permit", "preFilter", "pre_filter", "multiPoint"])
 def test_an_extension_point_as_a_key_is_told_where_plugins_are_listed(key):
-    with pytest.raises(ValueError, match=r"write filter: \[MyPlugin\]"):
+    with pytest.raises(ValueError, match=r"write plugins: \[MyPlugin\]"):
         PolicyFragment.model_validate({key: ["Gang"]})
