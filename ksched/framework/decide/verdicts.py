@@ -150,7 +150,7 @@ class Verdicts:
             ids = self._combinations[key] = _Combinations(self, plugin.name, order, reasons)
         if len(reasons) > _MAX_LOOKUP_BITS and n > _FEW_ROWS:
             # Most reasons apply to no row, and the others are usually few enough for a table.
-            occurring = masks.any(axis=1)
+            occurring = np.asarray(masks.any(axis=1))
             if np.count_nonzero(occurring) <= _MAX_LOOKUP_BITS:
                 return self.encode(plugin, order, Rejections(tuple(compress(reasons, occurring)), masks[occurring]), n)
         if len(reasons) > _MAX_LOOKUP_BITS:
