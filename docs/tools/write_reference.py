@@ -41,6 +41,7 @@ from ksched.traces import schema
 from ksched.traces.edit import TraceEdits
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, NODE_COLUMNS, Meaning
+from ksched.traces.replicates import ReplicateOptions
 
 FOLDER = Path(__file__).resolve().parents[1] / "reference"
 COMMAND = "python docs/tools/write_reference.py"
@@ -93,7 +94,7 @@ def trace_edits() -> str:
         "The keys of `edit` under a trace of an [experiment file](experiment-file.md), and what the options of `ksched "
         "traces edit` mean."
     )
-    return keys_page("Trace edits", said, TraceEdits)
+    return f"{keys_page('Trace edits', said, TraceEdits)}\n## `replicates`\n\n{key_tables(ReplicateOptions)}"
 
 
 def cluster_options() -> str:

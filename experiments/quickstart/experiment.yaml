@@ -1,4 +1,4 @@
-# Three placement policies on a small mixed cluster, replayed by the trace's own times.
+# Three placement policies on a small mixed cluster, on eight draws of a generated workload.
 #
 #   ksched compare experiments/quickstart/experiment.yaml
 #
@@ -15,19 +15,20 @@ axes:
   policy:
     # kube-scheduler's default profile: spread by least-allocated and balanced use.
     default:
-      filter: [GpuShare]
+      plugins: [GpuShare]
     # Most free memory first, with a little of the default fit score beside it.
     free-memory:
       score: {FreeMemory: 5, NodeResourcesFit: 1}
-      filter: [GpuShare]
+      plugins: [GpuShare]
     # Least left over after the pod is placed.
     best-fit:
       score: {BestFit: 1}
-      filter: [GpuShare]
-  # The seed breaks ties between equally good nodes.
-  seed: [1, 2, 3]
+      plugins: [GpuShare]
 
 trace:
-  path: ../../traces/quickstart
+  # A synthetic mix of services, batch, training and inference jobs.
+  generate: {pods: 1000, nodes: 50}
+  # Every policy runs on the same eight workloads.
+  replicates: {draws: 8}
   # Bare pods, to be quick. With `expand: workloads` the same pods come as Jobs and Deployments, through the controllers.
   replay: {mode: timestamp, expand: pods}

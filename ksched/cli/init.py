@@ -14,8 +14,7 @@ from ksched.errors import InputError
 def init(
     directory: Annotated[Path, typer.Argument(help="Where to write it; must be new or empty.")] = Path("quickstart"),
 ) -> None:
-    """Write the quickstart experiment and its trace, and a policy file to edit with an experiment of its own."""
-    from ksched.cli.init import FILES
+    """Write the quickstart experiment, a sample trace, and a policy file to edit with an experiment of its own."""
     from ksched.shipped import shipped
 
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
@@ -40,13 +39,9 @@ def init(
 
 
 def _point_at_copies(folder: Path) -> None:
-    """The shipped files name each other by their places in the repository; the copies stand side by side."""
-    places = {"../../traces/quickstart": "trace", "traces/quickstart": "trace", "experiments/quickstart/": ""}
-    for name in ("experiment.yaml", "README.md"):
-        text = (folder / name).read_text(encoding="utf-8")
-        for place, own in places.items():
-            text = text.replace(place, own)
-        (folder / name).write_text(text, encoding="utf-8")
+    """Rewrite repository paths in the copied files."""
+    for file in (folder / "experiment.yaml", folder / "README.md"):
+        file.write_text(file.read_text(encoding="utf-8").replace("experiments/quickstart/", ""), encoding="utf-8")
 
 
 # The two files ``ksched init`` writes for a policy of one's own.
@@ -82,17 +77,18 @@ baseline: {policy: default}
 axes:
   policy:
     default:
-      filter: [GpuShare]
+      plugins: [GpuShare]
     # Exactly these plugins score, with these weights.
     my-policy:
       score: {"my_policy.py:MyPolicy": 5, NodeResourcesFit: 1}
-      filter: [GpuShare]
-  # The seed breaks ties between equally good nodes.
-  seed: [1, 2, 3]
+      plugins: [GpuShare]
 
+# For a recorded trace, such as the sample beside this file: {path: trace, replicates: {windows: 8}}
 trace:
-  path: trace
-  # A pod's repeated failures are stored as one row with a count.
+  # A synthetic mix of services, batch, training and inference jobs.
+  generate: {pods: 1000, nodes: 50}
+  # Every policy runs on the same eight workloads.
+  replicates: {draws: 8}
   replay: {mode: timestamp, decisions: counted}
 """
 

@@ -107,7 +107,7 @@ def compare(
     from ksched.evaluation.run import checked_metrics
     from ksched.report.analysis.precision import parse_target
 
-    plan = _plan(experiment, only, data, yes)
+    plan = _plan(experiment, only, data, yes, replicate=True)
     known = checked_metrics(plan.experiment)
     target = parse_target(until, known) if until is not None else None
     if dry_run:
@@ -132,14 +132,14 @@ def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Swee
     return run_in_batches(plan, run_one, lambda directory, seeds: judge(directory, target, seeds, total).enough)
 
 
-def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool) -> Plan:
+def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, replicate: bool = False) -> Plan:
     from ksched.experiments import load_experiment, make_plan
     from ksched.experiments.expand import count_cells
     from ksched.experiments.plan import MANY_CELLS
     from ksched.experiments.worker_process import start_small
 
     start_small()
-    experiment = load_experiment(path)
+    experiment = load_experiment(path, replicate=replicate, data=data)
     cells = count_cells(experiment)
     if cells > MANY_CELLS and not yes and sys.stdin.isatty():
         yes = typer.confirm(f"The axes multiply to {cells:,} runs. Go on?", abort=True)

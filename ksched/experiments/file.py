@@ -133,9 +133,12 @@ class ExperimentKeys(Options):
         description="the metrics that answer the question, such as `pending_p99`; the report tests them as one family",
     )
     policy: Any = Field(None, description="a policy fragment, where policy is no axis; default: the default profile")
-    trace: Any = Field(None, description="`path` or `name` of a trace, `edit` and `replay`, where trace is no axis")
+    trace: Any = Field(
+        None,
+        description="`path`, `name` or `generate`, with `edit`, `replicates` and `replay`, unless `trace` is an axis",
+    )
     cluster: Any = Field(None, description="cluster options, where cluster is no axis")
-    seed: Any = Field(None, description="a whole number, where seed is no axis; default: 42")
+    seed: Any = Field(None, description="a whole number, unless `seed` is an axis; default: 42, or one per replicate")
     kubernetes: Any = Field(
         None, description="the version whose scheduler and api-server are modelled (`1.36`), where it is no axis"
     )
@@ -146,16 +149,17 @@ class ExperimentKeys(Options):
 FILE = "experiment.yaml"
 
 
-def load_experiment(path: Path | str) -> Experiment:
+def load_experiment(path: Path | str, *, replicate: bool = False, data: Path | None = None) -> Experiment:
     """Read an experiment file, or take a trace for one that compares shipped policies on it.
 
+    With ``replicate``, the latter uses windows or draws if the trace, found under ``data``, allows it.
     Raises InputError that names file, line and dotted path of what is wrong.
     """
     path = Path(path)
     file = path / FILE if path.is_dir() else path
     if file.exists():
         document = read_document(file, "experiment file")
-    elif of_trace := experiment_of_trace(path):
+    elif of_trace := experiment_of_trace(path, replicate=replicate, data=data):
         text, folder = of_trace
         file = folder / FILE
         (document,) = load_documents(text, str(file))
@@ -217,6 +221,12 @@ def check_place(document: Document, keys: type[BaseModel]) -> None:
         ("cluster", ClusterOptions, "cluster: {{{}: ...}}"),
         ("replay", ReplayOptions, "trace: {{path: ..., replay: {{{}: ...}}}}"),
     )
+    if "replicates" in document.data and "trace" in keys.model_fields:
+        raise InputError(
+            "this is an option of the trace",
+            where=document.where(("replicates",)),
+            hint="put it there: 'trace: {path: ..., replicates: {windows: 8}}'",
+        )
     for name in document.data:
         for what, options, place in places if "trace" in keys.model_fields else places[:1]:
             if name in options.model_fields and name not in keys.model_fields:
@@ -270,8 +280,22 @@ def read_axes(document: Document, top: Any) -> dict[str, Axis]:
     if "policy" not in axes:
         axes["policy"] = Axis("policy", "policy", (AxisValue("default", {}, ()),))
     if SEED not in axes:
-        axes[SEED] = Axis(SEED, None, (AxisValue(str(DEFAULT_SEED), DEFAULT_SEED, ()),))
+        seeds = range(1, _replicate_count(axes) + 1) or [DEFAULT_SEED]
+        axes[SEED] = Axis(SEED, None, tuple(AxisValue(str(seed), seed, ()) for seed in seeds))
     return axes
+
+
+def _replicate_count(axes: dict[str, Axis]) -> int:
+    """Return the most windows or draws that a trace asks for. Invalid options are reported when runs are planned."""
+    fragments = [value.value for axis in axes.values() if axis.target == "trace" for value in axis.values]
+    counts = [0]
+    for fragment in fragments:
+        match fragment:
+            case {"replicates": {"draws": int(count)} | {"windows": int(count)}}:
+                counts.append(count)
+            case {"replicates": {"starts": list(starts)}}:
+                counts.append(len(starts))
+    return max(counts)
 
 
 def _single(document: Document, name: str, raw: Any) -> Axis:
@@ -283,6 +307,8 @@ def _single(document: Document, name: str, raw: Any) -> Axis:
         return Axis(name, "kubernetes", (_version(document, raw, at),))
     fragment = _fragment(document, name, raw, at)
     written = fragment.get("name") or fragment.get("path") or fragment.get("profile")
+    if "generate" in fragment:
+        written = "generated"
     shown = Path(written).stem if isinstance(written, str) and "${" not in written else name
     return Axis(name, _target(name), (AxisValue(shown, fragment, at),))
 

@@ -6,8 +6,9 @@ import json
 import re
 from pathlib import Path
 
-from ksched.traces import available_traces
+from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
+from ksched.traces.replicates import suggest_replicates
 from ksched.traces.trace import MANIFEST
 
 _EXPERIMENT = """\
@@ -20,35 +21,40 @@ axes:
   policy:
     # kube-scheduler's default profile. GpuShare places GPU pods device by device.
     default:
-      filter: [GpuShare]
+      plugins: [GpuShare]
     # Most free memory first.
     free-memory:
       score: {{FreeMemory: 1}}
-      filter: [GpuShare]
+      plugins: [GpuShare]
     # Least left over after the pod is placed.
     best-fit:
       score: {{BestFit: 1}}
-      filter: [GpuShare]
+      plugins: [GpuShare]
+{seeds}
+trace: {trace}
+"""
+_TIE_BREAK_SEEDS = """\
   # The seed breaks ties between equally good nodes.
   seed: [1, 2, 3]
-
-trace: {{{key}: {trace}}}
 """
 
 
-def experiment_of_trace(path: Path) -> tuple[str, Path] | None:
-    """The text of an experiment on the trace that ``path`` names, and the folder of its paths; None if it names none.
+def experiment_of_trace(path: Path, *, replicate: bool = False, data: Path | None = None) -> tuple[str, Path] | None:
+    """Return the text of an experiment on a trace, and the folder of its paths; None if ``path`` names no trace.
 
-    A trace is a folder, or a name that :func:`ksched.traces.load_trace` knows.
+    A trace is a folder, or a name that :func:`ksched.traces.load_trace` knows. With ``replicate``, seeds select windows
+    or draws where the trace allows it.
     """
-    if (path / MANIFEST).is_file():
-        return _text(path.resolve().name, "path", "."), path
     name = str(path)
-    if name.partition(":")[0] in format_names() or name in {source.name for source in available_traces()}:
-        return _text(name, "name", name), Path()
-    return None
-
-
-def _text(name: str, key: str, trace: str) -> str:
+    fragment: dict[str, object]
+    if (path / MANIFEST).is_file():
+        name, fragment, folder = path.resolve().name, {"path": "."}, path
+    elif name.partition(":")[0] in format_names() or name in {source.name for source in available_traces()}:
+        fragment, folder = {"name": name}, Path()
+    else:
+        return None
+    seeds = _TIE_BREAK_SEEDS
+    if replicate and (options := suggest_replicates(load_trace(path, data=data))):
+        fragment["replicates"], seeds = options, ""
     clean = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-.") or "trace"
-    return _EXPERIMENT.format(name=json.dumps(clean), key=key, trace=json.dumps(trace))
+    return _EXPERIMENT.format(name=json.dumps(clean), seeds=seeds, trace=json.dumps(fragment)), folder

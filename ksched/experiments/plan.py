@@ -13,16 +13,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import numpy as np
-from pydantic import Field
-
-from ksched.common.options import Options
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
 from ksched.experiments.file import Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
 from ksched.experiments.policy import PolicyFragment, canonical_policy, keeping_gangs_whole, scheduler_source
+from ksched.experiments.workloads import TraceFragment as TraceFragment
+from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.requirements import (
@@ -31,32 +29,16 @@ from ksched.framework.requirements import (
     check_scheduler_count,
     declaring_plugins,
 )
-from ksched.objects import Node
-from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.result_directory.axes import axis_filter
 from ksched.result_directory.layout import SCHEMA_VERSION
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
-from ksched.runs.replay_options import Mode, ReplayOptions, claims_gpus
+from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
-from ksched.traces import Trace, load_trace
-from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.load import requests
-from ksched.traces.nodes import cluster_nodes, later_nodes
-from ksched.traces.pod_metadata import gang_count
 
 MANY_CELLS = 10_000
 """Above this a sweep is probably a slip; it has to be confirmed."""
-
-
-class TraceFragment(Options):
-    """The keys of a trace in an experiment file."""
-
-    path: str | None = Field(None, description="a trace's directory, relative to the experiment file")
-    name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")
-    edit: TraceEdits = Field(default_factory=TraceEdits, description="what is done to it first (see trace-edits)")
-    replay: ReplayOptions = Field(default_factory=ReplayOptions, description="how its pods arrive")
 
 
 @dataclass(frozen=True)
@@ -122,6 +104,7 @@ def make_plan(
             continue
         specs.setdefault(spec.run_id, spec)
         cells.setdefault(spec.run_id, []).append(cell.axes)
+    resolver.workloads.release()
     runs = [PlannedRun(replace(spec, axes=_shared(cells[key])), tuple(cells[key])) for key, spec in specs.items()]
     selected = [run.spec for run in runs if any(wanted(cell) for cell in run.cells)]
     if not selected:
@@ -146,23 +129,6 @@ class _Policy:
 
 
 @dataclass(frozen=True)
-class _Trace:
-    """What a plan needs of a trace. The trace itself is dropped: a grid may have more of them than fit in memory."""
-
-    source: str
-    edits: str
-    name: str
-    content_hash: str
-    replay_mode: Mode
-    gpu_shares: int
-    """Pods that ask for a part of a GPU."""
-    gangs: int
-    """Workloads whose pods start together."""
-    asks_run_times: bool
-    """Whether it says of any workload which run time its user asked for."""
-
-
-@dataclass(frozen=True)
 class _Cluster:
     """The stored form of cluster options, where the plugins are that they name, and hashes of the files they name."""
 
@@ -178,21 +144,20 @@ class _Resolver:
         self._experiment = experiment
         self._data = data
         self._policies: dict[str, _Policy] = {}
-        self._replays: dict[str, tuple[_Trace, dict[str, Any]]] = {}
+        self.workloads = Workloads(experiment.folder, data)
         self._options: dict[str, tuple[ClusterOptions, ClusterOptions]] = {}
         self._clusters: dict[str, _Cluster] = {}
-        self._traces: dict[tuple[str, str], _Trace] = {}
-        self._known_nodes: dict[tuple[str, str], list[Node]] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
         kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
         policy = self._policy(cell.policy, kubernetes)
-        trace, replay = self._replay(cell.trace)
+        workload = self.workloads.resolve(cell.trace, cell.seed)
+        trace, replay = workload.trace, workload.replay
         if trace.gangs and replay["mode"] != "inflate":
             policy = self._policy(cell.policy, kubernetes, gangs=True)
         if claims_gpus(replay):
             _check_claims(policy, trace, kubernetes, cell.trace.where())
-        key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data])
+        key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data, trace.content_hash])
         if key not in self._clusters:
             self._clusters[key] = self._cluster(cell, policy, trace, replay)
         cluster = self._clusters[key]
@@ -202,6 +167,8 @@ class _Resolver:
             "cluster": cluster.options,
             "probes": list(self._experiment.probes),
         }
+        if workload.replicate is not None:
+            config["replicate"] = workload.replicate
         hashes = policy.hashes | cluster.hashes
         identity = run_identity(config=config, trace_hash=trace.content_hash, plugin_hashes=hashes, seed=cell.seed)
         return RunSpec(
@@ -212,6 +179,7 @@ class _Resolver:
             trace={"name": trace.name, "content_hash": trace.content_hash, "mode": replay["mode"]},
             trace_source=trace.source,
             trace_edits=trace.edits,
+            trace_window=trace.window,
             data=self._data,
             scheduler=policy.source,
             strategies=cluster.strategies,
@@ -239,62 +207,6 @@ class _Resolver:
             )
         return self._policies[key]
 
-    def _replay(self, fragment: Fragment) -> tuple[_Trace, dict[str, Any]]:
-        key = canonical_json(fragment.data)
-        if key not in self._replays:
-            model = validated(TraceFragment, fragment)
-            if (model.path is None) == (model.name is None):
-                raise InputError("a trace has either a 'path' or a 'name'", where=fragment.where())
-            source = model.name or self._trace_at(model.path or "")
-            edits = model.edit.located(self._experiment.folder)
-            trace = self._trace(source, "" if edits == TraceEdits() else edits.model_dump_json(exclude_defaults=True))
-            estimates = model.replay.estimates
-            if estimates is not None and estimates.source == "requested" and not trace.asks_run_times:
-                raise InputError(
-                    "the trace does not say which run times users asked for",
-                    where=fragment.where(("replay", "estimates")),
-                    hint="use source run-time, with an error, or history",
-                )
-            self._replays[key] = (trace, model.replay.resolved(trace.replay_mode, where=fragment.where()))
-        return self._replays[key]
-
-    def _trace_at(self, path: str) -> str:
-        """A path from the experiment file's folder; a word that is no folder there is the name of a trace."""
-        folder = (self._experiment.folder / path).resolve()
-        return path if not folder.is_dir() and Path(path).name == path else str(folder)
-
-    def _trace(self, source: str, edits: str) -> _Trace:
-        if (source, edits) not in self._traces:
-            trace = load_trace(source, data=self._data)
-            if edits:
-                trace = edit_trace(trace, TraceEdits.model_validate_json(edits), data=self._data)
-            shares = np.count_nonzero((requests(trace)["gpu"] % MILLI_PER_GPU) > 0)
-            self._traces[source, edits] = _Trace(
-                source,
-                edits,
-                trace.name,
-                trace.content_hash,
-                trace.manifest.replay_mode,
-                int(shares),
-                gang_count(trace),
-                trace.workloads.column("requested_runtime_us").null_count < trace.workloads.num_rows,
-            )
-        return self._traces[source, edits]
-
-    def _nodes(self, trace: _Trace) -> list[Node]:
-        """All nodes the trace ever has."""
-        key = (trace.source, trace.edits)
-        if key not in self._known_nodes:
-            loaded = self._loaded(trace)
-            self._known_nodes[key] = [*cluster_nodes(loaded), *later_nodes(loaded)]
-        return self._known_nodes[key]
-
-    def _loaded(self, trace: _Trace) -> Trace:
-        loaded = load_trace(trace.source, data=self._data)
-        if not trace.edits:
-            return loaded
-        return edit_trace(loaded, TraceEdits.model_validate_json(trace.edits), data=self._data)
-
     def _cluster_options(self, fragment: Fragment) -> tuple[ClusterOptions, ClusterOptions]:
         """Return the options as written, and with their files resolved."""
         key = canonical_json(fragment.data)
@@ -303,7 +215,7 @@ class _Resolver:
             self._options[key] = (written, written.located(self._experiment.folder))
         return self._options[key]
 
-    def _cluster(self, cell: Cell, policy: _Policy, trace: _Trace, replay: dict[str, Any]) -> _Cluster:
+    def _cluster(self, cell: Cell, policy: _Policy, trace: TraceSummary, replay: dict[str, Any]) -> _Cluster:
         """Check that cluster, policy and trace work together."""
         written, options = self._cluster_options(cell.cluster)
         setup = Setup(
@@ -311,9 +223,9 @@ class _Resolver:
             policy.configuration,
             folder=self._experiment.folder,
             where=cell.cluster.where,
-            nodes=partial(self._nodes, trace),
+            nodes=partial(self.workloads.nodes, trace),
             replay=replay,
-            trace=partial(self._loaded, trace),
+            trace=partial(self.workloads.load, trace),
         )
         features, as_written = setup.features(), written.model_dump(mode="json")
         stored = options.model_dump(mode="json") | {"runtime": as_written["runtime"]}
@@ -333,7 +245,7 @@ class _Resolver:
         return _Cluster(stored, references, source_hashes(setup, features))
 
 
-def _check_claims(policy: _Policy, trace: _Trace, kubernetes: str, where: str) -> None:
+def _check_claims(policy: _Policy, trace: TraceSummary, kubernetes: str, where: str) -> None:
     """InputError where pods cannot claim their GPUs."""
     for profile in policy.canonical["profiles"]:
         filters = profile["plugins"]["filter"]["enabled"]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import pyarrow as pa
 
@@ -33,6 +33,14 @@ class SchedulerSource:
         return load_configuration(self.data, base=self.base, where=self.where, kubernetes=self.kubernetes)
 
 
+class TraceWindow(NamedTuple):
+    """The part of an edited trace that a run replays, and the content hash of the whole."""
+
+    begin_us: int
+    end_us: int
+    whole_hash: str
+
+
 @dataclass(frozen=True)
 class RunSpec:
     """One run: its identity, the labels it has in the experiment, and the sources a worker loads it from."""
@@ -46,7 +54,7 @@ class RunSpec:
     trace: dict[str, Any]
     """name, content_hash and mode of the trace."""
     trace_source: str = ""
-    """Argument of ksched.traces.load_trace."""
+    """Argument of ksched.traces.replicates.build_trace."""
     trace_edits: str = ""
     """TraceEdits as JSON, or "" for none."""
     data: Path | None = None
@@ -62,6 +70,7 @@ class RunSpec:
     """The ksched version and source hash used in the run id."""
     folder: Path | None = None
     """Directory that long tables are streamed to; None keeps them in memory."""
+    trace_window: TraceWindow | None = None
 
     @cached_property
     def group(self) -> str:

@@ -16,10 +16,11 @@ from ksched.runs.recording.samples import Shape
 from ksched.runs.replay_options import claims_gpus, make_replay
 from ksched.runs.run_spec import RunSpec
 from ksched.tables import ExpectedPod, compile_spec
-from ksched.traces import Trace, load_trace
+from ksched.traces import Trace
 from ksched.traces.gpu_claims import claimable, claimable_node
 from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes
 from ksched.traces.replay import Replay
+from ksched.traces.replicates import build_trace, cut_window
 from ksched.traces.specs import priority_classes, shapes_of
 
 
@@ -36,20 +37,23 @@ class Source(NamedTuple):
 
 
 def trace_of(spec: RunSpec) -> Trace:
-    """Load a run's trace and apply its edits."""
-    return _load(spec.trace_source, spec.trace_edits, spec.data, spec.trace["content_hash"])
+    """Load a run's trace, apply its edits and cut its window."""
+    window = spec.trace_window
+    content_hash = spec.trace["content_hash"] if window is None else window.whole_hash
+    whole = _load(spec.trace_source, spec.trace_edits, spec.data, content_hash)
+    return whole if window is None else _cut(whole, window.begin_us, window.end_us)
 
 
 @lru_cache(maxsize=1)
 def _load(source: str, edits: str, data: Path | None, content_hash: str) -> Trace:
+    """Build a trace. ``content_hash`` only keys the cache, so that a rewritten trace is read again."""
     # Drop results cached for the previous trace: a sweep has many traces.
     forget_results()
-    trace = load_trace(source, data=data)
-    if not edits:
-        return trace
-    from ksched.traces.edit import TraceEdits, edit_trace  # most runs need none of it
+    _cut.cache_clear()
+    return build_trace(source, edits, data)
 
-    return edit_trace(trace, TraceEdits.model_validate_json(edits), data=data)
+
+_cut = lru_cache(maxsize=1)(cut_window)
 
 
 @lru_cache(maxsize=1)

@@ -17,9 +17,10 @@ QUICKSTART = Path(__file__).parents[2] / "experiments" / "quickstart" / "experim
 
 @pytest.fixture(scope="module")
 def half_an_hour(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The quickstart experiment in its busiest half hour: 878 pods, some of which are tried hundreds of times."""
+    """The quickstart policies in the sample trace's busiest half hour: 878 pods, some tried hundreds of times."""
     experiment = yaml.safe_load(QUICKSTART.read_text(encoding="utf-8"))
-    experiment["trace"] |= {"path": str(QUICKSTART.parent / experiment["trace"]["path"])}
+    experiment["axes"]["seed"] = [1, 2, 3]
+    experiment["trace"] = {"name": "quickstart", "replay": experiment["trace"]["replay"]}
     experiment["trace"] |= {"edit": {"from": "2h", "to": "150m"}}
     file = tmp_path_factory.mktemp("experiment") / "experiment.yaml"
     file.write_text(yaml.safe_dump(experiment), encoding="utf-8")

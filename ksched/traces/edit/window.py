@@ -37,8 +37,8 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
         raise InputError("the trace has no times to cut it by")
     pods = tables["pods"]
     submit = column(pods, "t_submit")
-    start_us = int(submit.min()) if begin == FIRST else _time(begin or "0", manifest)
-    end_us = ENDLESS if end is None else _time(end, manifest)
+    start_us = int(submit.min()) if begin == FIRST else time_of(begin or "0", manifest)
+    end_us = ENDLESS if end is None else time_of(end, manifest)
     if end_us <= start_us:
         raise InputError("the window ends before it begins")
     started = np.where(valid(pods, "t_start"), column(pods, "t_start"), submit)
@@ -86,8 +86,8 @@ def _machines(tables: Tables, begin: int, end: int) -> Tables:
     return result
 
 
-def _time(text: str, manifest: Manifest) -> int:
-    """Microseconds since the trace's zero of a time since then (``2h``, ``1d12h``, ``90``) or of a date."""
+def time_of(text: str, manifest: Manifest) -> int:
+    """Convert an offset (``2h``, ``1d12h``, ``90``) or a date to microseconds on the trace's clock."""
     with suppress(ValueError):
         return round(parse_duration(text, bare_seconds=True), -3) // 1000
     import pandas as pd  # here, because every run imports this module and few name a date

@@ -1,0 +1,181 @@
+"""The workload of each run: a trace fragment and a seed, resolved to a trace, a window of it or a fresh draw."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import cache, lru_cache, partial
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from pydantic import Field
+
+from ksched.common.options import Options
+from ksched.documents import validated
+from ksched.errors import InputError
+from ksched.experiments.expand import Fragment
+from ksched.experiments.identity import canonical_json
+from ksched.objects import Node
+from ksched.objects.gpu import MILLI_PER_GPU
+from ksched.runs.replay_options import Mode, ReplayOptions
+from ksched.runs.run_spec import TraceWindow
+from ksched.traces import Trace, replicates
+from ksched.traces.edit import TraceEdits
+from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.load import requests
+from ksched.traces.nodes import cluster_nodes, later_nodes
+from ksched.traces.pod_metadata import gang_count
+from ksched.traces.replicates import ReplicateOptions
+
+
+class TraceFragment(Options):
+    """The keys of a trace in an experiment file."""
+
+    path: str | None = Field(None, description="a trace's directory, relative to the experiment file")
+    name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")
+    generate: GeneratorConfig | None = Field(None, description="generator settings, in place of a path or name")
+    edit: TraceEdits = Field(default_factory=TraceEdits, description="what is done to it first (see trace-edits)")
+    replicates: ReplicateOptions | None = Field(None, description="give each seed its own window or draw")
+    replay: ReplayOptions = Field(default_factory=ReplayOptions, description="how its pods arrive")
+
+
+@dataclass(frozen=True)
+class TraceSummary:
+    """What a plan needs of a trace. The trace itself is dropped: a grid may have more of them than fit in memory."""
+
+    source: str
+    edits: str
+    name: str
+    content_hash: str
+    replay_mode: Mode
+    gpu_shares: int
+    """Pods that ask for a part of a GPU."""
+    gangs: int
+    """Workloads whose pods start together."""
+    asks_run_times: bool
+    """Whether any workload has a requested run time."""
+    window: TraceWindow | None = None
+
+
+@dataclass(frozen=True)
+class Workload:
+    """A run's trace, its resolved replay options and, if the seed selected it, the run's ``config["replicate"]``."""
+
+    trace: TraceSummary
+    replay: dict[str, Any]
+    replicate: dict[str, Any] | None = None
+
+
+class Workloads:
+    """Resolves the trace fragments of one plan, each once."""
+
+    def __init__(self, folder: Path, data: Path | None) -> None:
+        self._folder = folder
+        self._resolved: dict[str, Workload] = {}
+        self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
+        self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
+        self._summary = cache(self._summarize)
+        self.nodes = cache(self._all_nodes)
+
+    def resolve(self, fragment: Fragment, seed: int) -> Workload:
+        """Return the workload of a cell; raise InputError if the fragment or its trace is invalid."""
+        key = canonical_json([fragment.data, seed if fragment.data.get("replicates") else None])
+        if key not in self._resolved:
+            self._resolved[key] = self._resolve(fragment, seed)
+        return self._resolved[key]
+
+    def load(self, summary: TraceSummary) -> Trace:
+        """Load the trace that a summary describes."""
+        trace, window = self._build(summary.source, summary.edits), summary.window
+        return trace if window is None else replicates.cut_window(trace, window.begin_us, window.end_us)
+
+    def release(self) -> None:
+        """Free the trace that was loaded last."""
+        self._build.cache_clear()
+
+    def _all_nodes(self, summary: TraceSummary) -> list[Node]:
+        trace = self.load(summary)
+        return [*cluster_nodes(trace), *later_nodes(trace)]
+
+    def _resolve(self, fragment: Fragment, seed: int) -> Workload:
+        model = validated(TraceFragment, fragment)
+        if sum(source is not None for source in (model.path, model.name, model.generate)) != 1:
+            raise InputError("a trace has either a 'path' or a 'name', or 'generate'", where=fragment.where())
+        edits, options = model.edit.located(self._folder), model.replicates
+        with _located(fragment):
+            source = self._source(model, seed if options and options.draws else None)
+        trace = self._summary(source, "" if edits == TraceEdits() else edits.model_dump_json(exclude_defaults=True))
+        estimates = model.replay.estimates
+        if estimates is not None and estimates.source == "requested" and not trace.asks_run_times:
+            raise InputError(
+                "the trace does not say which run times users asked for",
+                where=fragment.where(("replay", "estimates")),
+                hint="use source run-time, with an error, or history",
+            )
+        whole = Workload(trace, model.replay.resolved(trace.replay_mode, where=fragment.where()))
+        with _located(fragment):
+            return whole if options is None else self._replicate(whole, options, seed)
+
+    def _source(self, model: TraceFragment, draw: int | None) -> str:
+        if model.generate is not None:
+            return replicates.generated_source(model.generate, draw)
+        source = model.name or self._trace_at(model.path or "")
+        return source if draw is None else replicates.generated_source(self._generator(source), draw)
+
+    def _trace_at(self, path: str) -> str:
+        """Resolve a path against the experiment's folder; a word that is no folder there is the name of a trace."""
+        folder = (self._folder / path).resolve()
+        return path if not folder.is_dir() and Path(path).name == path else str(folder)
+
+    def _summarize(self, source: str, edits: str) -> TraceSummary:
+        trace = self._build(source, edits)
+        return TraceSummary(
+            source,
+            edits,
+            trace.name,
+            trace.content_hash,
+            trace.manifest.replay_mode,
+            int(np.count_nonzero((requests(trace)["gpu"] % MILLI_PER_GPU) > 0)),
+            gang_count(trace),
+            trace.workloads.column("requested_runtime_us").null_count < trace.workloads.num_rows,
+        )
+
+    def _replicate(self, whole: Workload, options: ReplicateOptions, seed: int) -> Workload:
+        summary, trace = whole.trace, self.load(whole.trace)
+        timed = whole.replay["mode"] == "timestamp"
+        if not timed and (not options.draws or options.warm_up is not None):
+            raise InputError("windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
+        if options.draws:
+            kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, options)
+        else:
+            windows = replicates.choose_windows(trace, options)
+            if not 1 <= seed <= len(windows):
+                raise InputError(
+                    f"seed {seed} selects none of the {len(windows)} windows",
+                    hint=f"use seeds from 1 to {len(windows)}; without a 'seed' key, give all traces the same number",
+                )
+            window = windows[seed - 1]
+            kind, label = "window", window.label
+            # Jobs carried into the window arrive at its beginning, and must stay outside the measured interval.
+            window = window._replace(begin=max(min(window.begin, window.start - 1), 0))
+            trace = replicates.cut_window(trace, window.begin, window.end)
+            part = TraceWindow(window.begin, window.end, summary.content_hash)
+            summary = replace(summary, content_hash=trace.content_hash, window=part)
+        start, end = replicates.measured_interval(trace, window) if timed else (0, None)
+        if start and (horizon := whole.replay["horizon"]) is not None and horizon <= start * 1000:
+            raise InputError(
+                f"the horizon ends the run during the warm-up ({label})", hint="raise it, or shorten warm_up"
+            )
+        replicate = {"kind": kind, "index": seed, "label": label, "measure_from_us": start, "measure_to_us": end}
+        return Workload(summary, whole.replay, replicate)
+
+
+@contextmanager
+def _located(fragment: Fragment) -> Iterator[None]:
+    """Attribute an error without a location to the fragment's ``replicates``."""
+    try:
+        yield
+    except InputError as error:
+        raise InputError(error.message, where=error.where or fragment.where(("replicates",)), hint=error.hint) from None

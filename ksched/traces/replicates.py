@@ -1,0 +1,210 @@
+"""Replicates that vary the workload: windows of a trace, or fresh draws of a generator."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from itertools import pairwise
+from pathlib import Path
+from typing import Annotated, Any, NamedTuple, Self
+
+import numpy as np
+from pydantic import AfterValidator, Field, PositiveInt, model_validator
+
+from ksched.common.options import Options
+from ksched.common.times import parse_duration
+from ksched.errors import InputError
+from ksched.traces.edit import TraceEdits, edit_trace
+from ksched.traces.edit.window import time_of
+from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.sources import load_trace
+from ksched.traces.times import first_submission
+from ksched.traces.trace import Trace, column
+
+GENERATED = "generate:"
+"""Prefix of a trace source that consists of generator settings, as JSON."""
+WARM_UP_SHARE = 0.25
+"""The default warm-up, as a share of a window."""
+_SEEDS_APART = 1_000_003
+_SUGGESTED_DRAWS = 5
+_SUGGESTED_WINDOWS = (8, 6, 4)
+_MIN_WINDOW_JOBS = 50
+_MAX_REPEATS = 3
+
+
+def _microseconds(text: str) -> int:
+    return parse_duration(text, bare_seconds=True) // 1000
+
+
+def _checked_duration(text: str) -> str:
+    if _microseconds(text) < 0:
+        raise ValueError("a duration cannot be negative")
+    return text
+
+
+_Duration = Annotated[str, AfterValidator(_checked_duration)]
+
+
+class ReplicateOptions(Options):
+    """Seed *n* selects window or draw *n*, for every policy. Without a ``seed`` key, all of them are run."""
+
+    draws: PositiveInt | None = Field(None, description="how many workloads to draw from the trace's generator")
+    windows: PositiveInt | None = Field(
+        None,
+        description="how many windows to cut from the edited trace: with equal numbers of jobs or, given a `length`, "
+        "spread evenly over the periods in which jobs arrive",
+    )
+    starts: tuple[str, ...] = Field((), description="the start of each window (`36h`, or a date); needs a `length`")
+    length: _Duration | None = Field(None, description="the measured length of a window: `24h`")
+    warm_up: _Duration | None = Field(
+        None,
+        description="time that is simulated but not measured; default: a quarter of a window before it, none for draws",
+    )
+
+    @model_validator(mode="after")
+    def _consistent(self) -> Self:
+        if sum(map(bool, (self.draws, self.windows, self.starts))) != 1:
+            raise ValueError("give exactly one of 'draws', 'windows' and 'starts'")
+        if self.draws and self.length is not None:
+            raise ValueError("'length' applies to windows; set the size of a draw under 'generate'")
+        if (self.starts or self.length is not None) and not _microseconds(self.length or "0"):
+            raise ValueError("windows need a positive 'length', such as 24h")
+        return self
+
+
+class Window(NamedTuple):
+    """Times on a trace's clock (us): arrivals are replayed from ``begin``, and measured from ``start`` to ``end``."""
+
+    begin: int
+    start: int
+    end: int
+
+    @property
+    def label(self) -> str:
+        """The measured interval as text."""
+        unit, scale = ("h", 3.6e9) if self.end - self.start >= 3.6e9 else ("s", 1e6)
+        return " to ".join(f"{round(time / scale, 1):.12g}{unit}" for time in (self.start, self.end))
+
+
+def build_trace(source: str, edits: str, data: Path | None) -> Trace:
+    """Load or generate a trace and apply ``edits`` (TraceEdits as JSON, or "")."""
+    if source.startswith(GENERATED):
+        from ksched.traces.generate import generate  # imports scipy
+
+        trace = generate(GeneratorConfig.model_validate_json(source.removeprefix(GENERATED)))
+    else:
+        trace = load_trace(source, data=data)
+    return edit_trace(trace, TraceEdits.model_validate_json(edits), data=data) if edits else trace
+
+
+def generated_source(config: GeneratorConfig, draw: int | None = None) -> str:
+    """Return the source of a generator's trace, or of its fresh draw with the number ``draw``."""
+    seed = config.seed if draw is None else config.seed * _SEEDS_APART + draw
+    return GENERATED + json.dumps(config.model_dump(mode="json", exclude_defaults=True) | {"seed": seed})
+
+
+def generator_of(trace: Trace) -> GeneratorConfig:
+    """Return the settings that a trace was generated with; raise InputError if there are none."""
+    if trace.manifest.generator is None:
+        raise InputError(
+            f"the trace {trace.name} has no generator to draw from",
+            hint="use replicates: {windows: 8}, or fit a generator with `ksched traces fit`",
+        )
+    return GeneratorConfig.model_validate(trace.manifest.generator)
+
+
+def choose_windows(trace: Trace, options: ReplicateOptions) -> list[Window]:
+    """Choose windows that do not overlap and in which jobs arrive. Raise InputError if the trace has too few."""
+    if trace.manifest.time_quality == "none":
+        raise InputError(f"the trace {trace.name} has no times to cut windows by")
+    arrivals = np.sort(column(trace.workloads, "t_submit"))
+    warm_up = None if options.warm_up is None else _microseconds(options.warm_up)
+    if options.length is None:
+        return _equal_job_windows(arrivals, options.windows or 0, warm_up)
+    length = _microseconds(options.length)
+    warm_up = round(length * WARM_UP_SHARE) if warm_up is None else warm_up
+    if options.windows:
+        starts = _spread_starts(arrivals, options.windows, length, int(arrivals[0]) + warm_up)
+    else:
+        starts = [time_of(text, trace.manifest) for text in options.starts]
+    windows = [Window(max(start - warm_up, 0), start, start + length) for start in starts]
+    for one, following in pairwise(sorted(windows)):
+        if following.start < one.end:
+            raise InputError(
+                f"the windows {one.label} and {following.label} overlap, so they would count the same jobs twice",
+                hint="shorten 'length', or move one of them",
+            )
+    for window in windows:
+        if np.searchsorted(arrivals, window.start) == np.searchsorted(arrivals, window.end):
+            span = Window(0, int(arrivals[0]), int(arrivals[-1]))
+            raise InputError(f"no job arrives in the window {window.label}", hint=f"jobs arrive from {span.label}")
+    return windows
+
+
+def _equal_job_windows(arrivals: np.ndarray[Any, Any], count: int, warm_up: int | None) -> list[Window]:
+    if warm_up is None:
+        skipped = int(len(arrivals) * WARM_UP_SHARE / (count + WARM_UP_SHARE))
+    else:
+        skipped = int(np.searchsorted(arrivals, arrivals[0] + warm_up))
+    measured = len(arrivals) - skipped
+    firsts = skipped + np.arange(count if count <= measured else 0) * measured // count
+    starts = arrivals[firsts]
+    if len(np.unique(starts)) < count:
+        raise InputError(
+            f"the {measured:,} jobs after the warm-up arrive at too few distinct times for {count} windows",
+            hint="ask for fewer windows or a shorter warm_up",
+        )
+    begins = arrivals[firsts - skipped] if warm_up is None else starts - warm_up
+    return [Window(*map(int, times)) for times in zip(begins, starts, [*starts[1:], arrivals[-1] + 1], strict=True)]
+
+
+def _spread_starts(arrivals: np.ndarray[Any, Any], count: int, length: int, origin: int) -> list[int]:
+    slots = np.unique((arrivals[arrivals >= origin] - origin) // length)
+    if len(slots) < count:
+        raise InputError(
+            f"after the warm-up, jobs arrive in only {len(slots)} windows of this length, not in {count}",
+            hint="ask for fewer or shorter windows",
+        )
+    if len(slots) > count:
+        slots = slots[:-1]  # the trace ends within the last one
+    return [origin + int(slots[(2 * number + 1) * len(slots) // (2 * count)]) * length for number in range(count)]
+
+
+def whole_window(trace: Trace, options: ReplicateOptions) -> Window:
+    """Return the measured part of a draw: from the end of the warm-up to the last arrival."""
+    arrivals = column(trace.workloads, "t_submit")
+    window = Window(0, int(arrivals.min()) + _microseconds(options.warm_up or "0"), int(arrivals.max()) + 1)
+    if window.start >= window.end:
+        raise InputError("all jobs of a draw arrive during the warm-up", hint="shorten warm_up, or generate more pods")
+    return window
+
+
+def cut_window(trace: Trace, begin: int, end: int) -> Trace:
+    """Keep what runs at ``begin`` or arrives before ``end`` (us), with times counted from ``begin``."""
+    return edit_trace(trace, TraceEdits.model_validate({"from": f"{begin}us", "to": f"{end}us"}))
+
+
+def measured_interval(cut: Trace, window: Window) -> tuple[int, int]:
+    """Convert a window's measured interval to the clock of a run, which starts at the first submission of ``cut``."""
+    zero = window.begin + first_submission(cut)
+    return max(window.start - zero, 0), window.end - zero
+
+
+def suggest_replicates(trace: Trace) -> dict[str, int] | None:
+    """Choose ``replicates`` for a trace; None if it has no times, few jobs, or jobs that outlast most windows."""
+    if trace.manifest.replay_mode != "timestamp":
+        return None
+    with suppress(InputError):
+        config = generator_of(trace)
+        if build_trace(generated_source(config), "", None).content_hash == trace.content_hash:
+            for draw in range(1, _SUGGESTED_DRAWS + 1):  # a draw can fail to meet the load target
+                build_trace(generated_source(config, draw), "", None)
+            return {"draws": _SUGGESTED_DRAWS}
+    for count in _SUGGESTED_WINDOWS:
+        if trace.workloads.num_rows >= count * _MIN_WINDOW_JOBS:
+            with suppress(InputError):
+                windows = choose_windows(trace, ReplicateOptions(windows=count))
+                pods = sum(cut_window(trace, window.begin, window.end).pods.num_rows for window in windows)
+                if pods <= min(_MAX_REPEATS, count / 2) * trace.pods.num_rows:
+                    return {"windows": count}
+    return None

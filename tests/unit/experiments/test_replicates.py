@@ -1,0 +1,72 @@
+"""Seeds that select a window of a trace or a fresh draw."""
+
+import pytest
+
+import ksched
+from ksched.errors import InputError
+from ksched.experiments import load_experiment, make_plan
+from ksched.experiments.inline import Inputs
+from ksched.runs.source import trace_of
+from ksched.traces import from_jobs, write_trace
+from ksched.traces.replicates import suggest_replicates
+
+GENERATOR = {"pods": 60, "nodes": 50}
+
+
+def steady(count=18, gap=10, run=25):
+    jobs = [{"job": f"j{i}", "submit": i * gap, "cpu": 1, "mem_gb": 1, "run": run} for i in range(count)]
+    return from_jobs(jobs, [{"name": "n0", "cpu": 8, "mem_gb": 8}])
+
+
+def plan(trace, **keys):
+    return make_plan(Inputs().experiment({"name": "t", "trace": trace, **keys}, "test")).selected
+
+
+@pytest.mark.parametrize(
+    ("run", "options", "expected"),
+    [
+        (25, {"windows": 2}, [range(2, 10), range(10, 18)]),
+        (25, {"windows": 2, "warm_up": 0}, [range(9), range(9, 18)]),
+        (25, {"windows": 2, "length": "40s"}, [range(5, 9), range(13, 17)]),
+        (1, {"starts": ["95s", "30s"], "length": "30s", "warm_up": "12s"}, [range(10, 13), range(3, 6)]),
+    ],
+)
+def test_the_measured_interval_holds_exactly_the_jobs_of_its_window(run, options, expected):
+    for spec, numbers in zip(plan({"path": steady(run=run), "replicates": options}), expected, strict=True):
+        jobs, replicate = ksched.RunSession(spec).finish()["jobs"], spec.config["replicate"]
+        measured = jobs["t_submit_us"].between(replicate["measure_from_us"], replicate["measure_to_us"] - 1)
+        assert set(jobs["job"][measured]) == {f"j{number}" for number in numbers}
+
+
+def test_policies_share_each_draw_and_a_stored_trace_draws_from_its_generator():
+    specs = plan({"generate": GENERATOR, "replicates": {"draws": 2}}, axes={"policy": {"a": {}, "b": "BestFit"}})
+    hashes = [trace_of(spec).content_hash for spec in specs]
+    assert hashes[:2] == hashes[2:] and hashes[0] != hashes[1]
+    stored = trace_of(plan({"generate": GENERATOR})[0])
+    assert [spec.trace["content_hash"] for spec in plan({"path": stored, "replicates": {"draws": 2}})] == hashes[:2]
+    assert suggest_replicates(stored) == {"draws": 5}
+
+
+@pytest.mark.parametrize(
+    ("options", "keys", "named"),
+    [
+        ({"draws": 3}, {}, "generator"),
+        ({"draws": 3, "windows": 3}, {}, "one of"),
+        ({"windows": 30}, {}, "30"),
+        ({"windows": 3, "length": "1h"}, {}, "3"),
+        ({"windows": 3, "length": "soon"}, {}, "length"),
+        ({"windows": 3}, {"seed": 42}, "42"),
+        ({"starts": ["0s", "10s"], "length": "20s"}, {}, "overlap"),
+        ({"starts": ["5h"], "length": "1h"}, {}, "5h to 6h"),
+        ({"starts": ["5h"]}, {}, "length"),
+    ],
+)
+def test_impossible_replicates_are_refused(options, keys, named):
+    with pytest.raises(InputError, match=f"(?s)replicates.*{named}"):
+        plan({"path": steady(), "replicates": options}, **keys)
+
+
+@pytest.mark.parametrize(("shape", "seeds"), [((400,), 8), ((200,), 4), ((199,), 3), ((400, 0), 3), ((400, 1, 900), 3)])
+def test_a_bare_trace_is_cut_only_if_it_has_enough_short_jobs(shape, seeds, tmp_path):
+    write_trace(steady(*shape), tmp_path)
+    assert len(load_experiment(tmp_path, replicate=True).axes["seed"].values) == seeds
