@@ -36,27 +36,44 @@ def report(
         ),
     ] = None,
     figures: Annotated[bool, typer.Option(help="Also write the figures as SVG and PDF files.")] = True,
+    figure_width: Annotated[
+        float | None, typer.Option(metavar="INCHES", help="Width of the figure files.", show_default="3.33, one column")
+    ] = None,
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
-    from ksched.inspection.policy_ideas import write_policy_ideas
     from ksched.report import compare, find_metric, open_results, write_report
+    from ksched.report.charts.print_layout import COLUMN_WIDTH, check_width
     from ksched.report.export.published import compare_with
     from ksched.report.kept import keep, may_be_kept
+    from ksched.report.page.terminal import divergence_lines
 
+    inches = COLUMN_WIDTH if figure_width is None else figure_width
+    check_width(inches)
     own = [find_metric(reference, where="--metric") for reference in metric or ()]
     with Console(stderr=True).status("reading results"):
         comparison = compare(open_results(directory), baseline=baseline, metrics=own)
-        write_policy_ideas(directory)
+        _describe_policies(comparison)
         beside = compare_with(comparison, published) if published is not None else None
-        divergence = _divergence(directory, comparison) if baseline is not None else None
-    printed = _print_table(comparison, divergence)
+    printed = _print_table(comparison, None if baseline is None else [])
+    # Another baseline needs new simulations, which must not delay the verdict.
+    divergence = _divergence(directory, comparison) if baseline is not None else None
+    for line in divergence_lines(comparison, divergence or []):
+        Console().print(line, width=printed.width)
     with Console(stderr=True).status("drawing the report"):
-        page = write_report(directory, comparison=comparison, divergence=divergence, published=beside, figures=figures)
+        page = write_report(
+            directory,
+            comparison=comparison,
+            divergence=divergence,
+            published=beside,
+            figures=figures,
+            figure_width=inches,
+        )
     if beside is not None:
         Console().print(f"\npublished: {beside.sentence()} {beside.left_out()}".rstrip(), markup=False, highlight=False)
     _print_page(page)
     _raise_failed_metrics(comparison)
-    if baseline is None and published is None and figures and not own and may_be_kept(comparison.results.experiment):
+    has_defaults = baseline is None and published is None and figure_width is None and figures and not own
+    if has_defaults and may_be_kept(comparison.results.experiment):
         keep(directory, printed)
 
 
@@ -74,6 +91,16 @@ def report_if_changed(directory: Path) -> None:
     else:
         _print_table(compare(open_results(directory)))
     _print_page(directory / "report" / "index.html")
+
+
+def _describe_policies(comparison: Comparison) -> None:
+    """Write missing policy descriptions. That imports the simulator, so skip it if the sweep has written them."""
+    from ksched.report.ideas import ideas
+
+    if not all(ideas(comparison).values()):
+        from ksched.inspection.policy_ideas import write_policy_ideas
+
+        write_policy_ideas(comparison.results.directory)
 
 
 def _width(console: Console) -> int:

@@ -6,7 +6,7 @@ The usual way in is three lines::
     comparison = ksched.report.compare(results)
     ksched.report.write_report("results/quickstart")
 
-Imports are lazy: the processes that run simulations never pay for scipy, pandas or altair. This package reads result
+Imports are lazy: the processes that run simulations never pay for scipy or pandas. This package reads result
 tables only; it does not depend on clusters, policies or traces.
 """
 
@@ -17,15 +17,18 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from ksched.report.analysis.comparison import Comparison, compare
+    from ksched.report.charts.figure import Figure
     from ksched.report.data.opening import open_results
     from ksched.report.data.results import Results, Run, RunTables
     from ksched.report.metrics.registry import Metric, all_metrics, find_metric, metric
     from ksched.report.page.terminal import comparison_table
+    from ksched.report.plotting import plot
     from ksched.report.statistics import PairedDifference, holm, paired_difference
     from ksched.report.write import write_report
 
 __all__ = [
     "Comparison",
+    "Figure",
     "Metric",
     "PairedDifference",
     "Results",
@@ -39,12 +42,14 @@ __all__ = [
     "metric",
     "open_results",
     "paired_difference",
+    "plot",
     "write_report",
 ]
 
 # The module of each public name.
 _HOME = {
     "Comparison": "analysis.comparison",
+    "Figure": "charts.figure",
     "Metric": "metrics.registry",
     "PairedDifference": "statistics",
     "Results": "data.results",
@@ -58,6 +63,7 @@ _HOME = {
     "metric": "metrics.registry",
     "open_results": "data.opening",
     "paired_difference": "statistics",
+    "plot": "plotting",
     "write_report": "write",
 }
 

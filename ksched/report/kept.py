@@ -9,7 +9,9 @@ from __future__ import annotations
 import hashlib
 import importlib.metadata
 import json
+import os
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -19,7 +21,7 @@ from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 FILE = "made-from.json"
 _OF_RESULTS = ("experiment.yaml", "plan.json", "until.json", "divergence.json", POLICIES_FILE)
-_DRAWN_WITH = ("altair", "vl-convert-python", "pandas", "scipy")
+_DRAWN_WITH = ("vl-convert-python", "pandas", "scipy")
 
 
 class Printed(NamedTuple):
@@ -61,3 +63,25 @@ def _digest(directory: Path) -> str:
         found.update(f"{path.parent.name}/{path.name} {len(content)}\n".encode() + content)
     found.update(" ".join(importlib.metadata.version(name) for name in _DRAWN_WITH).encode())
     return found.hexdigest()
+
+
+def chart_library() -> str:
+    """Return Vega, Vega-Lite and Vega-Embed as one script.
+
+    Bundling takes seconds, so the script is kept in the user's cache directory if that is writable. The first line
+    is a checksum, so that a partly written file is replaced.
+    """
+    home = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
+    path = Path(home, "ksched", f"vega-{importlib.metadata.version('vl-convert-python')}.txt")
+    with suppress(OSError):
+        checksum, _, script = path.read_bytes().partition(b"\n")
+        if checksum == hashlib.sha256(script).hexdigest().encode():
+            return script.decode()
+    import vl_convert
+
+    script = vl_convert.javascript_bundle().encode()  # type: ignore[call-arg]  # its stub has no default
+    if path.is_absolute():  # there may be no home directory
+        with suppress(OSError):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(hashlib.sha256(script).hexdigest().encode() + b"\n" + script)
+    return script.decode()

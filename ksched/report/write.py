@@ -17,6 +17,7 @@ import pyarrow.parquet as pq
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison, compare
 from ksched.report.analysis.departures import Departure, departures, departures_table, scores_table
+from ksched.report.charts.print_layout import COLUMN_WIDTH, check_width
 from ksched.report.data.opening import open_results
 from ksched.report.export.load_curves import to_csv
 from ksched.report.export.published import Published
@@ -37,6 +38,7 @@ def write_report(
     divergence: Sequence[Mapping[str, Any]] | None = None,
     published: Published | None = None,
     figures: bool = True,
+    figure_width: float = COLUMN_WIDTH,
 ) -> Path:
     """Write DIR/report atomically and reproducibly, and return the path of its ``index.html``.
 
@@ -48,8 +50,10 @@ def write_report(
         divergence: First divergences from a baseline other than that of divergence.json.
         published: Published load curves to show beside ours.
         figures: Whether to write the figure files.
+        figure_width: Their width in inches.
     """
     directory = Path(directory)
+    check_width(figure_width)
     if comparison is None:
         comparison = compare(open_results(directory), baseline=baseline, metrics=metrics)
     departed, parts = departures(comparison, divergence), all_sections(comparison)
@@ -58,7 +62,7 @@ def write_report(
         if published is not None:
             tables["published"] = published.agreement
         _write_tables(folder / "tables", tables)
-        _write_page(folder, comparison, departed, parts, published, figures=figures)
+        _write_page(folder, comparison, departed, parts, published, figure_width if figures else None)
     return directory / "report" / "index.html"
 
 
@@ -100,8 +104,7 @@ def _write_page(
     departed: Sequence[Departure],
     parts: Mapping[str, Sequence[Section]],
     published: Published | None,
-    *,
-    figures: bool,
+    figure_width: float | None,
 ) -> None:
     from ksched.report import charts
     from ksched.report.page import html, statistics
@@ -113,7 +116,7 @@ def _write_page(
     page = html.render(comparison, drawn, departed, parts)
     (folder / "index.html").write_text(page, encoding="utf-8", newline="\n")
     (folder / "statistics.html").write_text(statistics.render(comparison), encoding="utf-8", newline="\n")
-    if not figures:
+    if figure_width is None:
         return
     (folder / "figures").mkdir()
     multiple = len(comparison.workloads) > 1
@@ -122,7 +125,7 @@ def _write_page(
         prefix = f"{position:02d}-{_file_name(workload)}-" if multiple and workload else ""
         of_sections = [figure for part in parts.get(workload, ()) for figure in part.figures]
         for figure in (*drawn[workload], *of_sections):
-            svg = figure.svg()
+            svg = figure.svg(figure_width)
             path = folder / "figures" / f"{prefix}{figure.name}.svg"
             path.write_text(svg, encoding="utf-8", newline="\n")
             path.with_suffix(".pdf").write_bytes(charts.pdf(svg))

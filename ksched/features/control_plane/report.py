@@ -10,7 +10,15 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures, time_unit
-from ksched.report.charts.figure import NEUTRAL, Figure, csv_data
+from ksched.report.charts.figure import NEUTRAL, Figure
+from ksched.report.charts.spec import (
+    category,
+    chart,
+    mapped,
+    mark,
+    number,
+    tooltip,
+)
 from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import REDUCED, Metric, metric
@@ -201,7 +209,7 @@ def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
     rows = []
     for policy, runs in runs_of(comparison, workload).items():
         for run in runs:
-            found = phases(RunTables(run))
+            found = phases(comparison.tables(run))
             if found is None:
                 continue
             then = found.drop(columns="queue")
@@ -214,8 +222,6 @@ def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     """Draw :func:`start_up` as one bar per policy, stacked by phase."""
-    import altair as alt
-
     drawn, panels = [], []
     for panel, part in frame.groupby("panel", sort=False):
         longest = float(part.groupby("policy")["seconds"].sum().max())
@@ -226,25 +232,18 @@ def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     shown = [phase for phase in PHASE_NAMES if bars.loc[bars["phase"] == phase, "time"].any()]
     bars["order"] = [list(PHASE_NAMES).index(phase) for phase in bars["phase"]]
     bars["phase"] = [PHASE_NAMES[phase] for phase in bars["phase"]]
-    shades = alt.Scale(domain=[PHASE_NAMES[phase] for phase in shown], range=[_COLOURS[phase] for phase in shown])
     present = ordered(list(frame["policy"]), comparison.policies)
-    legend = alt.Legend(orient="top", title=None, columns=5, symbolType="square")
-    spec = (
-        alt.Chart(csv_data(bars.drop(columns="seconds")))
-        .mark_bar()
-        .encode(
-            x=alt.X("time:Q", title=None, axis=alt.Axis(tickCount=5)),
-            y=alt.Y("policy:N", title=None, sort=present),
-            color=alt.Color("phase:N", scale=shades, legend=legend),
-            order="order:Q",
-            tooltip=[alt.Tooltip("policy:N"), alt.Tooltip("phase:N"), alt.Tooltip("time:Q", format=".3~g")],
-        )
-        .properties(width=270, height=max(40, 24 * len(present)))
-        .facet(column=alt.Column("panel:N", title=None, sort=panels))
-        .resolve_scale(x="independent")
+    stacked = mark(
+        "bar",
+        {"stroke": "white", "strokeWidth": 0.5},
+        x=number("time", axis={"tickCount": 5}),
+        y=category("policy", present),
+        color=mapped("phase", {PHASE_NAMES[phase]: _COLOURS[phase] for phase in shown}, "square"),
+        order=number("order"),
+        tooltip=tooltip("policy", "phase", time="time"),
     )
-    caption = "Mean time from a pod's creation until it runs, by what it waits for."
-    return Figure("startup", "What pods wait for until they run", caption, spec.to_dict())
+    spec = chart(bars.drop(columns="seconds"), [stacked], max(40, 24 * len(present)), panels="panel", independent="x")
+    return Figure("startup", "Start-up latency by phase", "Mean time from a pod's creation until it runs.", spec)
 
 
 def _sentences(comparison: Comparison, workload: str) -> list[str]:

@@ -88,7 +88,7 @@ def time_marks(comparison: Comparison, workload: str) -> list[tuple[float, float
     """List a workload's faults in order, as (begin in s, end in s, label). An end may be infinite. All policies have
     the same faults; a fault missing from some seeds is labelled with its count."""
     runs = next(iter(runs_of(comparison, workload).values()), [])
-    tables = [table for run in runs if (table := RunTables(run).optional("faults")) is not None]
+    tables = [table for run in runs if (table := comparison.tables(run).optional("faults")) is not None]
     seeds = Counter(
         (begin / 1e6, math.inf if pd.isna(end) else end / 1e6, f"{kind} {target}")
         for table in tables

@@ -8,11 +8,18 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_unit
-from ksched.report.charts.figure import NEUTRAL, Figure, csv_data
+from ksched.report.charts.figure import NEUTRAL, Figure
+from ksched.report.charts.spec import (
+    category,
+    chart,
+    mapped,
+    mark,
+    number,
+    tooltip,
+)
 from ksched.report.data.columns import POLICY, TIME, WORKLOAD, Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
-from ksched.report.page.headlines import ordered
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
@@ -126,7 +133,8 @@ REPORT_TABLES = (
 )
 
 PHASES = ("no pod has a node", "some have, and wait for the others", "enough have, and start")
-_COLOURS = (NEUTRAL, "#d9480f", "#2aa5b8")
+_COLOURS = {"pending": NEUTRAL, "partly bound": "#9c3006", "starting": "#8fd8e3"}
+"""The label and colour of each of PHASES."""
 
 
 MOST_GROUPS = 15
@@ -142,7 +150,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
         "Groups that start together",
         sentences=_sentences(comparison, workload),
         tables=metric_table(comparison, workload, [one.name for one in METRICS]),
-        figures=[_timeline_figure(comparison, phases)],
+        figures=[_timeline_figure(phases)],
         data={"group_timelines": phases},
     )
 
@@ -151,7 +159,7 @@ def timelines(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Tabulate one seed's longest-waiting groups: columns policy, group, phase (of PHASES), begin_s, end_s."""
     tables = {}
     for policy, runs in runs_of(comparison, workload).items():
-        groups = RunTables(runs[0]).optional("groups")
+        groups = comparison.tables(runs[0]).optional("groups")
         if groups is not None and len(groups):
             times = groups.set_index("workload").filter(regex="^t_").astype(float) / 1e6
             tables[policy] = times.assign(end=runs[0].t_end_us / 1e6)
@@ -181,31 +189,19 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
     return [f"A pod of a group holds a node without work for {listed(clauses)}, on average."]
 
 
-def _timeline_figure(comparison: Comparison, phases: pd.DataFrame) -> Figure:
+def _timeline_figure(phases: pd.DataFrame) -> Figure:
     """Draw :func:`timelines` with one bar per group and one panel per policy."""
-    import altair as alt
-
     factor, unit = time_unit(float(phases["end_s"].max()))
     frame = phases.assign(begin=phases["begin_s"] / factor, end=phases["end_s"] / factor)
     frame = frame.drop(columns=["begin_s", "end_s"])
-    shown = list(dict.fromkeys(frame["phase"]))
-    names = list(dict.fromkeys(phases.sort_values("begin_s", kind="stable")["group"]))
-    shades = alt.Scale(domain=list(PHASES), range=list(_COLOURS))
-    legend = alt.Legend(orient="top", title=None, columns=3, symbolType="square", values=shown)
-    spec = (
-        alt.Chart(csv_data(frame))
-        .mark_bar(height=7)
-        .encode(
-            x=alt.X("begin:Q", title=f"time, {unit}", axis=alt.Axis(tickCount=5)),
-            x2="end:Q",
-            y=alt.Y("group:N", title=None, sort=names),
-            color=alt.Color("phase:N", scale=shades, legend=legend),
-            tooltip=[alt.Tooltip("group:N"), alt.Tooltip("phase:N"), alt.Tooltip("begin:Q", format=".4~g"),
-                     alt.Tooltip("end:Q", format=".4~g")],
-        )
-        .properties(width=270, height=max(40, 13 * len(names)))
-        .facet(facet=alt.Facet("policy:N", title=None, sort=ordered(list(phases["policy"]), comparison.policies)),
-               columns=2)
-    )  # fmt: skip
-    caption = "The groups that wait longest, in the first seed, from creation until enough of their pods run."
-    return Figure("groups", "Timeline of groups", caption, spec.to_dict())
+    frame["phase"] = frame["phase"].map(dict(zip(PHASES, _COLOURS, strict=True)))
+    bars = mark(
+        "bar",
+        x=number("begin", f"Time ({unit})", axis={"tickCount": 5}),
+        x2={"field": "end"},
+        y=category("group", phases.sort_values("begin_s", kind="stable")["group"]),
+        color=mapped("phase", _COLOURS, "square"),
+        tooltip=tooltip("group", "phase", begin="begin", end="end"),
+    )
+    spec = chart(frame, [bars], max(40, 16 * frame["group"].nunique()), panels="policy")
+    return Figure("groups", "Gang timeline", "The gangs with the longest waits in the first replicate.", spec)

@@ -1,4 +1,4 @@
-"""Pair the runs and collect metric values, overlaps and censoring in one pass that retains only scalars."""
+"""Pair the runs and collect metric values, overlaps and censoring in one pass."""
 
 from __future__ import annotations
 
@@ -123,6 +123,12 @@ Rows = npt.NDArray[np.intp]
 Bools = npt.NDArray[np.bool_]
 
 
+RETAINED_PODS = 200_000
+"""Pods of the runs whose tables stay in memory for the charts."""
+_RUN_OVERHEAD = 1000
+"""Memory of a run's other tables, counted in pods."""
+
+
 @dataclass
 class Collected:
     """The values retained from one pass over all runs."""
@@ -141,6 +147,8 @@ class Collected:
     """(policy, workload) -> why no run of them placed any pod."""
     work: dict[tuple[str, str], dict[str, Work]] = field(default_factory=dict)
     """(policy, workload) -> seed -> the work that the run did."""
+    tables: dict[str, RunTables] = field(default_factory=dict)
+    """Run id -> tables, of the first runs up to RETAINED_PODS."""
     failures: dict[str, PluginError] = field(default_factory=dict)
     """Metrics that failed on some run, with the first failure; they are left out everywhere."""
 
@@ -149,6 +157,7 @@ def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
     """Evaluate one pair of runs at a time, so that memory does not grow with the number of runs."""
     collected = Collected()
     placing = set()
+    pods_read = 0
     for workload in grid.workloads:
         prints = []
         for pair, runs in grid.of(workload):
@@ -163,6 +172,9 @@ def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
                 collected.values[key] = _values(collected, tables, known)
                 collected.censoring.append(_censoring(policy, workload, pair, tables))
                 meter.add(policy, tables)
+                pods_read += len(tables.pods) + _RUN_OVERHEAD
+                if pods_read <= RETAINED_PODS:
+                    collected.tables[tables.run.run_id] = tables
                 if placed_nothing(tables):
                     collected.refusals.setdefault((policy, workload), Refusals()).add(tables)
                 else:

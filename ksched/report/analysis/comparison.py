@@ -23,7 +23,7 @@ from ksched.report.analysis.collection import Collected, Grid, baseline_of, coll
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals
 from ksched.report.analysis.primary import Key, asked_about, by_pressure, default_primary, find_name, named_primary
 from ksched.report.analysis.work import Shortfall, WorkBySeed, shortfall
-from ksched.report.data.results import SEED_AXIS, Results
+from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
 from ksched.report.page.numbers import scale
 
@@ -102,6 +102,30 @@ class Comparison:
     cells: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
     refusals: Mapping[tuple[str, str], Refusals] = field(default_factory=dict)
     work: Mapping[tuple[str, str], WorkBySeed] = field(default_factory=dict, repr=False)
+    _tables: Mapping[str, RunTables] = field(default_factory=dict, repr=False, compare=False)
+
+    def tables(self, run: Run) -> RunTables:
+        """Return a run's tables. Those of a small experiment stay in memory, so they are read only once."""
+        return self._tables.get(run.run_id) or RunTables(run)
+
+    @cached_property
+    def defined(self) -> frozenset[Key]:
+        """The (metric, part) that have a value in some run."""
+        return frozenset(key[2:] for key in self._means)
+
+    @cached_property
+    def resources(self) -> list[str]:
+        """The resources, most contended first."""
+        return by_pressure(self.per_run, self.baseline)
+
+    @cached_property
+    def runs(self) -> dict[str, dict[str, list[Run]]]:
+        """Workload -> policy -> its finished runs, ordered by seed."""
+        by_id = {run.run_id: run for run in self.results.finished}
+        found: dict[str, dict[str, list[Run]]] = {w: {p: [] for p in self.policies} for w in self.workloads}
+        for workload, policy, run_id in self.per_run[["workload", "policy", "run_id"]].drop_duplicates().to_numpy():
+            found[workload][policy].append(by_id[run_id])
+        return {w: {policy: runs for policy, runs in group.items() if runs} for w, group in found.items()}
 
     def shortfalls(self, policy: str, workload: str) -> dict[str, Shortfall]:
         """Return the policies that did more work than this one. A policy with any is never named the winner."""
@@ -200,6 +224,7 @@ def compare(
         cells=grid.cells,
         refusals=collected.refusals,
         work=collected.work,
+        _tables=collected.tables,
     )
 
 
@@ -326,9 +351,12 @@ def _frame(
     known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected, primary: Set[Key], baseline: str = ""
 ) -> pd.DataFrame:
     families: dict[tuple[str, str], list[dict[str, Any]]] = {}
-    for key, group in pairs.groupby(KEYS, sort=False):
-        policy, workload, name, part = (str(value) for value in key)
-        row = _row(policy, workload, known[name], part, group, collected)
+    positions: dict[tuple[str, ...], list[int]] = {}
+    for position, key in enumerate(zip(*(pairs[name].tolist() for name in KEYS), strict=True)):
+        positions.setdefault(key, []).append(position)
+    values = pairs[["value", "baseline"]].to_numpy(dtype=np.float64)
+    for (policy, workload, name, part), rows in positions.items():
+        row = _row(policy, workload, known[name], part, values[rows], collected)
         if row is not None:
             row["family"] = PRIMARY if (name, part) in primary else SECONDARY
             families.setdefault((policy, workload), []).append(row)
@@ -372,15 +400,16 @@ def _shape(differences: Sequence[float]) -> tuple[float, ...]:
 
 
 def _row(
-    policy: str, workload: str, metric: Metric, part: str, pairs: pd.DataFrame, collected: Collected
+    policy: str, workload: str, metric: Metric, part: str, pairs: npt.NDArray[np.float64], collected: Collected
 ) -> dict[str, Any] | None:
     key = f"{policy}\0{workload}\0{metric.name}\0{part}"
-    found = statistics.paired_difference(pairs["value"].to_numpy(), pairs["baseline"].to_numpy(), key=key)
+    values, baseline = pairs.T
+    found = statistics.paired_difference(values, baseline, key=key)
     if found.n == 0:
         return None
     pods = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs))
-    relative = statistics.relative_difference(pairs["value"].to_numpy(), pairs["baseline"].to_numpy())
-    notes = [*_notes(found, len(pairs), metric, pods), *_skew_note(found, pairs["diff"].to_numpy(), metric.unit, key)]
+    relative = statistics.relative_difference(values, baseline)
+    notes = [*_notes(found, len(pairs), metric, pods), *_skew_note(found, values - baseline, metric.unit, key)]
     return {
         "policy": policy, "workload": workload, "metric": metric.name, "part": part,
         "title": metric.label(part), "unit": metric.unit, "better": metric.better,
@@ -388,7 +417,7 @@ def _row(
         "relative": relative[0], "relative_lo": relative[1], "relative_hi": relative[2],
         "effect": found.effect, "rank_biserial": found.rank_biserial,
         "p": found.p, "p_wilcoxon": found.p_wilcoxon, "p_permutation": found.p_permutation,
-        "n": found.n, "method": found.method, "note": "; ".join(notes), "shape": _shape(pairs["diff"].tolist()),
+        "n": found.n, "method": found.method, "note": "; ".join(notes), "shape": _shape((values - baseline).tolist()),
     }  # fmt: skip
 
 

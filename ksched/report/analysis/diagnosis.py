@@ -58,7 +58,7 @@ def last_nodes(tables: RunTables) -> npt.NDArray[np.object_]:
 
 
 def _digest(frame: pd.DataFrame) -> str:
-    hashes = pd.util.hash_pandas_object(frame.astype("object"), index=False).to_numpy()
+    hashes = pd.util.hash_pandas_object(frame, index=False, categorize=False).to_numpy()
     return hashlib.sha256(hashes.tobytes()).hexdigest()
 
 
@@ -112,11 +112,16 @@ class Refusals:
 
     def add(self, run: RunTables) -> None:
         """Count the decisions of one more run."""
-        decisions = run.run.arrow("decisions", ["evaluated", "rejections"])
-        self.nodes = max(self.nodes, pc.max(decisions["evaluated"]).as_py() or 0)
-        each = pa.Table.from_struct_array(pc.list_flatten(decisions["rejections"]))
-        for row in each.group_by(["plugin", "reason"]).aggregate([("nodes", "sum")]).to_pylist():
-            self.counts[row["plugin"], row["reason"]] += row["nodes_sum"]
+        for decisions in run.run.batches("decisions", ["evaluated", "rejections", "count"]):
+            self.nodes = max(self.nodes, pc.max(decisions["evaluated"]).as_py() or 0)
+            each = pa.Table.from_struct_array(pc.list_flatten(decisions["rejections"]))
+            rejected = each["nodes"].cast(pa.int64())
+            if "count" in decisions.schema.names:  # one row stands for several identical attempts
+                repeats = decisions["count"].take(pc.list_parent_indices(decisions["rejections"]))
+                rejected = pc.multiply(rejected, repeats)
+            groups = each.append_column("rejected", rejected).group_by(["plugin", "reason"], use_threads=False)
+            for row in groups.aggregate([("rejected", "sum")]).to_pylist():
+                self.counts[row["plugin"], row["reason"]] += row["rejected_sum"]
 
     def sentence(self) -> str:
         """Summarize the rejections: "all 1,213 nodes rejected by SsdMemory: no SSD"."""

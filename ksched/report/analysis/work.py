@@ -105,7 +105,7 @@ class WorkMeter:
                 unstarted=replicas["state"] == states.NEVER_STARTED,
                 served=(running | deleted_in_service) & last_attempts(run, run.held_node, False),
             )
-            .set_index(pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False).to_numpy())
+            .set_index(pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy())
         )
         self._timed[policy] = timed
         self._capacity = mean_capacity(run) | self._capacity

@@ -1,4 +1,4 @@
-"""The figures (Altair). Each carries its data, is named, and is byte-for-byte reproducible."""
+"""The figures (Vega-Lite). Each carries its data, is named, and is byte-for-byte reproducible."""
 
 from __future__ import annotations
 
@@ -47,6 +47,7 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     timed = any(r.pending_time_meaningful for runs in series.runs_of(comparison, workload).values() for r in runs)
     lines = series.progress(comparison, workload) if progress is None else progress
     faults = collect_marks(comparison, workload)
+    figures += curves.queue_length(comparison, workload)
     for measure in series.MEASURES:
         if len(lines) and lines[measure].max() > 0:
             figures.append(curves.progress(comparison, lines, measure, timed, faults))

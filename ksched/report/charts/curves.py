@@ -3,30 +3,35 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.fault_marks import collect_marks, with_faults
-from ksched.report.charts.figure import Figure, colour, csv_data
+from ksched.report.charts.figure import NEUTRAL, Figure
+from ksched.report.charts.spec import (
+    chart,
+    mark,
+    number,
+    policy_lines,
+)
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import capitalised
 from ksched.report.views import series
 
 _MEASURE_TITLES = {
-    "allocated": ("Capacity in use", "requested share, %"),
-    "imbalance": ("Uneven use", "std. deviation over nodes, %"),
-    "stranded": ("Free but unusable capacity", "share of capacity, %"),
+    "allocated": ("Utilisation", "Utilisation (%)"),
+    "imbalance": ("Load imbalance", "Load imbalance (%)"),
+    "stranded": ("Fragmentation", "Fragmentation (%)"),
 }
+DEMAND = "Arrived demand (% of capacity)"
+_BAND = "Line: mean; band: range over replicates."
 
 
 def progress(
     comparison: Comparison, curves: pd.DataFrame, measure: str, timed: bool, faults: pd.DataFrame | None = None
 ) -> Figure:
     """Draw one of series.MEASURES with a panel per resource, marking ``faults``."""
-    import altair as alt
-
     title, axis = _MEASURE_TITLES[measure]
     lo, hi = f"{measure}_lo", f"{measure}_hi"
     frame = curves[["policy", "resource", "x", measure, lo, hi]].copy()
@@ -37,43 +42,32 @@ def progress(
     trimmed = measure == "allocated" and not timed
     if trimmed:
         frame = pd.concat([_after_divergence(frame[frame["resource"] == r], measure) for r in resources])
-    base = alt.Chart()
-    axis_x = alt.Axis(grid=False, tickCount=6, labelFlush=False, labelOverlap="greedy", labelSeparation=4)
-    scale = alt.Scale(zero=not trimmed, nice=not trimmed)
-    x = alt.X("x:Q", title=f"time, {unit}" if timed else "arrived demand, % of capacity", axis=axis_x, scale=scale)
-    y = alt.Y(f"{measure}:Q", title=axis, axis=alt.Axis(tickCount=5), scale=scale)
-    shade = colour(comparison, list(dict.fromkeys(frame["policy"])))
-    tooltip = [
-        alt.Tooltip("policy:N"),
-        alt.Tooltip("x:Q", title=f"time, {unit}" if timed else "arrived, %", format=".4~g"),
-        alt.Tooltip(f"{measure}:Q", title="mean, %", format=".2f"),
-        alt.Tooltip(f"{lo}:Q", title="lowest seed, %", format=".2f"),
-        alt.Tooltip(f"{hi}:Q", title="highest seed, %", format=".2f"),
-    ]
-    layers: list[Any] = [
-        base.mark_area(opacity=0.16).encode(
-            x=x, y=alt.Y(f"{lo}:Q", title=axis, scale=scale), y2=f"{hi}:Q", color=shade
-        ),
-        base.mark_line(strokeWidth=1.8).encode(x=x, y=y, color=shade),
-        base.mark_circle(opacity=0, size=90).encode(x=x, y=y, color=shade, tooltip=tooltip),
-    ]
-    spec = (
-        alt.layer(*layers, data=csv_data(frame))
-        .properties(width=_facet_width(len(resources)), height=210)
-        .facet(column=alt.Column("resource:N", title=None, sort=resources))
-        .resolve_scale(x="shared" if timed else "independent", y="independent" if trimmed else "shared")
-    )
-    over = "over time" if timed else "as demand arrives"
+    scale = {"zero": not trimmed, "nice": not trimmed}
+    x = number("x", f"Time ({unit})" if timed else DEMAND, scale=scale)
+    layers = policy_lines(comparison, frame, x, number(measure, axis, scale=scale), lo, hi)
     caption = {
-        "allocated": "What pods request, in percent of capacity. Line: mean; band: all seeds."
-        + (" Panels begin where the curves part." if trimmed else ""),
-        "imbalance": "Standard deviation over nodes of their requested share.",
-        "stranded": "Free capacity on nodes where pods of this trace do not fit, estimated from samples.",
+        "allocated": f"Requests as a share of capacity. {_BAND}"
+        + (" Panels begin where the curves diverge." if trimmed else ""),
+        "imbalance": "Standard deviation of utilisation over nodes.",
+        "stranded": "Free capacity on nodes that cannot fit a pod drawn from the workload, estimated from samples. "
+        "It is above zero in an empty cluster if some pods never fit some nodes, such as GPU pods on CPU nodes.",
     }[measure]
-    drawn = spec.to_dict()
+    if measure == "stranded" and curves["empty"].max() > 0:
+        frame["empty"] = curves["empty"]
+        level = number("empty", axis, aggregate="mean")
+        label = {"text": "empty cluster", "color": NEUTRAL, "align": "right", "baseline": "bottom", "dy": -5}
+        layers.append(mark("rule", {"color": NEUTRAL, "strokeWidth": 0.8}, where="datum.empty > 0", y=level))
+        layers.append(mark("text", label, where="datum.empty > 0", x={"value": "width"}, y=level))
+    spec = chart(frame, layers, 180, panels="resource", independent="" if timed else "xy" if trimmed else "x")
     if timed and faults is not None:
-        drawn = with_faults(drawn, faults, float(frame["x"].max()), factor)
-    return Figure(measure, f"{title} {over}", caption, drawn)
+        spec = with_faults(spec, faults, float(frame["x"].max()), factor)
+    return Figure(measure, f"{title} {'over time' if timed else 'by arrived demand'}", caption, spec)
+
+
+def queue_length(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw the number of pending pods over time; nothing for a replay without times."""
+    frame = series.queue_length(comparison, workload)
+    return time_figures(comparison, workload, frame, "queue_length", "Queue length over time")
 
 
 def _after_divergence(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
@@ -87,10 +81,6 @@ def _after_divergence(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
     return frame[frame["x"] >= start] if start > 0.3 * end else frame
 
 
-def _facet_width(facets: int) -> int:
-    return {1: 900, 2: 450}.get(facets, 290)
-
-
 def time_unit(longest_s: float) -> tuple[float, str]:
     """Choose the unit of a time axis; return its length in seconds and its name."""
     for least, factor, name in ((172_800, 86_400, "days"), (7_200, 3_600, "hours"), (300, 60, "minutes")):
@@ -101,40 +91,14 @@ def time_unit(longest_s: float) -> tuple[float, str]:
 
 def load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> list[Figure]:
     """Draw the gain over the baseline against load, over all workloads; nothing for timed replays."""
-    import altair as alt
-
     frame = series.gain_by_load(comparison, curves)
     if not len(frame):
         return []
     frame["resource"] = [capitalised(RESOURCE_NAMES.get(r, r)) for r in frame["resource"]]
-    resources = list(dict.fromkeys(frame["resource"]))
-    shade = colour(comparison, list(dict.fromkeys(frame["policy"])))
-    base = alt.Chart()
-    title = f"allocated beyond {comparison.baseline}, points"
-    x = alt.X("x:Q", title="arrived demand, % of capacity", axis=alt.Axis(grid=False, tickCount=6))
-    tooltip = [
-        alt.Tooltip("policy:N"),
-        alt.Tooltip("x:Q", title="arrived, %", format=".4~g"),
-        alt.Tooltip("gain:Q", title="mean, points", format="+.2f"),
-        alt.Tooltip("lo:Q", title="lowest workload", format="+.2f"),
-        alt.Tooltip("hi:Q", title="highest workload", format="+.2f"),
-    ]
-    layers: list[Any] = [
-        base.mark_area(opacity=0.12).encode(x=x, y=alt.Y("lo:Q", title=title), y2="hi:Q", color=shade),
-        base.mark_line(strokeWidth=1.8).encode(x=x, y=alt.Y("gain:Q", title=title), color=shade),
-        base.mark_circle(opacity=0, size=90).encode(x=x, y="gain:Q", color=shade, tooltip=tooltip),
-    ]
-    spec = (
-        alt.layer(*layers, data=csv_data(frame))
-        .properties(width=_facet_width(len(resources)), height=210)
-        .facet(column=alt.Column("resource:N", title=None, sort=resources))
-        .resolve_scale(y="independent")
-    )
-    caption = (
-        f"Allocated share of capacity minus that under {comparison.baseline}, at the same arrived demand; line: mean "
-        "over workloads (each a mean over seeds), band: lowest to highest workload."
-    )
-    return [Figure("load", "Advantage by load", caption, spec.to_dict())]
+    layers = policy_lines(comparison, frame, number("x", DEMAND), number("gain", "Utilisation gain (pp)"))
+    caption = f"Utilisation minus that of {comparison.baseline}. Line: mean; band: range over workloads."
+    spec = chart(frame, layers, 180, panels="resource", independent="y")
+    return [Figure("load", "Utilisation gain by load", caption, spec)]
 
 
 def time_figures(
@@ -143,28 +107,11 @@ def time_figures(
     """Draw a frame from ``series.over_time`` as one figure, or as none if it is empty."""
     if not len(frame):
         return []
-    import altair as alt
-
     factor, unit = time_unit(float(frame["x"].max()))
     frame = frame.assign(x=frame["x"] / factor)
-    shade = colour(comparison, list(dict.fromkeys(frame["policy"])))
-    x = alt.X("x:Q", title=f"time, {unit}", axis=alt.Axis(grid=False, tickCount=6, labelFlush=False))
-    base = alt.Chart()
-    tooltip = [
-        alt.Tooltip("policy:N"),
-        alt.Tooltip("x:Q", title=f"time, {unit}", format=".4~g"),
-        alt.Tooltip("value:Q", title="mean", format=".3~g"),
-    ]
-    layers: list[Any] = [
-        base.mark_area(opacity=0.16).encode(x=x, y=alt.Y("lo:Q", title=None), y2="hi:Q", color=shade),
-        base.mark_line(strokeWidth=1.8).encode(x=x, y=alt.Y("value:Q", title=None), color=shade),
-        base.mark_circle(opacity=0, size=90).encode(x=x, y=alt.Y("value:Q"), color=shade, tooltip=tooltip),
-    ]
-    spec = (
-        alt.layer(*layers, data=csv_data(frame))
-        .properties(width=290, height=170)
-        .facet(column=alt.Column("panel:N", title=None, sort=list(dict.fromkeys(frame["panel"]))))
-        .resolve_scale(y="independent")
-    )
-    marked = with_faults(spec.to_dict(), collect_marks(comparison, workload), float(frame["x"].max()), factor)
-    return [Figure(name, title, f"Line: mean over seeds, band: lowest to highest seed. {note}".strip(), marked)]
+    single = frame["panel"].nunique() == 1
+    y = number("value", frame["panel"].iloc[0] if single else None)
+    layers = policy_lines(comparison, frame, number("x", f"Time ({unit})"), y)
+    spec = chart(frame, layers, 180, panels="" if single else "panel", independent="y")
+    marked = with_faults(spec, collect_marks(comparison, workload), float(frame["x"].max()), factor)
+    return [Figure(name, title, f"{_BAND} {note}".strip(), marked)]

@@ -42,12 +42,10 @@ def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor:
         return spec
     if "spec" in spec:  # all panels share one spec
         return {**spec, "spec": with_faults(spec["spec"], faults, last, factor)}
-    if "layer" in spec:
+    if spec["layer"][0]["mark"]["type"] != "rect":
         labels = [_labels(rows)] if len(rows) <= MOST_LABELS else []
         return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0.1, strokeOpacity=0.6), *labels]}
-    cells = {key: spec[key] for key in ("mark", "encoding", "transform") if key in spec}
-    rest = {key: value for key, value in spec.items() if key not in cells}
-    return {**rest, "layer": [cells, _bands(rows, fillOpacity=0, stroke="white", strokeWidth=1.5)]}
+    return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0, stroke="white", strokeWidth=1.5)]}
 
 
 def _bands(rows: list[dict[str, Any]], **look: Any) -> dict[str, Any]:
@@ -66,7 +64,7 @@ def _labels(rows: list[dict[str, Any]]) -> dict[str, Any]:
     return {
         "data": {"values": rows},
         "mark": {
-            "type": "text", "angle": 90, "align": "left", "baseline": "bottom", "dx": 4, "dy": -2, "fontSize": 10,
+            "type": "text", "angle": 90, "align": "left", "baseline": "bottom", "dx": 4, "dy": -2,
             "color": _COLOUR,
         },
         "encoding": {

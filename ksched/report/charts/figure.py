@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
 
 import pandas as pd
 
-from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.headlines import ordered
+from ksched.errors import InputError
+from ksched.report.charts.print_layout import COLUMN_WIDTH, render_for_print
 
-if TYPE_CHECKING:
-    import altair as alt
+Spec = dict[str, Any]
 
 NEUTRAL = "#868c98"
 PALETTE = [
@@ -37,15 +37,47 @@ class Figure:
     name: str
     title: str
     caption: str
-    spec: dict[str, Any]
+    spec: dict[str, Any] = field(repr=False)
 
-    def svg(self) -> str:
-        """Render the figure as SVG for a paper, on white, with ids that do not depend on what was drawn before."""
+    def svg(self, width: float | None = None) -> str:
+        """Render a reproducible SVG on white: at screen size, or laid out for print at ``width`` inches."""
         import vl_convert
 
+        spec = _without_hover(self.spec)
+        if width is not None:
+            return _stable_ids(render_for_print(spec, width, vl_convert.vegalite_to_svg))
         config = {**theme(dark=False, background="white"), "aria": False}
-        spec = {**_without_hover(self.spec), "config": config}
-        return _stable_ids(vl_convert.vegalite_to_svg(spec))
+        return _stable_ids(vl_convert.vegalite_to_svg({**spec, "config": config}))
+
+    def save(self, path: Path | str, *, width: float = COLUMN_WIDTH) -> Path:
+        """Write a ``.pdf``, ``.svg`` or ``.png`` file, ``width`` inches wide with text of at least 7 pt.
+
+        Raises:
+            InputError: The suffix or width is not supported, or the file cannot be written.
+        """
+        path = Path(path)
+        formats: dict[str, Callable[[str], bytes]] = {".pdf": pdf, ".svg": str.encode, ".png": _png}
+        if path.suffix.lower() not in formats:
+            raise InputError("unknown figure format", where=str(path), hint=f"use one of {', '.join(formats)}")
+        try:
+            path.write_bytes(formats[path.suffix.lower()](self.svg(width)))
+        except OSError as error:
+            raise InputError(f"cannot write the figure: {error.strerror or error}", where=str(path)) from error
+        return path
+
+    def _repr_svg_(self) -> str:
+        return self.svg()
+
+
+def _in_points(svg: str) -> str:
+    """Drop the unit from an SVG's size, since the converters take one pixel for one point."""
+    return re.sub(r'width="([\d.]+)pt" height="([\d.]+)pt"', r'width="\1" height="\2"', svg, count=1)
+
+
+def _png(svg: str) -> bytes:
+    import vl_convert
+
+    return vl_convert.svg_to_png(_in_points(svg), ppi=300)
 
 
 def pdf(svg: str) -> bytes:
@@ -57,7 +89,7 @@ def pdf(svg: str) -> bytes:
         # The writer takes resources and fonts in the order of a hash table with a random seed. Lists of
         # resources can be sorted: no byte moves across their ends, so the offsets in the file stay true. Fonts are
         # whole objects, so files are made until one has them in order; there are two or three.
-        document = _RESOURCES.sub(_sorted_lines, vl_convert.svg_to_pdf(svg))
+        document = _RESOURCES.sub(_sorted_lines, vl_convert.svg_to_pdf(_in_points(svg)))
         fonts = [int(number) for number in _FONT_OBJECT.findall(document)]
         if fonts == sorted(fonts):
             break
@@ -90,28 +122,15 @@ def theme(*, dark: bool, background: str | None = None) -> dict[str, Any]:
         },
         "legend": {"labelColor": ink, "titleColor": faint, "labelFontSize": 12, "labelLimit": 260},
         "header": {"labelColor": ink, "labelFontSize": 12, "labelFontWeight": "bold", "labelLimit": 300},
-        "title": {"color": ink},
+        "title": {"color": ink, "fontSize": 12},
     }  # fmt: skip
 
 
-def colour(comparison: Comparison, present: Sequence[str]) -> alt.Color:
-    """Assign each policy the same colour in all figures; the baseline is grey."""
-    import altair as alt
-
-    others = [p for p in comparison.policies if p != comparison.baseline]
-    range_ = {p: PALETTE[i % len(PALETTE)] for i, p in enumerate(others)} | {comparison.baseline: NEUTRAL}
-    domain = ordered(present, comparison.policies)
-    legend = alt.Legend(orient="top", title=None, columns=5, symbolType="stroke", symbolStrokeWidth=3, symbolOpacity=1)
-    return alt.Color("policy:N", scale=alt.Scale(domain=domain, range=[range_[p] for p in domain]), legend=legend)
-
-
-def csv_data(frame: pd.DataFrame) -> alt.InlineData:
+def csv_data(frame: pd.DataFrame) -> Spec:
     """Encode a frame as inline CSV (half the size of JSON), keeping numeric-looking text as text."""
-    import altair as alt
-
     text = frame.to_csv(index=False, float_format="%.5g", lineterminator="\n")
     kinds = {str(c): "number" if pd.api.types.is_numeric_dtype(frame[c]) else "string" for c in frame.columns}
-    return alt.InlineData(values=text, format=alt.CsvDataFormat(type="csv", parse=kinds))
+    return {"values": text, "format": {"type": "csv", "parse": kinds}}
 
 
 def _stable_ids(svg: str) -> str:

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.figure import Figure, colour, csv_data
+from ksched.report.charts.figure import Figure
+from ksched.report.charts.spec import (
+    chart,
+    mark,
+    number,
+    policy_styles,
+    tooltip,
+)
 from ksched.report.export.load_curves import FILES
 from ksched.report.export.published import Published
 
@@ -18,36 +23,21 @@ _STEP = 2
 
 def published_curves(comparison: Comparison, published: Published, workload: str) -> list[Figure]:
     """Draw a panel per curve and a colour per policy; nothing if the workload has no published run."""
-    import altair as alt
-
     means = published.means
     frame = means[(means["workload"] == workload) & (means["percent"] % _STEP == 0)].dropna()
     if not len(frame):
         return []
     frame = frame.assign(panel=[_PANELS[file] for file in frame["file"]])
     frame = frame[["policy", "panel", "percent", "ours", "published"]]
-    base = alt.Chart()
-    x = alt.X("percent:Q", title="arrived demand, % of all GPUs", axis=alt.Axis(grid=False, tickCount=6))
-    ours, theirs = (alt.Y(f"{name}:Q", title=None, axis=alt.Axis(tickCount=5)) for name in ("ours", "published"))
-    shade = colour(comparison, list(dict.fromkeys(frame["policy"])))
-    tooltip = [
-        alt.Tooltip("policy:N"),
-        alt.Tooltip("percent:Q", title="arrived, %"),
-        alt.Tooltip("ours:Q", format=".2f"),
-        alt.Tooltip("published:Q", format=".2f"),
+    x = number("percent", "Arrived demand (% of GPUs)", axis={"grid": False, "tickCount": 6})
+    details = tooltip("policy", percent="arrived (%)", ours="simulated", published="published")
+    styles = policy_styles(comparison, frame)
+    wide = {"strokeWidth": 5, "opacity": 0.3}
+    layers = [
+        mark("line", wide, x=x, y=number("published"), color=styles["color"]),
+        mark("line", {"strokeWidth": 1.4}, x=x, y=number("ours"), **styles),
+        mark("circle", {"opacity": 0, "size": 90}, x=x, y=number("ours"), tooltip=details),
     ]
-    layers: list[Any] = [
-        base.mark_line(strokeWidth=5, opacity=0.35).encode(x=x, y=ours, color=shade),
-        base.mark_line(strokeWidth=1.4, strokeDash=[5, 3]).encode(x=x, y=theirs, color=shade),
-        base.mark_circle(opacity=0, size=90).encode(x=x, y=ours, color=shade, tooltip=tooltip),
-    ]
-    spec = (
-        alt.layer(*layers, data=csv_data(frame))
-        .properties(width=280, height=210)
-        .facet(column=alt.Column("panel:N", title=None, sort=list(_PANELS.values())))
-        .resolve_scale(y="independent")
-    )
-    caption = "Wide lines: means over our runs; dashed: published means of the same runs. " + published.sentence(
-        workload
-    )
-    return [Figure("published", "Published values beside ours", caption, spec.to_dict())]
+    caption = f"Thin lines: simulated means; wide lines: published means. {published.sentence(workload)}"
+    spec = chart(frame, layers, 210, panels="panel", independent="y")
+    return [Figure("published", "Simulated and published results", caption, spec)]

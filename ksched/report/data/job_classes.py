@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import numpy.typing as npt
 import pandas as pd
+import pyarrow as pa
+import pyarrow.compute as pc
 
 from ksched.accounting import states
 
@@ -15,6 +17,7 @@ if TYPE_CHECKING:
     from ksched.report.data.results import RunTables
 
 Floats = npt.NDArray[np.float64]
+Rows = npt.NDArray[np.intp]
 
 SMALL_GPUS = 8
 SMALL_CORES = 8
@@ -41,39 +44,63 @@ if its nominal run time is known."""
 def classify_jobs(run: RunTables) -> pd.DataFrame:
     """Build :attr:`RunTables.jobs`."""
     records = run.job_records if run.run.pending_time_meaningful else run.job_records.iloc[:0]
-    jobs = records.set_index(pd.Index(records["job"], name="workload", dtype="object"))
-    jobs["submitted"] = seconds(jobs["t_submit_us"])
-    jobs["waited"] = jobs["wait_s"]
-    jobs["ran"] = _run_times(run).reindex(jobs.index, fill_value=0.0) if len(jobs) else 0.0
-    jobs["ended"] = np.where(jobs["state"] == states.COMPLETED, seconds(jobs["t_end_us"]), np.nan)
-    jobs["cores"], jobs["gpus"] = jobs["cpu_milli"] / 1000, jobs["gpu_milli"] / 1000
-    jobs["slowdown"] = (jobs["jct_s"] / jobs["nominal_s"].clip(lower=LEAST_RUN_S)).clip(lower=1.0)
-    jobs["GPU"] = jobs["gpus"] > 0
-    jobs["CPU"] = ~jobs["GPU"]
-    jobs["small"] = np.where(jobs["GPU"], jobs["gpus"] <= SMALL_GPUS, jobs["cores"] <= SMALL_CORES)
-    jobs["large"] = ~jobs["small"]
-    jobs["long"] = jobs["nominal_s"] > SHORT_S
-    jobs["short"] = jobs["nominal_s"] <= SHORT_S
+    cores, gpus = (records[name].to_numpy(dtype="float64") / 1000 for name in ("cpu_milli", "gpu_milli"))
+    nominal, jct = (records[name].to_numpy(dtype="float64") for name in ("nominal_s", "jct_s"))
+    small = np.where(gpus > 0, gpus <= SMALL_GPUS, cores <= SMALL_CORES)
+    job_rows = positions(run.replicas["job"], records["job"])
+    added: dict[str, Any] = {
+        "submitted": seconds(records["t_submit_us"]),
+        "waited": records["wait_s"],
+        "ran": _run_times(run, job_rows, len(records)),
+        "ended": np.where(records["state"] == states.COMPLETED, seconds(records["t_end_us"]), np.nan),
+        "cores": cores,
+        "gpus": gpus,
+        "slowdown": np.maximum(jct / np.maximum(nominal, LEAST_RUN_S), 1.0),
+        "GPU": gpus > 0,
+        "CPU": gpus <= 0,
+        "small": small,
+        "large": ~small,
+        "long": nominal > SHORT_S,
+        "short": nominal <= SHORT_S,
+        **dict.fromkeys(OWNERS),
+        "deadline": np.nan,
+    }
+    if (submitters := run.optional("submitters")) is not None:
+        rows = submitter_rows(run)[: len(records)]
+        for name in OWNERS:
+            owners = np.array([*submitters[name].to_numpy(dtype="object", na_value=None), None], dtype="object")
+            added[name] = pd.Series(owners[rows], index=records.index, dtype="object")
+        added["deadline"] = np.append(seconds(submitters["t_deadline_us"]), np.nan)[rows]
+    jobs = pd.concat([records, pd.DataFrame(added, index=records.index)], axis=1)
+    return jobs.set_axis(pd.Index(records["job"], name="workload", dtype="object"))
+
+
+def positions(names: pd.Series[Any], others: pd.Series[Any]) -> Rows:
+    """Find the first position of each name in ``others``, or -1; much faster than pandas on Arrow strings."""
+    values, value_set = (pa.array(one).cast(pa.large_string()) for one in (names, others))
+    return np.array(pc.index_in(values, value_set).fill_null(-1), dtype=np.intp)
+
+
+def submitter_rows(run: RunTables) -> Rows:
+    """Find each job's row in the table ``submitters``, which is that of its first workload, or -1."""
     submitters = run.optional("submitters")
     if submitters is None:
-        return jobs.assign(**dict.fromkeys(OWNERS), deadline=np.nan)
-    known = submitters.set_index("workload").reindex(first_workloads(run).reindex(jobs.index)).set_axis(jobs.index)
-    texts = {name: known[name].astype("object").where(known[name].notna(), None) for name in OWNERS}
-    return jobs.assign(**texts, deadline=seconds(known["t_deadline_us"]))
+        return np.full(len(run.job_records), -1)
+    of_replicas = np.append(positions(run.replicas["workload"], submitters["workload"]), -1)
+    return of_replicas[positions(run.job_records["job"], run.replicas["job"])]
 
 
-def first_workloads(run: RunTables) -> pd.Series[Any]:
-    """Map each job to its first workload, the key of the table ``submitters``."""
-    return run.replicas[["job", "workload"]].drop_duplicates("job").set_index("job")["workload"]
-
-
-def _run_times(run: RunTables) -> pd.Series[float]:
+def _run_times(run: RunTables, job_rows: Rows, jobs: int) -> Floats:
     """Return, by job, the longest time that one of its replicas spent on work that was kept."""
+    if not jobs:
+        return np.zeros(0)
     pods = run.pods
     elapsed = np.nan_to_num(end_seconds(run) - seconds(pods["t_running_us"])).clip(min=0.0)
     kept = (pods["useful_s"] / (pods["useful_s"] + pods["wasted_s"])).fillna(0.0).to_numpy()
     by_replica = np.bincount(run.replica_rows + 1, elapsed * kept, minlength=len(run.replicas) + 1)[1:]
-    return pd.Series(by_replica).groupby(run.replicas["job"].to_numpy(), sort=False).max()
+    longest = np.zeros(jobs + 1)
+    np.maximum.at(longest, job_rows, by_replica)
+    return longest[:-1]
 
 
 def end_seconds(run: RunTables) -> Floats:

@@ -22,6 +22,7 @@ def node_capacity(nodes: pd.DataFrame, resource: str) -> Ints:
     return column.to_numpy(dtype=np.int64)
 
 
+@once_a_run
 def mean_capacity(run: RunTables) -> dict[str, float]:
     """Return the cluster's mean capacity over the run, for each resource that it has."""
     end = run.run.t_end_us
@@ -99,16 +100,16 @@ def cluster_states(run: RunTables) -> pd.DataFrame:
         np.add.at(changes, position[:-1], np.concatenate([values, -values]))
         return np.cumsum(changes)
 
-    result = pd.DataFrame({"t_us": times})
+    result = {"t_us": times}
     for resource in run.resources:
-        capacity = node_capacity(run.nodes, resource)[intervals["row"]]
-        held = np.where(capacity > 0, intervals[resource], 0)
+        capacity = node_capacity(run.nodes, resource)[intervals["row"].to_numpy()]
+        held = np.where(capacity > 0, intervals[resource].to_numpy(), 0)
         share = np.rint(held / np.maximum(capacity, 1) * _SHARE_UNIT).astype(np.int64)
         nodes = np.maximum(total(np.sign(capacity)), 1)
         variance = total(share**2) / nodes - (total(share) / nodes) ** 2
         result[f"allocated_{resource}"] = total(held) / np.maximum(total(capacity), 1)
         result[f"imbalance_{resource}"] = np.sqrt(np.maximum(variance, 0)) / _SHARE_UNIT
-    return result[result["t_us"] <= run.run.t_end_us]
+    return pd.DataFrame({name: values[times <= run.run.t_end_us] for name, values in result.items()})
 
 
 def state_series(run: RunTables, measure: str) -> pd.DataFrame:

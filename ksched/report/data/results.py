@@ -14,22 +14,22 @@ Opening reads the small JSON files only; Parquet is read on demand, and only the
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import numpy as np
 import numpy.typing as npt
 import pandas as pd
 import pyarrow as pa
-import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from ksched.accounting import derive_accounts, held_node
 from ksched.errors import InputError, nearest
-from ksched.report.data.job_classes import classify_jobs
+from ksched.report.data.job_classes import classify_jobs, positions
 from ksched.result_directory.axes import axis_columns, displaced_columns, result_columns
 from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
@@ -42,7 +42,7 @@ _RESOURCE_COLUMN = "allocated_"
 REPLICA_KEY = ["workload", "replica"]
 """Columns that identify a replica in every run of a trace."""
 _ACCOUNTS = ("jobs", "replicas")
-T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
 _REQUIRED = {
     "pods": [
         "pod",
@@ -108,12 +108,23 @@ class Run:
             **{name: self._read(name) for name in ("losses", "run_times") if name in self.counts},
         )
 
+    def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
+        """Stream those of ``columns`` that a stored table has, in bounded memory."""
+        with self._open(table) as file:
+            yield from file.iter_batches(columns=[name for name in columns if name in file.schema_arrow.names])
+
     def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
+        with self._open(table) as file:
+            wanted = columns or _REQUIRED.get(table, [])
+            _check_columns(wanted, file.schema_arrow.names, str(self.path / f"{table}.parquet"))
+            return file.read(columns=list(columns) if columns is not None else None, use_threads=False)
+
+    @contextmanager
+    def _open(self, table: str) -> Iterator[pq.ParquetFile]:
         path = self.path / f"{_known_table(table)}.parquet"
         try:
             with pq.ParquetFile(path) as file:
-                _check_columns(columns or _REQUIRED.get(table, []), file.schema_arrow.names, str(path))
-                return file.read(columns=list(columns) if columns is not None else None)
+                yield file
         except FileNotFoundError as error:
             raise InputError(
                 f"the table {table!r} of this run is missing",
@@ -141,6 +152,11 @@ class InMemoryRun(Run):
     def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         found: pa.Table = self.tables[table]
         return found if columns is None else found.select(columns)
+
+    def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
+        """Yield those of ``columns`` that the table has."""
+        found = self._read(table)
+        yield from found.select([name for name in columns if name in found.column_names]).to_batches()
 
 
 @dataclass(frozen=True)
@@ -259,13 +275,14 @@ class RunTables:
         limited.__dict__["pods"] = self.pods[kept]
         limited.__dict__["replicas"] = self.replicas[replicas]
         limited.__dict__["job_records"] = self.job_records[is_among(self.job_records["job"], limited.replicas["job"])]
+        limited.__dict__["held_node"] = self.held_node[kept]
+        limited.__dict__["replica_rows"] = np.append(np.cumsum(replicas) - 1, -1)[self.replica_rows[kept]]
         return limited
 
 
 def is_among(names: pd.Series[Any], others: pd.Series[Any]) -> npt.NDArray[np.bool_]:
-    """Test each name for being in ``others``; much faster than ``Series.isin`` on many Arrow strings."""
-    values, value_set = (pa.array(one).cast(pa.large_string()) for one in (names, others))
-    return np.array(pc.is_in(values, value_set), dtype=np.bool_)
+    """Test each name for being in ``others``."""
+    return positions(names, others) >= 0
 
 
 def find_replicas(rows: pd.DataFrame, replicas: pd.DataFrame) -> npt.NDArray[np.intp]:
@@ -288,18 +305,18 @@ def last_attempts(run: RunTables, values: npt.NDArray[Any], default: object) -> 
     return np.asarray(np.append(values, np.array([default], dtype=values.dtype))[last[:-1]])
 
 
-def once_a_run(compute: Callable[[RunTables], T]) -> Callable[[RunTables], T]:
-    """Cache a function's result with the run's tables, so that several metrics share it."""
+def once_a_run(compute: F) -> F:
+    """Cache a function of a run's tables and hashable positional arguments, so that several metrics share it."""
     name = f"{compute.__module__}.{compute.__name__}"
 
     @wraps(compute)
-    def kept(run: RunTables) -> T:
-        if name not in run.__dict__:
-            run.__dict__[name] = compute(run)
-        cached: T = run.__dict__[name]
-        return cached
+    def cached(run: RunTables, *arguments: Hashable) -> Any:
+        results = run.__dict__.setdefault(name, {})
+        if arguments not in results:
+            results[arguments] = compute(run, *arguments)
+        return results[arguments]
 
-    return kept
+    return cast(F, cached)
 
 
 class Results:

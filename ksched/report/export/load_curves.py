@@ -42,7 +42,8 @@ def to_csv(frame: pd.DataFrame) -> str:
     for position, kind in enumerate(frame.dtypes):
         if not pd.api.types.is_numeric_dtype(kind):
             cells = frame.iloc[:, position].tolist()
-            safe.isetitem(position, [as_text(cell) if isinstance(cell, str) else cell for cell in cells])
+            if any(map(_FORMULA.match, {cell for cell in cells if isinstance(cell, str)})):
+                safe.isetitem(position, [as_text(cell) if isinstance(cell, str) else cell for cell in cells])
     return safe.to_csv(index=False, lineterminator="\n")
 
 

@@ -6,13 +6,23 @@ import math
 from collections.abc import Callable, Mapping
 
 import numpy as np
+import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.report.data.job_classes import CLASSES, LEAST_RUN_S, OWNERS, Floats, end_seconds, first_workloads, seconds
+from ksched.report.data.job_classes import (
+    CLASSES,
+    LEAST_RUN_S,
+    OWNERS,
+    Floats,
+    end_seconds,
+    positions,
+    seconds,
+    submitter_rows,
+)
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import REDUCED, Metric, metric
-from ksched.report.views.shares import capacity, held, integral, owners, shares_over_time
+from ksched.report.views.shares import capacity, held, integral, owner_codes, shares_over_time
 
 _STATISTICS = ("mean", "p99")
 _VALUES = {
@@ -30,10 +40,16 @@ _VALUES = {
 _BY_CLASS = "; ".join(f"{name}: {limits}" for name, limits in CLASSES.items())
 
 
-def _reduced(values: pd.Series[float], statistic: str) -> float:
-    """Reduce the known values; return NaN if there are none."""
-    known = values.dropna().to_numpy(dtype="float64")
-    return REDUCED[statistic][1](known) if len(known) else math.nan
+@once_a_run
+def _job_groups(run: RunTables, by: str) -> dict[str, npt.NDArray[np.bool_]]:
+    """Map each class or owner to the mask of its jobs; without ``by``, "" to all jobs."""
+    if not by:
+        return {"": np.ones(len(run.jobs), dtype=np.bool_)}
+    if by == "class":
+        return {name: run.jobs[name].to_numpy() for name in CLASSES}
+    names, codes = owner_codes(run, by)
+    of_jobs = codes[submitter_rows(run)] if names else codes
+    return {name: of_jobs == code for code, name in enumerate(names)}
 
 
 def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
@@ -41,18 +57,12 @@ def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
     title, unit, column, meaning = _VALUES[quantity]
 
     def function(run: RunTables) -> float | Mapping[str, float]:
-        jobs = run.jobs
-        if not by:
-            return _reduced(jobs[column], statistic)
-        if by == "class":
-            found = {name: _reduced(jobs.loc[jobs[name], column], statistic) for name in CLASSES}
-        elif not len(named := owners(run, by)):
-            return {}
-        else:
-            owner = named.reindex(first_workloads(run).reindex(jobs.index)).set_axis(jobs.index)
-            groups = jobs[column].groupby(owner, observed=True)
-            found = {str(name): _reduced(values, statistic) for name, values in groups}
-        return {name: value for name, value in found.items() if not math.isnan(value)}
+        found = {}
+        if run.run.pending_time_meaningful:
+            values = run.jobs[column].to_numpy(dtype="float64")
+            groups = {name: values[mask & ~np.isnan(values)] for name, mask in _job_groups(run, by).items()}
+            found = {name: REDUCED[statistic][1](known) for name, known in groups.items() if len(known)}
+        return found if by else found.get("", math.nan)
 
     common = "t_finished_us" if quantity == "slowdown" else None
     whom = {"": "", "class": f", by class of job ({_BY_CLASS})"}.get(by, f", by {by} where the trace names them")
@@ -88,9 +98,12 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
     weights = np.max([pods[asked].to_numpy(dtype="float64") / total[asked] for asked in total], axis=0)
     had, asked_for = np.nan_to_num(ends - begins) * weights, stayed * weights
     found: dict[str, float] = {}
+    job_rows = positions(pods["job"], run.jobs["job"])
     for by in OWNERS:
-        pod_owners = pods["job"].astype("object").map(run.jobs[by])
-        sums = pods.assign(had=had, asked=asked_for)[["had", "asked"]].groupby(pod_owners.to_numpy()).sum()
+        codes, names = pd.factorize(run.jobs[by], sort=True)
+        if len(names) < 2:
+            continue
+        sums = pd.DataFrame({"had": had, "asked": asked_for}).groupby(np.append(codes, -1)[job_rows]).sum().loc[0:]
         sums = sums[sums["asked"] > 0]
         if len(sums) > 1:
             found[by] = jain(sums["had"] / sums["asked"])
@@ -109,7 +122,8 @@ def finish_time_fairness(run: RunTables) -> Floats:
 
     That is its nominal run time, multiplied by demand over capacity while the job was there, at least 1.
     """
-    jobs = run.jobs[run.jobs["ended"].notna() & (run.jobs["nominal_s"] > 0)]
+    jobs = run.jobs[["submitted", "ended", "nominal_s"]]
+    jobs = jobs[jobs["ended"].notna() & (jobs["nominal_s"] > 0)]
     if not len(jobs):
         return np.zeros(0)
     total, pods = capacity(run), run.pods
@@ -150,6 +164,8 @@ def _of_fairness(statistic: str) -> Metric:
 def deadline_misses(run: RunTables) -> float:
     """Share of the jobs with a deadline that ended after it or were not done by it. A deadline after the end of the run
     does not count unless the job had ended or was lost by then."""
+    if run.jobs["deadline"].isna().all():
+        return math.nan
     due = run.jobs[run.jobs["deadline"].notna()]
     late = due["ended"].fillna(math.inf) > due["deadline"]
     known = due["ended"].notna() | due["state"].isin(states.LOST) | (due["deadline"] <= run.run.t_end_us / 1e6)

@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from ksched.accounting import states
 from ksched.report.data.occupancy import mean_capacity
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import Better, Metric, metric
 
 _WORK_RESOURCES = ("cpu", "gpu")
 
 
+@once_a_run
+def _jobs_by_state(run: RunTables) -> Counter[str]:
+    return Counter(run.job_records["state"].to_numpy(dtype="object").tolist())
+
+
 def _count(name: str, title: str, counted: Sequence[str], better: Better, meaning: str) -> Metric:
     def function(run: RunTables) -> float:
-        return float(run.job_records["state"].isin(counted).sum())
+        return float(sum(_jobs_by_state(run)[state] for state in counted))
 
     return Metric(f"{name}_jobs", title, "jobs", better, function, meaning=meaning)
 

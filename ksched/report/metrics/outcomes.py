@@ -24,6 +24,7 @@ SECOND_US = 1_000_000
 # --- pods ---------------------------------------------------------------------------------------------------------
 
 
+@once_a_run
 def was_placed(run: RunTables) -> npt.NDArray[np.bool_]:
     """Find the replicas that got a node. In a replay without times only the last attempt counts."""
     if run.run.pending_time_meaningful:
@@ -48,6 +49,8 @@ def unscheduled_pods(run: RunTables) -> float:
 @metric("unscheduled_by_reason", title="Unscheduled", unit="pods", better="lower", parts_default=0.0)
 def unscheduled_by_reason(run: RunTables) -> Mapping[str, float]:
     """Unscheduled replicas by their last reason; by their last pod's outcome where no reason was recorded."""
+    if was_placed(run).all():
+        return {}
     outcomes = last_attempts(run, run.pods["outcome"].to_numpy(dtype="object"), "not created")
     reasons = run.replicas["reason"].astype("object")
     counts = reasons.where(reasons.notna(), outcomes)[~was_placed(run)].value_counts()
@@ -100,11 +103,13 @@ def turnaround_seconds(run: RunTables) -> pd.Series[float]:
     return _known(run, elapsed_us[replicas["state"] == states.COMPLETED] / SECOND_US)
 
 
+@once_a_run
 def job_seconds(run: RunTables) -> pd.Series[float]:
     """Return each completed job's completion time."""
     return _known(run, run.job_records["jct_s"])
 
 
+@once_a_run
 def job_wait_seconds(run: RunTables) -> pd.Series[float]:
     """Return each started job's total wait."""
     return _known(run, run.job_records["wait_s"][run.job_records["t_start_us"].notna()])
@@ -143,7 +148,7 @@ def _of_times(name: str, statistic: str) -> Metric:
     word, reduce = REDUCED[statistic]
 
     def function(run: RunTables) -> float:
-        values = seconds(run)
+        values = seconds(run).to_numpy()
         return reduce(values) if len(values) else math.nan
 
     return Metric(

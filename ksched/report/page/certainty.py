@@ -15,6 +15,16 @@ FEW_SEEDS = 10
 """Below this number of seeds, running more is the suggested remedy."""
 
 
+VERDICT_NAMES = {
+    **{name: name for name in ("better", "worse", "higher", "lower", "equal")},
+    "undecided": "not significant (Holm)",
+    "exploratory": "not tested",
+    "untested": "no CI",
+    INCOMPARABLE: "unequal work",
+}
+"""Display names of the verdicts in the comparison table."""
+
+
 class Certainty(Enum):
     """A significance class, derived from a comparison row's verdict and interval."""
 

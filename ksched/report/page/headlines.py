@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.primary import by_pressure
 from ksched.report.page.numbers import scale
 
 
@@ -42,12 +41,13 @@ def headline_columns(comparison: Comparison) -> list[Column]:
     wanted += [("pending_p50", ""), ("makespan", ""), ("nodes_used", "")]
     wanted += [(f"imbalance_{statistic}", r) for r in resources[1:]]
     wanted += [(f"stranded_{statistic}", r) for r in resources[1:]]
-    defined = comparison.per_run.dropna(subset=["value"])
-    present = set(zip(defined["metric"], defined["part"], strict=True))
+    present = comparison.defined
     columns = [Column(m, p, comparison.metrics[m].label(p)) for m, p in dict.fromkeys(wanted) if (m, p) in present]
     # Primary metrics first; within each group, metrics equal under all policies last.
-    rows = comparison.frame[comparison.frame["verdict"] != "equal"]
-    differing = set(zip(rows["metric"], rows["part"], strict=True))
+    cells = [(policy, workload) for policy in comparison.policies[1:] for workload in comparison.workloads]
+    differing = {
+        key for key in wanted if any((row := comparison.row(*at, *key)) and row["verdict"] != "equal" for at in cells)
+    }
 
     def place(column: Column) -> tuple[bool, bool]:
         key = (column.metric, column.part)
@@ -64,7 +64,7 @@ def heading(comparison: Comparison, column: Column) -> str:
 
 def resources_by_pressure(comparison: Comparison) -> list[str]:
     """Return resources, the most contended first (highest peak allocation of the baseline)."""
-    return by_pressure(comparison.per_run, comparison.baseline)
+    return comparison.resources
 
 
 def cell(comparison: Comparison, policy: str, workload: str, column: Column) -> dict[str, Any] | None:

@@ -13,6 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.departures import Departure
 from ksched.report.data.results import Run
 from ksched.report.ideas import ideas
+from ksched.report.kept import chart_library
 from ksched.report.page import cautions, words
 from ksched.report.page.accounts import job_counts
 from ksched.report.page.headlines import (
@@ -135,9 +136,7 @@ def _unbroken(text: str) -> str:
 @cache
 def _bundle() -> str:
     """Bundle Vega, Vega-Lite and Vega-Embed as one script."""
-    import vl_convert
-
-    script = str(vl_convert.javascript_bundle())  # type: ignore[call-arg]  # its stub has no default
+    script = chart_library()
     if "</script" in script.lower():
         # Would end the inline script early; inside JavaScript strings a backslash before the slash means nothing.
         script = script.replace("</", "<\\/")

@@ -42,12 +42,12 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
     first = None if whole(comparison) else {(c.metric, c.part) for c in headline_columns(comparison)}
     found: list[MetricRows] = []
     before = ""
-    for metric, part in defined[["metric", "part"]].drop_duplicates().itertuples(index=False):
+    sizes = defined.assign(value=defined["value"].abs()).groupby(["metric", "part"], sort=False)["value"].mean()
+    for (metric, part), size in zip(sizes.index, sizes, strict=True):
         if metric == "unscheduled_by_reason" or (first is not None and (metric, part) not in first):
             continue
         definition = comparison.metrics[metric]
-        selected = defined[(defined["metric"] == metric) & (defined["part"] == part)]["value"]
-        shown = scale(definition.unit, float(selected.abs().mean()))
+        shown = scale(definition.unit, size)
         # Do not repeat the metric name from the row above: label further parts by part name only.
         title = RESOURCE_NAMES.get(part, part) if metric == before else definition.label(part)
         unit = "" if metric == before and shown.suffix == " %" else shown.suffix

@@ -46,7 +46,10 @@ def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str], 
 def metric_columns(comparison: Comparison, metrics: Iterable[str], workload: str | None = None) -> list[Column]:
     """Select the metrics that are nonzero in some run (of the workload); a name without a part selects all parts."""
     runs = comparison.per_run if workload is None else comparison.per_run[comparison.per_run["workload"] == workload]
-    defined = runs[runs["value"].fillna(0) != 0]
+    metrics = list(metrics)
+    defined = runs[
+        (runs["value"].fillna(0) != 0) & runs["metric"].isin([*metrics, *(m.partition(".")[0] for m in metrics)])
+    ]
     present = list(dict.fromkeys(zip(defined["metric"], defined["part"], strict=True)))
     return [
         Column(metric, part, comparison.metrics[metric].label(part))

@@ -62,11 +62,17 @@ def comparison_table(
         printed = "".join(str(cell) for table in tables for column in table.columns for cell in column.cells)
         marks = [text for text in legends(comparison) if text[0] in printed]
         parts.append(Text("; ".join([legend, *marks]), style="dim"))
-    departed = [one for one in departures(comparison, divergence) if one.decision is not None]
+    return Group(*parts, *divergence_lines(comparison, divergence))
+
+
+def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None) -> list[Text]:
+    """Describe the first decision at which each policy diverges from the baseline."""
+    departed = [one for one in departures(comparison, entries) if one.decision is not None]
+    lines = []
     for one in departed[:MOST_DEPARTURES]:
         scope = f" on {one.workload}" if len(comparison.workloads) > 1 else ""
-        parts.append(Text(f"{one.policy}{scope}: {one.sentence}", style="dim"))
-    return Group(*parts)
+        lines.append(Text(f"{one.policy}{scope}: {one.sentence}", style="dim"))
+    return lines
 
 
 def _job_table(comparison: Comparison) -> Table:

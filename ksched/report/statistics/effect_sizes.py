@@ -15,7 +15,7 @@ import numpy.typing as npt
 
 from ksched.report.statistics.intervals import CONFIDENCE, t_quantile
 from ksched.report.statistics.samples import differences as paired_differences
-from ksched.report.statistics.samples import pairs, sample
+from ksched.report.statistics.samples import midranks, pairs, sample
 
 
 def hedges_g(differences: npt.ArrayLike) -> float:
@@ -41,13 +41,11 @@ def rank_biserial(differences: npt.ArrayLike) -> float:
     (ranks of the increases - ranks of the decreases) / all ranks, zeros dropped (Kerby 2014): 1 if every pair went
     up, 0 if ups and downs balance or nothing changed.
     """
-    from scipy import stats
-
     d = sample(differences, least=0)
     d = d[d != 0.0]
     if len(d) == 0:
         return 0.0
-    ranks = stats.rankdata(np.abs(d))
+    ranks = midranks(np.abs(d))
     return float(np.sum(np.sign(d) * ranks) / np.sum(ranks))
 
 

@@ -16,7 +16,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common.randomness import resampling_generator
-from ksched.report.statistics.samples import Floats, sample, standard_error
+from ksched.report.statistics.samples import Floats, midranks, sample, standard_error
 
 MOST_EXACT = 13
 """Up to so many nonzero differences all assignments of signs are enumerated."""
@@ -28,12 +28,12 @@ _BATCH = 500_000
 
 def t_test_p(differences: npt.ArrayLike) -> float:
     """Compute the two-sided p of the paired t test that the mean difference is zero; NaN without spread."""
-    from scipy import stats
+    from scipy import special
 
     d = sample(differences)
     if len(d) < 2 or np.ptp(d) == 0.0:
         return math.nan
-    return float(2.0 * stats.t.sf(abs(float(np.mean(d))) / standard_error(d), len(d) - 1))
+    return float(2.0 * special.stdtr(len(d) - 1, -abs(float(np.mean(d))) / standard_error(d)))
 
 
 def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = SIGNINGS) -> float:
@@ -63,16 +63,16 @@ def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = 
 
 def wilcoxon_p(differences: npt.ArrayLike) -> float:
     """Compute the two-sided p of Wilcoxon's signed-rank test, zeros dropped; 1 when every difference is zero."""
-    from scipy import stats
-
     d = sample(differences, least=0)
     d = d[d != 0.0]
     if len(d) == 0:
         return 1.0
     if len(d) > MOST_EXACT:
+        from scipy import stats
+
         return float(stats.wilcoxon(d).pvalue)
     # Exact with ties too, by all 2**n assignments of signs; scipy's way to the same number takes 50 times as long.
-    doubled = np.rint(2 * stats.rankdata(np.abs(d))).astype(np.int64)
+    doubled = np.rint(2 * midranks(np.abs(d))).astype(np.int64)
     sums = _all_signs(len(d)) @ doubled
     middle = doubled.sum()
     observed = abs(2 * doubled[d > 0].sum() - middle)

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from functools import cache
 
 import numpy as np
 import numpy.typing as npt
 
 from ksched.report.statistics.intervals import t_quantile
 from ksched.report.statistics.paired import NO_PAIRS, NO_REPLICATION, SINGLE
-from ksched.report.statistics.samples import differences, pairs
+from ksched.report.statistics.samples import Floats, differences, pairs
 
 ALPHA = 0.05
 POWER = 0.8
@@ -32,7 +33,7 @@ def power(difference: float, sd: float, n: int, *, alpha: float = ALPHA) -> floa
     ``sd`` is the standard deviation of the differences within pairs, in the same unit. ValueError unless it is above
     zero and n at least 2.
     """
-    from scipy import integrate, special
+    from scipy import special
 
     if not (sd > 0 and n >= 2):
         raise ValueError(f"power needs a spread above zero and two pairs or more, not sd={sd}, n={n}")
@@ -42,18 +43,20 @@ def power(difference: float, sd: float, n: int, *, alpha: float = ALPHA) -> floa
 
     # The probability if the sample's sd is s times the true one, over the distribution of s. scipy's noncentral t would
     # need only one call, but is NaN for some large noncentralities.
-    def found(s: float) -> float:
-        density = math.exp(scale + (df - 1) * math.log(s) - df * s * s / 2)
-        return density * (_normal_cdf(shift - critical * s) + _normal_cdf(-shift - critical * s))
-
     low, high = (math.sqrt(float(special.chdtri(df, upper)) / df) for upper in (1 - 1e-12, 1e-12))
-    edge = min(max(shift / critical, low), high)  # where the integrand is steep
-    parts = ((low, edge), (edge, high))
-    return min(1.0, sum(integrate.quad(found, a, b, epsabs=1e-9, limit=200)[0] for a, b in parts if a < b))
+    # The integrand is steep within eight standard deviations of the shift, so that range gets its own nodes.
+    edges = np.clip([low, (shift - 8) / critical, shift / critical, (shift + 8) / critical, high], low, high)
+    nodes, weights = _gauss_legendre()
+    half = np.diff(edges)[:, None] / 2
+    s = edges[:-1, None] + half * (nodes + 1)
+    density = np.exp(scale + (df - 1) * np.log(s) - df * s * s / 2)
+    detected = special.ndtr(shift - critical * s) + special.ndtr(-shift - critical * s)
+    return min(1.0, float((density * detected * weights * half).sum()))
 
 
-def _normal_cdf(x: float) -> float:
-    return math.erfc(-x / math.sqrt(2)) / 2
+@cache
+def _gauss_legendre() -> tuple[Floats, Floats]:
+    return np.polynomial.legendre.leggauss(48)
 
 
 def pairs_needed(difference: float, sd: float, *, target: float = POWER, alpha: float = ALPHA) -> int:
@@ -79,12 +82,13 @@ def pairs_needed(difference: float, sd: float, *, target: float = POWER, alpha: 
 
 def detectable_difference(sd: float, n: int, *, target: float = POWER, alpha: float = ALPHA) -> float:
     """Compute the smallest difference that n pairs show with probability ``target``; same unit as ``sd``."""
-    from scipy import optimize
-
-    high = 1.0
+    low, high = 0.0, 1.0
     while power(high, 1.0, n, alpha=alpha) < target:
         high *= 2
-    return sd * float(optimize.brentq(lambda d: power(d, 1.0, n, alpha=alpha) - target, 0.0, high, xtol=1e-9))
+    while high - low > 1e-10 * max(high, 1.0):
+        middle = (low + high) / 2
+        low, high = (middle, high) if power(middle, 1.0, n, alpha=alpha) < target else (low, middle)
+    return sd * high
 
 
 @dataclass(frozen=True)
@@ -161,6 +165,6 @@ def power_note(
 
 def upper_sd(sd: float, n: int, confidence: float = CAUTION) -> float:
     """Compute the upper limit of the one-sided interval of a normal standard deviation, from the ``sd`` of n values."""
-    from scipy import stats
+    from scipy import special
 
-    return sd * math.sqrt((n - 1) / float(stats.chi2.ppf(1 - confidence, n - 1)))
+    return sd * math.sqrt((n - 1) / float(special.chdtri(n - 1, confidence)))

@@ -58,3 +58,9 @@ def skewness(d: Floats) -> float:
 def standard_error(d: Floats) -> float:
     """Compute the standard error of the mean; NaN below two values."""
     return float(np.std(d, ddof=1)) / math.sqrt(len(d)) if len(d) > 1 else math.nan
+
+
+def midranks(values: Floats) -> Floats:
+    """Rank from 1, giving ties their mean rank. Avoids scipy.stats, which takes a second to import."""
+    ordered = np.sort(values)
+    return (ordered.searchsorted(values, "left") + ordered.searchsorted(values, "right") + 1) / 2

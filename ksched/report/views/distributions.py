@@ -40,7 +40,7 @@ def _distribution(
 ) -> pd.DataFrame:
     """Compute a CDF; ``times`` returns a run's sorted seconds and its total number of pods or jobs."""
     found = {
-        policy: [times(RunTables(run)) for run in runs if run.pending_time_meaningful]
+        policy: [times(comparison.tables(run)) for run in runs if run.pending_time_meaningful]
         for policy, runs in runs_of(comparison, workload).items()
     }
     known = [seconds for several in found.values() for seconds, _ in several if len(seconds)]

@@ -15,8 +15,8 @@ from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import Run, RunTables
 from ksched.report.views.series import runs_of
 
-MOST_ROWS = 48
-MOST_BINS = 60
+MOST_ROWS = 24
+MOST_BINS = 40
 FEWEST_CELLS = 200
 CELL_BUDGET = 24_000
 """Cells of all heat maps of one report; more maps get coarser, so that the page stays small."""
@@ -47,7 +47,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     runs = _one_seed(runs_of(comparison, workload))
     if size is None or not runs:
         return None
-    tables = {policy: RunTables(run) for policy, run in runs.items()}
+    tables = {policy: comparison.tables(run) for policy, run in runs.items()}
     first = next(iter(tables.values()))
     nodes = _nodes(first.nodes, resource)
     if not len(nodes):
@@ -129,7 +129,7 @@ def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int
     pods = tables.pods
     placed = pods["node"].isin(list(group_of)).to_numpy() & tables.held_node
     pods = pods[placed]
-    group = np.array([group_of[node] for node in pods["node"]], dtype=np.intp)
+    group = np.array([group_of[node] for node in pods["node"].tolist()], dtype=np.intp)
     amount = pods[REQUEST[resource]].to_numpy(dtype=np.float64)
     if timed:
         start = pods["t_scheduled_us"].to_numpy(dtype=np.float64) / 1e6
@@ -148,8 +148,8 @@ def _labels(nodes: pd.DataFrame, group: npt.NDArray[np.int64], rows: int) -> tup
     """Label each row with its first node and the number of others."""
     labels = []
     for row in range(rows):
-        inside = nodes[group == row]
-        name = str(inside["node"].iloc[0])
+        inside = nodes["node"].to_numpy()[group == row]
+        name = str(inside[0])
         labels.append(name if len(inside) == 1 else f"{name} +{len(inside) - 1}")
     return tuple(labels)
 

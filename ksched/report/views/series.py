@@ -9,8 +9,10 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.job_classes import end_seconds, seconds
 from ksched.report.data.occupancy import state_series
 from ksched.report.data.results import Run, RunTables
+from ksched.report.views.shares import integral
 
 MEASURES = ("allocated", "imbalance", "stranded")
 MOST_POINTS = 120
@@ -23,13 +25,7 @@ Floats = npt.NDArray[np.float64]
 
 def runs_of(comparison: Comparison, workload: str) -> dict[str, list[Run]]:
     """Map each policy to its finished runs on a workload, ordered by seed."""
-    rows = comparison.per_run[comparison.per_run["workload"] == workload]
-    by_id = {run.run_id: run for run in comparison.results.finished}
-    found = {}
-    for policy in comparison.policies:
-        ids = rows.loc[rows["policy"] == policy, "run_id"].drop_duplicates()
-        found[policy] = [by_id[run_id] for run_id in ids]
-    return {policy: runs for policy, runs in found.items() if runs}
+    return comparison.runs.get(workload, {})
 
 
 def points(comparison: Comparison, resources: int) -> int:
@@ -47,13 +43,14 @@ def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
     """
     rows = []
     by_policy = runs_of(comparison, workload)
-    tables = {policy: [RunTables(run) for run in runs] for policy, runs in by_policy.items()}
+    tables = {policy: [comparison.tables(run) for run in runs] for policy, runs in by_policy.items()}
     everything = [t for several in tables.values() for t in several]
     resources = list(dict.fromkeys(r for t in everything for r in t.resources))
     count = points(comparison, len(resources))
     axes = {r: _axis([t for t in everything if r in t.resources], r, count) for r in resources}
-    by_run = {policy: [_run_curves(run, axes) for run in runs] for policy, runs in by_policy.items()}
+    by_run = {policy: [_run_curves(comparison.tables(run), axes) for run in runs] for policy, runs in by_policy.items()}
     for resource, axis in axes.items():
+        empty = empty_fragmentation(next(iter(tables.values())), resource)
         for policy, several in tables.items():
             curves = [run[resource] for run in by_run[policy] if resource in run]
             if not curves:
@@ -63,10 +60,33 @@ def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
             timed = several[0].run.pending_time_meaningful
             at = (axis[1:] + axis[:-1]) / 2 if timed else 100 * axis
             columns: dict[str, object] = {"policy": policy, "resource": resource, "x": at}
+            columns["empty"] = empty
             for i, measure in enumerate(MEASURES):
                 columns |= {measure: mean[i], f"{measure}_lo": low[i], f"{measure}_hi": high[i]}
             rows.append(pd.DataFrame(columns))
     return pd.concat(rows, ignore_index=True) if rows else pd.DataFrame(columns=["policy", "resource", "x"])
+
+
+def empty_fragmentation(runs: Sequence[RunTables], resource: str) -> float:
+    """Return the mean fragmentation (%) in the runs' last samples without a running pod; NaN if there are none."""
+    levels = []
+    for run in runs:
+        if f"stranded_{resource}" in run.samples:
+            levels += run.samples[f"stranded_{resource}"][run.samples["running_pods"] == 0].tolist()[-1:]
+    return 100 * float(np.mean(levels)) if levels else np.nan
+
+
+def queue_length(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Compute the exact mean number of pending pods in each bin of time, in the format of :func:`over_time`."""
+
+    def pending(run: RunTables, edges: Floats) -> tuple[Floats, ...]:
+        created = seconds(run.pods["t_create_us"])
+        left = np.fmin(seconds(run.pods["t_scheduled_us"]), end_seconds(run))
+        waited = left > created
+        total = integral(created[waited], left[waited], np.ones(waited.sum()), edges)
+        return ((np.diff(total) / np.diff(edges)).round(9).clip(min=0),)
+
+    return _binned(comparison, workload, "pods", ["Pending pods"], pending, until=max)
 
 
 def _axis(tables: Sequence[RunTables], resource: str, count: int) -> Floats:
@@ -82,9 +102,8 @@ def _axis(tables: Sequence[RunTables], resource: str, count: int) -> Floats:
     return np.linspace(0, reached, count + 1)[1:] if reached > 0 else np.zeros(0)
 
 
-def _run_curves(run: Run, axes: Mapping[str, Floats]) -> dict[str, Floats]:
+def _run_curves(tables: RunTables, axes: Mapping[str, Floats]) -> dict[str, Floats]:
     """Compute the curves of all resources, so that only one run's pods are in memory at a time."""
-    tables = RunTables(run)
     return {r: _curves(tables, r, axes[r]) for r in tables.resources if len(axes[r])}
 
 
@@ -183,19 +202,31 @@ def over_time(
 
     ``curves`` takes a run's table and the bin edges and returns each panel's values, NaN where undefined.
     """
+    return _binned(comparison, workload, table, panels, lambda run, edges: curves(run.run.table(table), edges), min)
+
+
+def _binned(
+    comparison: Comparison,
+    workload: str,
+    table: str,
+    panels: Sequence[str],
+    curves: Callable[[RunTables, Floats], tuple[Floats, ...]],
+    until: Callable[[list[int]], int],
+) -> pd.DataFrame:
+    """Bin the runs that have ``table``, up to the time that ``until`` picks from their ends."""
     runs = {
         policy: [run for run in group if run.pending_time_meaningful and run.counts.get(table)]
         for policy, group in runs_of(comparison, workload).items()
     }
-    end_us = min((run.t_end_us for group in runs.values() for run in group), default=0)
+    end_us = until([run.t_end_us for group in runs.values() for run in group] or [0])
     if not end_us:
         return pd.DataFrame(columns=["policy", "panel", "x", "value", "lo", "hi"])
     edges = np.linspace(0, end_us / 1e6, points(comparison, len(panels)) + 1)
     rows = []
     for policy, group in runs.items():
-        found = [curves(run.table(table), edges) for run in group]
+        found = [curves(comparison.tables(run), edges) for run in group]
         for number, panel in enumerate(panels if found else ()):
-            seeds = pd.DataFrame([values[number] for values in found])
+            seeds = pd.DataFrame(np.stack([values[number] for values in found]))
             summary = {"value": seeds.mean(), "lo": seeds.min(), "hi": seeds.max()}
             rows.append(pd.DataFrame({"policy": policy, "panel": panel, "x": (edges[1:] + edges[:-1]) / 2, **summary}))
     return pd.concat(rows, ignore_index=True)

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.report.data.job_classes import end_seconds, seconds
+from ksched.report.data.job_classes import Rows, end_seconds, positions, seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity
-
-if TYPE_CHECKING:
-    from ksched.report.data.results import RunTables
+from ksched.report.data.results import RunTables, once_a_run
 
 Floats = npt.NDArray[np.float64]
 LARGEST = 8
@@ -20,20 +18,33 @@ LARGEST = 8
 OTHERS = "all others"
 
 
-def owners(run: RunTables, by: str) -> pd.Series[Any]:
-    """Map each job with a known owner (``by`` user, tenant or queue) to one of the :data:`LARGEST` or "all others".
+@once_a_run
+def owner_codes(run: RunTables, by: str) -> tuple[list[str], Rows]:
+    """Group the owners (``by`` user, tenant or queue) into the :data:`LARGEST` and "all others".
 
-    The categories are ordered by number of jobs, with the others last. They depend on the trace, not the policy.
+    Returns:
+        The groups by descending number of jobs, and the group of each row of ``submitters``, -1 if unknown. An extra
+        last entry maps the row -1 to -1.
     """
     submitters = run.optional("submitters")
     if submitters is None:
+        return [], np.array([-1])
+    codes, unique = pd.factorize(submitters[by])
+    names, counts = unique.tolist(), np.bincount(codes[codes >= 0])
+    order = sorted(range(len(names)), key=lambda i: (-counts[i], names[i]))
+    groups = [str(names[i]) for i in order]
+    if len(groups) > LARGEST + 1:
+        groups[LARGEST:] = [OTHERS]
+    return groups, np.append(np.argsort(order).clip(max=LARGEST), -1)[np.append(codes, -1)]
+
+
+def owners(run: RunTables, by: str) -> pd.Series[Any]:
+    """Map each workload with a known owner to its group from :func:`owner_codes`."""
+    submitters = run.optional("submitters")
+    if submitters is None:
         return pd.Series(dtype="category")
-    named = submitters.set_index("workload")[by].dropna().astype("object")
-    counts = named.value_counts().sort_index().sort_values(ascending=False, kind="stable")
-    if len(counts) <= LARGEST + 1:
-        return named.astype(pd.CategoricalDtype(counts.index))
-    largest = counts.index[:LARGEST]
-    return named.where(named.isin(largest), OTHERS).astype(pd.CategoricalDtype([*largest, OTHERS]))
+    groups, codes = owner_codes(run, by)
+    return pd.Series(pd.Categorical.from_codes(codes[:-1], pd.Index(groups)), index=submitters["workload"]).dropna()
 
 
 def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: float | None = None) -> pd.DataFrame:
@@ -48,19 +59,21 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
     if not len(named) or not end > 0 or not capacity(run) or not run.run.pending_time_meaningful:
         return pd.DataFrame()
     pods = run.pods
-    owner = pods["workload"].astype("object").map(named.astype("object"))
+    owner = np.append(named.cat.codes, -1)[positions(pods["workload"], pd.Series(named.index))]
     begins, ends = held(run)
     edges = np.linspace(0.0, until_s or end, points + 1)
     total = capacity(run)
     shares = {}
-    for name in named.cat.categories:
-        mask = (owner == name).to_numpy()
-        amounts = {asked: pods[asked].to_numpy(dtype="float64")[mask] for asked in total}
+    requests = {asked: pods[asked].to_numpy(dtype="float64") for asked in total}
+    for code, name in enumerate(named.cat.categories):
+        mask = owner == code
+        amounts = {asked: values[mask] for asked, values in requests.items()}
         parts = [np.diff(integral(begins[mask], ends[mask], amounts[asked], edges)) / total[asked] for asked in total]
         shares[name] = np.max(parts, axis=0) / np.diff(edges)
     return pd.DataFrame(shares, index=pd.Index((edges[1:] + edges[:-1]) / 2, name="time_s"))
 
 
+@once_a_run
 def held(run: RunTables) -> tuple[Floats, Floats]:
     """Return when each pod got and released its node, in seconds; NaN if it had none."""
     begins = np.where(run.held_node, seconds(run.pods["t_scheduled_us"]), np.nan)

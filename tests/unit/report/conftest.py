@@ -33,9 +33,22 @@ def timed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="session")
 def inflated(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Four policies, two workloads, four seeds, inflated; no GPUs."""
-    plan = Plan(FOUR, traces=("busy", "calm"), seeds=range(42, 46), mode="inflate", gpus=False)
+    """Four policies, two workloads, two seeds, inflated; no GPUs."""
+    plan = Plan(FOUR, traces=("busy", "calm"), seeds=(42, 43), mode="inflate", gpus=False)
     return fabricate(tmp_path_factory.mktemp("inflated"), plan)
+
+
+@pytest.fixture(scope="session")
+def small(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Two policies and two seeds, for tests that compare or report by themselves."""
+    plan = Plan({name: FOUR[name] for name in ("default", "free-memory")}, seeds=(42, 43), samples=20, nodes=4)
+    return fabricate(tmp_path_factory.mktemp("small"), plan)
+
+
+@pytest.fixture(scope="session")
+def found_small(small: Path) -> Comparison:
+    """The comparison of :func:`small`."""
+    return compare(open_results(small))
 
 
 @pytest.fixture(scope="session")

@@ -143,7 +143,7 @@ def test_faults_of_some_seeds_say_so(found: Comparison) -> None:
 
 @pytest.mark.slow
 def test_every_chart_over_time_marks_the_faults(found: Comparison) -> None:
-    over_time = {"allocated", "imbalance", "stranded", "nodes", "control-plane", "traffic"}
+    over_time = {"queue_length", "allocated", "imbalance", "stranded", "nodes", "control-plane", "traffic"}
     figures = [
         *charts.workload_figures(found, "demo"),
         *(f for part in all_sections(found)["demo"] for f in part.figures),
@@ -154,21 +154,23 @@ def test_every_chart_over_time_marks_the_faults(found: Comparison) -> None:
 
 
 @pytest.mark.slow
-def test_the_page_has_a_section_only_where_there_is_something_to_tell(found: Comparison, timed: Path) -> None:
+def test_the_page_has_a_section_only_where_there_is_something_to_tell(
+    found: Comparison, found_small: Comparison
+) -> None:
     page = html.render(found, charts.all_figures(found), sections=all_sections(found))
     assert "Start-up" in page and '"figure-1-startup"' in page
-    ordinary = compare(open_results(timed))
+    ordinary = found_small
     page = html.render(ordinary, {}, sections=all_sections(ordinary))
     assert "Start-up" not in page
 
 
 @pytest.mark.slow
-def test_the_terminal_shows_costs_only_where_there_are_some(found: Comparison, timed: Path) -> None:
+def test_the_terminal_shows_costs_only_where_there_are_some(found: Comparison, found_small: Comparison) -> None:
     console = Console(width=80)
     with console.capture() as capture:
         console.print(comparison_table(found, width=80))
         console.print("---")
-        console.print(comparison_table(compare(open_results(timed)), width=80))
+        console.print(comparison_table(found_small, width=80))
     costly, plain = capture.get().split("---")
     assert re.search(r"(?si)What placements cost.*start-up", costly)
     assert "What placements cost" not in plain

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import shutil
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from ksched.errors import InputError
-from ksched.report import charts, compare, open_results
+from ksched.report import Comparison, open_results
 from ksched.report.analysis.departures import departures, departures_table, scores_table
 from ksched.report.page import html
 from tests.unit.messages import Mentions
@@ -47,8 +48,13 @@ def results(timed: Path, tmp_path: Path) -> Path:
     return directory
 
 
-def test_each_departure_is_a_sentence(results: Path) -> None:
-    told = {one.policy: one.sentence for one in departures(compare(open_results(results)))}
+@pytest.fixture
+def comparison(found: Comparison, results: Path) -> Comparison:
+    return replace(found, results=open_results(results))
+
+
+def test_each_departure_is_a_sentence(comparison: Comparison) -> None:
+    told = {one.policy: one.sentence for one in departures(comparison)}
     assert list(told) == ["best-fit", "default-again"], "in the order of the policies"
     assert told["best-fit"] == Mentions(
         "17", "seed 42", "3.00 s", "default/w3-0", "n-4", "best-fit", "nowhere", "default", "12", "11", "20", "A note"
@@ -56,8 +62,8 @@ def test_each_departure_is_a_sentence(results: Path) -> None:
     assert told["default-again"] == "default-again decides like default throughout (seed 42)."
 
 
-def test_the_tables_hold_both_judgements(results: Path) -> None:
-    found = departures(compare(open_results(results)))
+def test_the_tables_hold_both_judgements(comparison: Comparison) -> None:
+    found = departures(comparison)
     table = departures_table(found).set_index("policy")
     assert table.loc["best-fit", ["decision", "time_s", "node"]].tolist() == [17, 3.0, "n-4"]
     assert table["decision"].isna().tolist() == [False, True]
@@ -67,9 +73,8 @@ def test_the_tables_hold_both_judgements(results: Path) -> None:
     assert scores[scores["judge"] == "default"].set_index("node").loc["n-4", "reason"] == "Fit: Insufficient cpu"
 
 
-def test_the_page_shows_them(results: Path) -> None:
-    comparison = compare(open_results(results))
-    page = html.render(comparison, charts.all_figures(comparison), departures(comparison)).replace("\u00a0", " ")
+def test_the_page_shows_them(comparison: Comparison) -> None:
+    page = html.render(comparison, {}, departures(comparison)).replace("\u00a0", " ")
     for text in (
         "Where each policy first decides otherwise than default",
         "Scores under best-fit",
@@ -80,18 +85,18 @@ def test_the_page_shows_them(results: Path) -> None:
     assert '<td class="chosen">131<small>chosen</small>' in page
 
 
-def test_entries_of_another_baseline_are_not_mixed_in(results: Path) -> None:
-    assert departures(compare(open_results(results), baseline="free-memory")) == []
+def test_entries_of_another_baseline_are_not_mixed_in(comparison: Comparison) -> None:
+    assert departures(replace(comparison, baseline="free-memory")) == []
 
 
-def test_without_the_file_there_are_none(timed: Path) -> None:
-    assert departures(compare(open_results(timed))) == []
+def test_without_the_file_there_are_none(found: Comparison) -> None:
+    assert departures(found) == []
 
 
 @pytest.mark.parametrize(
     "content", ["{", '{"version": 1, "entries": [{"policy": 3}]}'], ids=["torn", "of another form"]
 )
-def test_a_damaged_file_is_one_message(results: Path, content: str) -> None:
+def test_a_damaged_file_is_one_message(results: Path, comparison: Comparison, content: str) -> None:
     (results / "divergence.json").write_text(content)
     with pytest.raises(InputError, match=r"divergence\.json.*\n  delete it"):
-        departures(compare(open_results(results)))
+        departures(comparison)

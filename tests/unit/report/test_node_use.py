@@ -69,5 +69,5 @@ def test_rows_are_groups_of_neighbours_and_add_up_to_the_cluster(found: Comparis
 def test_a_big_cluster_is_binned_with_labels(tmp_path: Path) -> None:
     comparison = compare(open_results(fabricate(tmp_path, Plan({"a": Effect()}, seeds=(1,), nodes=500, pods=60))))
     use = node_use.node_use(comparison, "demo", "cpu")
-    assert len(use.labels) == node_use.MOST_ROWS and use.labels[0] == "n-0 +10"
+    assert len(use.labels) == node_use.MOST_ROWS and use.labels[0] == "n-0 +20"
     assert sum(int(label.partition(" +")[2] or 0) + 1 for label in use.labels) == 500

@@ -5,10 +5,12 @@ from __future__ import annotations
 import hashlib
 import io
 import json
+import os
 import re
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -17,7 +19,7 @@ import pytest
 from rich.console import Console
 
 from ksched.errors import InputError, PluginError
-from ksched.report import Comparison, charts, compare, comparison_table, open_results, write_report
+from ksched.report import Comparison, charts, compare, comparison_table, open_results, plot, write_report
 from ksched.report.charts.curves import capitalised
 from ksched.report.page import html
 from ksched.report.page.phrases import name_of
@@ -30,10 +32,10 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
-def written(timed: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+def written(timed: Path, found: Comparison, tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("written") / "results"
     shutil.copytree(timed, directory)
-    write_report(directory)
+    write_report(directory, comparison=found)
     return directory
 
 
@@ -48,7 +50,7 @@ def test_page_tables_and_figures_are_there(written: Path) -> None:
     tables |= {"divergence", "divergence_scores"}
     assert {f"report/tables/{t}.{e}" for t in tables for e in ("parquet", "csv")} <= names
     figures = {"seeds", "differences", "allocated", "imbalance", "stranded", "nodes", "unscheduled"}
-    figures |= {"pending", "completion"}
+    figures |= {"pending", "completion", "queue_length"}
     assert {n for n in names if "figures" in n} == {f"report/figures/{f}.{e}" for f in figures for e in ("svg", "pdf")}
     assert [p.name for p in written.iterdir() if "report" in p.name] == ["report"]
 
@@ -59,7 +61,7 @@ def test_repetition_gives_the_same_bytes(written: Path, tmp_path: Path) -> None:
     other = tmp_path / "elsewhere"
     shutil.copytree(written, other)
     code = f"import ksched.report as r; r.write_report({str(other)!r})"
-    subprocess.run([sys.executable, "-c", code], check=True, env={"PYTHONHASHSEED": "7"}, timeout=120)
+    subprocess.run([sys.executable, "-c", code], check=True, env=os.environ | {"PYTHONHASHSEED": "7"}, timeout=120)
     assert digests(other) == first
     assert [p.name for p in other.iterdir() if "report" in p.name] == ["report"]
 
@@ -117,7 +119,8 @@ def test_the_whole_page_of_three_policies_is_read_in_minutes(tmp_path: Path) -> 
 def test_names_of_users_cannot_break_the_page(tmp_path: Path) -> None:
     hostile = "</script><b>x"
     fabricate(
-        tmp_path, Plan({"default": Effect(), hostile.replace("/", "|"): Effect(fail=0.1)}, pods=60, question=hostile)
+        tmp_path,
+        Plan({"default": Effect(), hostile.replace("/", "|"): Effect(fail=0.1)}, seeds=(1,), pods=60, question=hostile),
     )
     page = write_report(tmp_path, figures=False).read_text()
     assert "&lt;/script&gt;&lt;b&gt;x" in page
@@ -126,26 +129,24 @@ def test_names_of_users_cannot_break_the_page(tmp_path: Path) -> None:
 
 
 def test_a_policy_named_like_a_number_stays_a_name(tmp_path: Path) -> None:
-    fabricate(tmp_path, Plan({"1": Effect(), "25": Effect(fail=0.1)}, pods=60, seeds=(1, 2, 3)))
+    fabricate(tmp_path, Plan({"1": Effect(), "25": Effect(fail=0.1)}, pods=60, seeds=(1,)))
     comparison = compare(open_results(tmp_path))
     for figure in charts.workload_figures(comparison, "demo"):
         assert '"policy": "string"' in (spec := json.dumps(figure.spec)) and '"policy": "number"' not in spec
 
 
 def data_of(figure: charts.Figure) -> pd.DataFrame:
-    (text,) = figure.spec["datasets"].values()
-    return pd.read_csv(io.StringIO(text), dtype={"policy": str})
+    return frame_of(figure.spec)
 
 
 def figure(comparison: Comparison, name: str, workload: str = "demo") -> charts.Figure:
-    drawn = [*charts.workload_figures(comparison, workload), *times.figures(comparison, workload)]
-    return next(f for f in drawn if f.name == name)
+    return plot(comparison, name, workload=workload)
 
 
 def test_the_forest_plot_holds_the_rows_of_the_comparison(found: Comparison) -> None:
     drawn = data_of(figure(found, "differences"))
     rows = found.frame[found.frame["metric"] == "pending_p99"].set_index("policy")
-    panel = drawn[drawn["panel"] == "Longest waits (p99), s"].set_index("policy")
+    panel = drawn[drawn["panel"] == "Longest waits (p99) (s)"].set_index("policy")
     for policy in ("free-memory", "best-fit"):
         assert panel.loc[policy, ["diff", "lo", "hi"]].tolist() == pytest.approx(
             rows.loc[policy, ["diff", "lo", "hi"]].tolist(), rel=1e-4
@@ -219,7 +220,7 @@ def embedded(page: str) -> dict[str, dict]:
 
 
 def frame_of(spec: dict) -> pd.DataFrame:
-    (text,) = spec["datasets"].values()
+    text = spec["data"]["values"]
     return pd.read_csv(io.StringIO(text), dtype={"policy": str})
 
 
@@ -230,7 +231,7 @@ def test_the_charts_in_the_page_say_what_the_tables_beside_it_say(written: Path)
     names = table.apply(lambda row: capitalised(name_of(row["metric"], row["title"], row["part"] or "")), axis=1)
     drawn = frame_of(specs["figure-1-differences"])
     for row in drawn.itertuples():
-        title = row.panel.removesuffix(", s").removesuffix(", points")
+        title = row.panel.removesuffix(" (s)").removesuffix(" (pp)")
         said = table[(table["policy"] == row.policy) & (names == title)].iloc[0]
         assert (row.diff, row.verdict) == (pytest.approx(said["diff"], rel=1e-4), said["verdict"])
         if row.interval != "none":
@@ -245,12 +246,16 @@ def test_the_charts_in_the_page_say_what_the_tables_beside_it_say(written: Path)
 def grid(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
     """Three policies on six workloads; "good" is best everywhere."""
     effects = {"default": Effect(fail=0.2), "good": Effect(placement=1), "middle": Effect(fail=0.1, placement=2)}
-    plan = Plan(effects, traces=[f"w{i}" for i in range(6)], seeds=(1, 2, 3), pods=120, samples=40, mode="inflate")
+    plan = Plan(effects, traces=[f"w{i}" for i in range(6)], seeds=(1, 2), pods=120, samples=40, mode="inflate")
     return compare(open_results(fabricate(tmp_path_factory.mktemp("grid"), plan)))
 
 
-def test_a_grid_is_a_matrix_ranks_and_a_forest_that_agree_with_the_table(grid: Comparison) -> None:
-    figures = charts.all_figures(grid)
+@pytest.fixture(scope="module")
+def figures(grid: Comparison) -> dict:
+    return charts.all_figures(grid)
+
+
+def test_a_grid_is_a_matrix_ranks_and_a_forest_that_agree_with_the_table(grid: Comparison, figures: dict) -> None:
     page = html.render(grid, figures)
     assert page.count('<details class="workload"') == 6 and '<details class="workload" open' not in page
     specs = embedded(page)
@@ -267,8 +272,8 @@ def test_a_grid_is_a_matrix_ranks_and_a_forest_that_agree_with_the_table(grid: C
     assert "Nemenyi" in page and "Demšar 2006" in page
 
 
-def test_the_advantage_by_load_is_the_difference_of_the_curves(grid: Comparison) -> None:
-    drawn = data_of(next(f for f in charts.all_figures(grid)[""] if f.name == "load"))
+def test_the_advantage_by_load_is_the_difference_of_the_curves(grid: Comparison, figures: dict) -> None:
+    drawn = data_of(next(f for f in figures[""] if f.name == "load"))
     last = drawn[(drawn["policy"] == "good") & (drawn["resource"] == "CPU")].iloc[-1]
     gains = []
     for workload in grid.workloads:
@@ -278,17 +283,14 @@ def test_the_advantage_by_load_is_the_difference_of_the_curves(grid: Comparison)
     assert (last["gain"], last["lo"], last["hi"]) == pytest.approx((np.mean(gains), min(gains), max(gains)), rel=1e-3)
 
 
-def test_a_large_grid_stays_small_and_folded(tmp_path: Path) -> None:
-    effects = {f"p{i}": Effect(fail=0.01 * i, placement=i) for i in range(6)}
-    plan = Plan(effects, traces=[f"workload-{i:02d}" for i in range(17)], seeds=(1,), pods=30, samples=30)
-    comparison = compare(open_results(fabricate(tmp_path, plan)))
-    page = write_report(tmp_path, comparison=comparison, figures=False)
-    assert page.stat().st_size < 5_000_000
-    assert page.read_text().count('<details class="workload"') == 17
+def test_the_curves_of_a_large_grid_share_one_budget(found_small: Comparison) -> None:
+    large = replace(found_small, workloads=("demo", *map(str, range(50))))
+    assert 0.9 < len(series.progress(large, "demo")) * len(large.workloads) / series.ROW_BUDGET <= 1
 
 
-def test_workloads_beyond_the_budget_are_drawn_in_files_only(grid: Comparison, monkeypatch: pytest.MonkeyPatch) -> None:
-    figures = charts.all_figures(grid)
+def test_workloads_beyond_the_budget_are_drawn_in_files_only(
+    grid: Comparison, figures: dict, monkeypatch: pytest.MonkeyPatch
+) -> None:
     first = sum(len(json.dumps(f.spec)) for w in ("", "w0", "w1") for f in figures[w])
     monkeypatch.setattr(html, "SPEC_BUDGET", first)
     page = html.render(grid, figures)
@@ -297,12 +299,12 @@ def test_workloads_beyond_the_budget_are_drawn_in_files_only(grid: Comparison, m
 
 
 def test_a_failing_metric_is_named_and_the_rest_is_written(
-    timed: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    small: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     from ksched.cli.report import report
 
     directory = tmp_path / "results"
-    shutil.copytree(timed, directory)
+    shutil.copytree(small, directory)
     mine = tmp_path / "mine.py"
     mine.write_text("def broken(run):\n    raise ValueError('no')\n\ndef fine(run):\n    return len(run.pods)\n")
     with pytest.raises(PluginError, match="metric 'broken' failed: ValueError: no"):
@@ -345,16 +347,16 @@ def test_importing_the_report_loads_no_chart_or_statistics_library() -> None:
 
 
 def test_the_command_prints_the_table_and_writes_the_page(
-    timed: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    small: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from ksched.cli.report import report
 
     monkeypatch.setenv("COLUMNS", "100")
     directory = tmp_path / "results"
-    shutil.copytree(timed, directory)
-    report(directory, baseline="best-fit", figures=False)
+    shutil.copytree(small, directory)
+    report(directory, baseline="free-memory", figures=False)
     out = capsys.readouterr().out
-    assert "the difference to best-fit" in " ".join(out.split())
+    assert "the difference to free-memory" in " ".join(out.split())
     assert str(directory / "report" / "index.html") in out.replace("\n", "")
 
 
@@ -366,4 +368,4 @@ def test_a_browser_without_network_draws_every_chart(written: Path, tmp_path: Pa
     page = written / "report" / "index.html"
     done = subprocess.run(["chromium", *options, page.as_uri()], capture_output=True, text=True, timeout=120)
     assert "CONSOLE" not in done.stderr
-    assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 9
+    assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 10

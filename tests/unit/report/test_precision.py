@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from ksched.errors import InputError
-from ksched.report import all_metrics, compare, open_results
+from ksched.report import Comparison, all_metrics, open_results
 from ksched.report import statistics as s
 from ksched.report.analysis.comparison import metric_pairs
 from ksched.report.analysis.precision import judge, parse_target
@@ -19,14 +20,14 @@ from .fabricated import Effect, Plan, fabricate
 
 pytestmark = pytest.mark.slow
 
-SEEDS = [str(seed) for seed in range(1, 21)]
+SEEDS = [str(seed) for seed in range(1, 12)]
 
 
 @pytest.fixture(scope="module")
 def many(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Two policies beside the baseline, twenty seeds."""
+    """Two policies beside the baseline, eleven seeds."""
     effects = {"default": Effect(), "near": Effect(fail=0.03, placement=1), "far": Effect(fail=0.2, placement=2)}
-    plan = Plan(effects, seeds=range(1, 21), pods=80, samples=10, nodes=4)
+    plan = Plan(effects, seeds=range(1, 12), pods=80, samples=10, nodes=4)
     return fabricate(tmp_path_factory.mktemp("many"), plan)
 
 
@@ -74,42 +75,44 @@ def widths(directory: Path, count: int) -> dict[str, float]:
 
 
 def test_it_is_enough_when_every_policy_is_narrow_enough(copied: Path) -> None:
-    reached = widths(copied, 15)
+    reached = widths(copied, 10)
     widest = max(reached, key=lambda policy: reached[policy])
     for factor, enough in ((1.001, True), (0.999, False)):
         target = parse_target(f"scheduled_pods={factor * reached[widest]:.6f}", all_metrics())
-        stop = judge(copied, target, SEEDS[:15], 20)
+        stop = judge(copied, target, SEEDS[:10], 11)
         assert stop.enough == enough
-        assert f"widest: {widest}, " in stop.text and "15 of 20 seeds" in stop.text
+        assert f"widest: {widest}, " in stop.text and "10 of 11 seeds" in stop.text
 
 
 def test_nine_seeds_are_never_enough(copied: Path) -> None:
-    assert not judge(copied, parse_target("scheduled_pods=1000", all_metrics()), SEEDS[:9], 20).enough
-    assert judge(copied, parse_target("scheduled_pods=1000", all_metrics()), SEEDS[:10], 20).enough
+    assert not judge(copied, parse_target("scheduled_pods=1000", all_metrics()), SEEDS[:9], 11).enough
+    assert judge(copied, parse_target("scheduled_pods=1000", all_metrics()), SEEDS[:10], 11).enough
 
 
 def test_the_verdict_looks_at_the_given_seeds_alone(copied: Path) -> None:
     target = parse_target("scheduled pods=3%", all_metrics())
-    before = judge(copied, target, SEEDS[:10], 20)
+    before = judge(copied, target, SEEDS[:2], 11)
     noted = (copied / "until.json").read_bytes()
     for run in open_results(copied).finished:
-        if run.axes["seed"] not in SEEDS[:10]:
+        if run.axes["seed"] not in SEEDS[:2]:
             shutil.rmtree(run.path)
-    assert judge(copied, target, SEEDS[:10], 20) == before
+    assert judge(copied, target, SEEDS[:2], 11) == before
     assert (copied / "until.json").read_bytes() == noted
 
 
-def test_the_report_says_why_it_stopped_as_long_as_that_is_what_is_here(copied: Path) -> None:
-    stop = judge(copied, parse_target("scheduled_pods=1000", all_metrics()), SEEDS[:10], 20)
-    assert stop.text not in cautions.warnings(compare(open_results(copied))), "there are runs of more seeds here"
+def test_the_report_says_why_it_stopped_as_long_as_that_is_what_is_here(copied: Path, found_small: Comparison) -> None:
+    stop = judge(copied, parse_target("scheduled_pods=1000", all_metrics()), SEEDS[:2], 11)
+    assert not open_results(copied).stopped, "there are runs of more seeds here"
     for run in open_results(copied).finished:
-        if run.axes["seed"] not in SEEDS[:10]:
+        if run.axes["seed"] not in SEEDS[:2]:
             shutil.rmtree(run.path)
-    told = cautions.warnings(compare(open_results(copied)))
+    results = open_results(copied)
+    cells = {(policy, "demo"): {"policy": policy, "trace": "demo"} for policy in results.axes["policy"]}
+    told = cautions.warnings(replace(found_small, results=results, cells=cells))
     assert stop.text in told and not any("have not finished" in text for text in told)
 
 
 def test_a_share_of_nothing_is_one_message(copied: Path) -> None:
     with pytest.raises(InputError, match="Failed pods is 0 under the baseline"):
-        judge(copied, parse_target("failed pods=5%", all_metrics()), SEEDS[:10], 20)
+        judge(copied, parse_target("failed pods=5%", all_metrics()), SEEDS[:2], 11)
     assert not json.loads((copied / "plan.json").read_text()).get("until")

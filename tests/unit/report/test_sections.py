@@ -31,7 +31,7 @@ def users(comparison: Comparison, workload: str) -> Section:
 
 @pytest.mark.slow
 def test_a_module_named_in_the_list_is_a_section_of_the_page(
-    timed: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    small: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, section in {"users": users, "silent": lambda *_: Section("Silence"), "absent": lambda *_: None}.items():
         module = ModuleType(name)
@@ -39,7 +39,7 @@ def test_a_module_named_in_the_list_is_a_section_of_the_page(
         monkeypatch.setitem(sys.modules, f"{sections.__name__}.{name}", module)
     monkeypatch.setattr(sections, "SECTIONS", ("users", "silent", "absent"))
     results = tmp_path / "results"
-    shutil.copytree(timed, results)
+    shutil.copytree(small, results)
     page = write_report(results, figures=False).read_text()
     assert "<summary>Users and queues</summary>" in page and "Silence" not in page
     assert "Ann waits longest on demo." in page and "<td>90.0 s</td><td>3</td>" in page

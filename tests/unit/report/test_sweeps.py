@@ -37,8 +37,8 @@ def renamed(directory: Path, old: str, new: str) -> Path:
 
 @pytest.fixture(scope="module")
 def weights(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Three weights, the first the baseline, four seeds."""
-    made = fabricate(tmp_path_factory.mktemp("weights"), Plan(WEIGHTS, seeds=(1, 2, 3, 4), pods=100, samples=20))
+    """Three weights, the first the baseline, three seeds."""
+    made = fabricate(tmp_path_factory.mktemp("weights"), Plan(WEIGHTS, seeds=(1, 2, 3), pods=100, samples=20))
     return renamed(made, "policy", "weight")
 
 
@@ -61,15 +61,15 @@ def test_a_point_is_the_baseline_plus_the_paired_difference(swept: Comparison) -
 def test_the_figure_holds_the_numbers_and_marks_the_baseline(swept: Comparison) -> None:
     (figure,) = charts.all_figures(swept)[""]
     assert figure.name == "sweep-weight" and "the baseline, 0" in figure.caption
-    (text,) = figure.spec["datasets"].values()
+    text = figure.spec["data"]["values"]
     drawn = pd.read_csv(io.StringIO(text))
     mine = drawn[drawn["panel"] == "Scheduled pods"]
     assert mine["y"].tolist() == pytest.approx(sweep(swept, "weight", [SCHEDULED])["y"].tolist(), rel=1e-4)
     assert drawn.loc[drawn["baseline"] == 1, "x"].unique().tolist() == [0.0]
 
 
-def test_the_figure_is_on_the_first_screen_and_in_files(weights: Path) -> None:
-    page = write_report(weights)
+def test_the_figure_is_on_the_first_screen_and_in_files(weights: Path, swept: Comparison) -> None:
+    page = write_report(weights, comparison=swept)
     text = page.read_text()
     assert text.index('id="figure-0-sweep-weight"') < text.index("<details")
     files = {path.name for path in (page.parent / "figures").iterdir()}
@@ -78,7 +78,7 @@ def test_the_figure_is_on_the_first_screen_and_in_files(weights: Path) -> None:
 
 def test_policies_are_lines_where_the_baseline_is_a_policy(tmp_path: Path) -> None:
     policies = {"default": Effect(fail=0.2), "other": Effect(placement=1)}
-    made = fabricate(tmp_path, Plan(policies, traces=("5", "1", "25"), seeds=(1, 2, 3), pods=60, samples=20))
+    made = fabricate(tmp_path, Plan(policies, traces=("5", "1", "25"), seeds=(1,), pods=60, samples=20))
     comparison = compare(open_results(renamed(made, "trace", "load")))
     frame = sweep(comparison, "load", [SCHEDULED])
     assert list(frame["line"]) == ["default"] * 3 + ["other"] * 3

@@ -235,9 +235,9 @@ def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> No
 @pytest.mark.slow
 def test_a_policy_that_placed_no_pod_is_named_first_with_the_reason_and_gets_no_marks(tmp_path: Path) -> None:
     policies = {"default": Effect(), "picky": Effect(fail=1.0, imbalance=0.0, stranded=0.0), "other": Effect(wait_s=1)}
-    comparison = made(tmp_path, Plan(policies))
+    comparison = made(tmp_path, Plan(policies, seeds=(1, 2)))
     found = words.finding(comparison)
-    assert re.match(r"picky .*no pod\D+6\d", found)
+    assert re.match(r"picky .*no pod\D+56", found)
     assert found == Mentions("NodeResourcesFit: Insufficient cpu", "NodeResourcesFit: Insufficient memory")
     assert set(comparison.frame.loc[comparison.frame["policy"] == "picky", "metric"]) <= set(STILL_COMPARED)
     assert math.isnan(comparison.mean("picky", "demo", "imbalance_mean", "cpu"))
@@ -247,14 +247,14 @@ def test_a_policy_that_placed_no_pod_is_named_first_with_the_reason_and_gets_no_
 
 @pytest.mark.slow
 def test_nothing_is_judged_against_a_baseline_that_placed_no_pod(tmp_path: Path) -> None:
-    comparison = made(tmp_path, Plan({"default": Effect(fail=1.0), "other": Effect()}))
+    comparison = made(tmp_path, Plan({"default": Effect(fail=1.0), "other": Effect()}, seeds=(1,)))
     assert words.finding(comparison).startswith("default placed no pod: ")
     assert set(comparison.frame["metric"]) <= set(STILL_COMPARED)
 
 
 @pytest.mark.slow
 def test_ties_are_said_loudly(tmp_path: Path) -> None:
-    comparison = made(tmp_path, Plan({"default": Effect(), "same": Effect()}, pods=80))
+    comparison = made(tmp_path, Plan({"default": Effect(), "same": Effect()}, seeds=(1, 2), pods=80))
     assert cautions.cannot_separate(comparison)
     assert words.finding(comparison).startswith("No difference: ")
     assert cautions.warnings(comparison)[0] == Mentions("workload", "cannot", "policies")

@@ -19,15 +19,15 @@ To add one, write ``ksched/report/page/sections/users.py`` with a function ``sec
                 *metric_table(comparison, workload, ["jain_index"]),
                 *part_table(comparison, workload, "waiting_by_user_mean", "Waiting time"),
             ],
-            figures=[Figure("users", "Waiting by user", "A sentence that says what is drawn.", chart.to_dict())],
+            figures=[Figure("users", "Waiting by user", "A sentence that says what is drawn.", vega_lite_spec)],
             data={"users": waits},                     # also written as tables/users.parquet and .csv
         )
 
 It is called once for each workload (runs that share trace, cluster and all else but the policy and the seed), and its
 result appears on the page, or in that workload's part of it where there are several. ``metric_table`` has the policies'
 means and their differences to the baseline, and is empty where no run has the metrics; empty sections are omitted.
-``runs_of(comparison, workload)`` gives policy -> its runs, ``RunTables(run).optional("groups")`` one of their tables,
-or None. The name of a figure is unique in the page and names its files.
+``runs_of(comparison, workload)`` gives policy -> its runs, ``comparison.tables(run).optional("groups")`` one of their
+tables, or None. The name of a figure is unique in the page and names its files.
 
 Sections start collapsed. The whole page is limited to 1,500 words: state the result in a sentence or two, and leave
 definitions to the metrics' docstrings, which the page shows when a reader points at a name.
@@ -35,6 +35,7 @@ definitions to the metrics' docstrings, which the page shows when a reader point
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from importlib import import_module
 
 from ksched import features
@@ -46,13 +47,12 @@ SECTIONS = ("classes", "times", "owners", "interruptions", "energy")
 
 
 def all_sections(comparison: Comparison) -> dict[str, list[Section]]:
-    """Build each workload's non-empty sections: the core's, then the features'."""
-    modules = [import_module(f"{__name__}.{name}") for name in SECTIONS] + features.modules("report")
-    return {
-        workload: [
-            section
-            for module in modules
-            if (section := module.section(comparison, workload)) is not None and section.has_content
-        ]
-        for workload in comparison.workloads
-    }
+    """Build the sections of every workload."""
+    return {workload: list(workload_sections(comparison, workload)) for workload in comparison.workloads}
+
+
+def workload_sections(comparison: Comparison, workload: str) -> Iterator[Section]:
+    """Build a workload's non-empty sections: the core's, then the features'."""
+    for module in [import_module(f"{__name__}.{name}") for name in SECTIONS] + features.modules("report"):
+        if (section := module.section(comparison, workload)) is not None and section.has_content:
+            yield section

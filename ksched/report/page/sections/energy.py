@@ -11,7 +11,6 @@ from ksched.power import EnergyOptions, NodePower
 from ksched.power.draw import DEFAULT_ARCHITECTURE
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.energy import energy_options
-from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import listed
 from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
@@ -22,7 +21,7 @@ METRICS = ("energy", "energy_price", "carbon", "power_final")
 
 def section(comparison: Comparison, workload: str) -> Section | None:
     """Compare energy use and list the assumptions."""
-    runs = [RunTables(of_policy[0]) for of_policy in runs_of(comparison, workload).values() if of_policy]
+    runs = [comparison.tables(of_policy[0]) for of_policy in runs_of(comparison, workload).values() if of_policy]
     options = energy_options(runs[0]) if runs else None
     if options is None:
         return None

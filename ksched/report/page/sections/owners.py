@@ -6,7 +6,6 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.shares import shares_figure
-from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import Cell, Matrix, metric_table
@@ -91,7 +90,7 @@ def _shares(comparison: Comparison, workload: str, by: str) -> pd.DataFrame:
     first = {policy: runs[0] for policy, runs in runs_of(comparison, workload).items()}
     last = max((run.t_end_us for run in first.values()), default=0) / 1e6
     for policy, run in first.items():
-        over_time = shares_over_time(RunTables(run), by, points=_POINTS, until_s=last)
+        over_time = shares_over_time(comparison.tables(run), by, points=_POINTS, until_s=last)
         if len(over_time):
             long = (100 * over_time).reset_index().melt("time_s", var_name="owner", value_name="share")
             long.insert(0, "policy", policy)

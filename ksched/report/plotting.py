@@ -1,0 +1,56 @@
+"""Draw one figure of a report by name, for notebooks and scripts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from ksched.errors import InputError
+from ksched.report import charts
+from ksched.report.analysis.comparison import Comparison, compare
+from ksched.report.charts import Figure
+from ksched.report.data.opening import open_results
+from ksched.report.data.results import Results
+from ksched.report.page.sections import workload_sections
+from ksched.report.views import series
+
+_NAMES = {"completion": "jct_cdf", "pending": "wait_cdf", "allocated": "utilisation", "stranded": "fragmentation"}
+"""File name -> usual name, where they differ. Both are accepted."""
+
+
+def plot(source: Comparison | Results | Path | str, name: str, *, workload: str | None = None) -> Figure:
+    """Draw one figure, which displays in Jupyter: ``plot("results/quickstart", "jct_cdf").save("jct.pdf")``.
+
+    Args:
+        source: A comparison, opened results or a result directory.
+        name: ``jct_cdf``, ``wait_cdf``, ``queue_length``, ``utilisation``, ``imbalance``, ``fragmentation``, or the
+            name of any other file in a report's ``figures`` folder.
+        workload: Required if there are several, except for figures that span all workloads.
+
+    Raises:
+        InputError: The workload is unknown, or the results have no such figure. The message lists the choices.
+    """
+    if not isinstance(source, Comparison):
+        source = compare(source if isinstance(source, Results) else open_results(source))
+    workloads = f"set workload to one of {', '.join(map(repr, source.workloads))}"
+    if workload is not None and workload not in source.workloads:
+        raise InputError(f"there is no workload {workload!r}", hint=workloads)
+    if len(source.workloads) == 1:
+        workload = source.workloads[0]
+    available = []
+    for figure in _figures(source, workload):
+        available.append(_NAMES.get(figure.name, figure.name))
+        if name in (figure.name, available[-1], available[-1].replace("isation", "ization")):
+            return figure
+    choices = f"available figures: {', '.join(dict.fromkeys(available)) or 'none'}"
+    if workload is None:
+        raise InputError(f"no figure {name!r} spans all workloads", hint=f"{workloads}; without it, {choices}")
+    raise InputError(f"these results have no figure {name!r}", hint=choices)
+
+
+def _figures(comparison: Comparison, workload: str | None) -> Iterator[Figure]:
+    if workload is not None:
+        for section in workload_sections(comparison, workload):
+            yield from section.figures
+        yield from charts.workload_figures(comparison, workload)
+    yield from charts.overview_figures(comparison, {w: series.progress(comparison, w) for w in comparison.workloads})
