@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gc
-import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -28,7 +27,7 @@ from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, submitter_table
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
-from ksched.runs.source import expected_pods, shapes, trace_of, trace_source
+from ksched.runs.source import expected_pods, setup_source, shapes, trace_of
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables import UnknownName, noting_unknown_names
@@ -117,7 +116,7 @@ class Simulation:
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)
         client = cluster.api.client("trace")
-        source = cluster.populate(trace_source(trace, json.dumps(options, sort_keys=True), spec.seed, direct), client)
+        source = cluster.populate(setup_source(setup, direct=direct), client)
         for feature in cluster.features:
             feature.record(cluster, self.recorder)
         self._mode = options["mode"]

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from ksched.objects import KubeObject, Node
 from ksched.objects.gpu import allowed_models
 from ksched.objects.machinery.base import forget_results
+from ksched.runs.feature import Setup
 from ksched.runs.recording.samples import Shape
 from ksched.runs.replay_options import claims_gpus, make_replay
 from ksched.runs.run_spec import RunSpec
@@ -54,6 +55,13 @@ def _load(source: str, edits: str, data: Path | None, content_hash: str) -> Trac
 
 
 _cut = lru_cache(maxsize=1)(cut_window)
+
+
+def setup_source(setup: Setup, *, direct: bool) -> Source:
+    """Return the objects of the trace that a run replays, for the direct path or the full model."""
+    assert setup.replay is not None
+    job_templates = direct and setup.replay.get("expand") == "workloads"
+    return trace_source(setup.trace(), json.dumps(setup.replay, sort_keys=True), setup.seed, job_templates)
 
 
 @lru_cache(maxsize=1)

@@ -150,7 +150,7 @@ def shapes_of(trace: Trace) -> Shapes:
 def _shape_keys(trace: Trace, priority: tuple[Array, Array]) -> Array:
     """int64[n], equal where rows have the same shape."""
     pods = trace.pods
-    parts = [_codes(column(pods, name), valid(pods, name)) for name in _NUMERIC]
+    parts = [_codes(column(pods, name), valid(pods, name)) for name in _NUMERIC if pods[name].null_count < len(pods)]
     parts.append(_codes(*priority))
     parts.append(_text_codes(pc.binary_join(pods.column("gpu_models").combine_chunks(), "|")))
     parts.append(_text_codes(pods.column("affinity").combine_chunks().cast(pa.utf8())))

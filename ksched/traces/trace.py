@@ -25,6 +25,7 @@ from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
 from ksched.traces.validate import check_references, conform
 
 MANIFEST = "manifest.json"
+_LONG_TABLE = 50_000
 
 
 class Trace:
@@ -92,7 +93,11 @@ class Trace:
     def content_hash(self) -> str:
         """sha256 over the tables' values: independent of paths, file bytes, encodings and absent null columns."""
         if self._hash is None:
+            # Tables that are loaded only for this, such as a long table of usage, are not kept.
+            loaded = dict(self._tables)
             self._hash = content_hash(self.tables())
+            self._tables = loaded
+            pa.default_memory_pool().release_unused()
         return self._hash
 
     def _required(self, name: str) -> pa.Table:
@@ -155,11 +160,23 @@ def read_manifest(directory: Path) -> Manifest:
 def _read_table(path: Path, schema: TableSchema) -> pa.Table:
     try:
         with pq.ParquetFile(path, pre_buffer=False) as file:
-            table = file.read()
+            table = _read_columns(file)
     except (pa.ArrowException, OSError) as error:
         reason = str(error).splitlines()[0]
         raise InputError(f"not a complete Parquet file: {reason}", where=str(path)) from None
     return conform(table, schema, str(path))
+
+
+def _read_columns(file: pq.ParquetFile) -> pa.Table:
+    """Read one column at a time, which takes a third of the memory. Empty columns of one type share their buffers."""
+    names = file.schema_arrow.names
+    if len(set(names)) < len(names) or file.metadata.num_rows < _LONG_TABLE:
+        return file.read(use_threads=False)
+    columns, empty = [], dict[pa.DataType, pa.Array]()
+    for name in names:
+        values = file.read([name], use_threads=False).column(name).combine_chunks()
+        columns.append(empty.setdefault(values.type, values) if values.null_count == len(values) else values)
+    return pa.table(columns, names)
 
 
 # ------------------------------------------------------------------------------------------------- writing

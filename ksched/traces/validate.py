@@ -242,7 +242,9 @@ def _check_gpus(pods: pa.Table, where: str) -> None:
 
 
 def _plain(array: pa.Array | pa.ChunkedArray) -> pa.Array:
-    return array.combine_chunks() if isinstance(array, pa.ChunkedArray) else array
+    if not isinstance(array, pa.ChunkedArray):
+        return array
+    return array.chunk(0) if array.num_chunks == 1 else array.combine_chunks()  # which would copy a single chunk
 
 
 def _sorted(table: pa.Table, by: str | None) -> pa.Table:

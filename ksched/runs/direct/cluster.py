@@ -20,11 +20,10 @@ from ksched.runs.direct.port import DirectPort
 from ksched.runs.direct.store import PodStore, StoredPod
 from ksched.runs.feature import Setup
 from ksched.runs.replay_options import claims_gpus
-from ksched.runs.source import expected_pods
+from ksched.runs.source import expected_pods, setup_source
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.kernel import Kernel
 from ksched.tables.pod_view import completion_index
-from ksched.traces.nodes import cluster_nodes, node_changes
 from ksched.traces.replay import Arrival
 
 _COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
@@ -91,9 +90,10 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
     assert setup.replay is not None
     if claims_gpus(setup.replay):
         yield "pods claim their GPUs"
-    if setup.is_timed and node_changes(setup.trace()):
+    source = setup_source(setup, direct=True)
+    if source.node_changes:
         yield "the trace adds, changes or removes nodes"
-    nodes = cluster_nodes(setup.trace())
+    nodes = source.nodes()
     if not nodes:
         yield "the trace begins without nodes"
     if any(taint.effect == NO_EXECUTE for node in nodes for taint in node.spec.taints):

@@ -21,7 +21,6 @@ class Nodes:
 
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
         self._kernel = cluster.kernel
-        self._clock = cluster.clock
         self._processes = cluster.processes
         self._find_node = partial(cluster.api.lookup.find, "nodes", None)
         self._store = store
@@ -88,7 +87,7 @@ class Nodes:
             self._processes.work.forget(stored.uid)
 
     def _report_running(self, stored: StoredPod) -> None:
-        self._store.set_status(stored, phase=RUNNING, start_time=self._clock.timestamp())
+        self._store.update(stored, stored.pod.replaced(status=self._store.started(stored.pod.status)))
 
     def _report_killed(self, stored: StoredPod) -> None:
         if stored.exists:

@@ -12,7 +12,6 @@ from ksched.cluster.scheduler.port import Done, Handlers, Subscription
 from ksched.framework import Api
 from ksched.objects import Condition
 from ksched.objects.machinery.meta import with_condition
-from ksched.objects.wellknown import RUNNING
 from ksched.runs.direct.store import NeedsFullModel, PodStore, PodWatch, StoredPod
 from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
@@ -44,7 +43,6 @@ class DirectPort(ApiServerPort):
         """Whether one update both binds a pod and marks it as running. No plugin may run between the two."""
         self._store = store
         self._kernel = client.api.kernel
-        self._clock = client.api.clock
         self._bound_specs = client.api.bound_specs
         self._clears_nomination = binding_clears_nomination
         self._api = _NoApi(self._kernel)
@@ -73,7 +71,7 @@ class DirectPort(ApiServerPort):
         if status.nominated_node_name and self._clears_nomination:
             status = status.replaced(nominated_node_name=None)
         if self.starts_at_binding:
-            status = status.replaced(phase=RUNNING, start_time=self._clock.timestamp())
+            status = self._store.started(status)
         bound = current.replaced(metadata=meta, spec=self._bound_specs.get(current.spec, node), status=status)
         self._store.update(stored, bound)
         self._kernel.post(done, bound, None)

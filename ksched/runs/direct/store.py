@@ -10,8 +10,8 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.scheduler.port import Handlers
 from ksched.objects import ObjectMeta, OwnerReference, Pod
-from ksched.objects.core.pod import POD
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, GANG, SUCCEEDED
+from ksched.objects.core.pod import POD, PodStatus
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, GANG, RUNNING, SUCCEEDED
 from ksched.runs.workloads import PodObservers
 from ksched.sim.kernel import Kernel
 
@@ -110,6 +110,7 @@ class PodStore:
         self._kernel = api.kernel
         self._clock = api.clock
         self._names = api.names
+        self._last_start: tuple[PodStatus, str, PodStatus] | None = None
         self._admit = api.admission.admit
 
     def find(self, name: str, uid: str | None) -> StoredPod | None:
@@ -207,6 +208,13 @@ class PodStore:
         """Report when pods that had succeeded were deleted; None for garbage collection."""
         for purged in self._observers.purged:
             purged(uids, t_us)
+
+    def started(self, pending: PodStatus) -> PodStatus:
+        """Return the status of a pod that starts now. Consecutive pods of one second share it."""
+        now, last = self._clock.timestamp(), self._last_start
+        if last is None or last[0] is not pending or last[1] != now:
+            last = self._last_start = (pending, now, pending.replaced(phase=RUNNING, start_time=now))
+        return last[2]
 
     def set_status(self, stored: StoredPod, **changes: Any) -> None:
         """Change fields of a pod's status."""

@@ -33,7 +33,8 @@ class ReplicaLog:
         self._t_submit = array("q")
         self._t_end = array("q")
         self._nominal_s = array("d")
-        self._requests = array("q")
+        self._requests = array("i")
+        self._request_codes: dict[tuple[int, int, int], int] = {}
         self._state = Labels()
         self._reason = Labels()
         self._rows = 0
@@ -72,20 +73,23 @@ class ReplicaLog:
             return values if added == len(arrivals) else chain.from_iterable(map(repeat, values, map(len, indexes)))
 
         infos = [compile_spec(template.spec) for template in templates]
-        requests = {info: requested(info) for info in set(infos)}
+        codes = self._request_codes
+        code_of = {info: codes.setdefault(requested(info), len(codes)) for info in dict.fromkeys(infos)}
         self._job.extend(per_replica(map(job_name, templates)))
         self._workload.extend(per_replica([arrival.workload for arrival in arrivals]))
         self._number.extend(chain.from_iterable(indexes))
         self._t_submit.extend(per_replica(times_us))
         self._t_end.extend(array("q", [NEVER]) * added)
         self._nominal_s.extend([math.nan if ns is None else ns / SECOND for each in arrivals for ns in each.run_ns])
-        self._requests.extend(chain.from_iterable(per_replica(map(requests.__getitem__, infos))))
+        self._requests.extend(per_replica(map(code_of.__getitem__, infos)))
         self._state.fill(None, added)
         self._reason.extend(per_replica(reasons))
 
     def tables(self, pods: pa.Table, t_end_us: int) -> dict[str, pa.Table]:
         """Build ``replicas`` and ``jobs``."""
         self._write()
+        self._job.share(self._workload)
+        requests = np.array(list(self._request_codes), dtype=np.int64).reshape(-1, len(REQUESTS))
         submitted = pa.table(
             {
                 "job": self._job.to_arrow(),
@@ -95,8 +99,8 @@ class ReplicaLog:
                 "t_end_us": times(self._t_end),
                 "state": self._state.to_arrow(),
                 "reason": self._reason.to_strings(),
-                "nominal_s": nullable_floats(np.array(self._nominal_s)),
-                **dict(zip(REQUESTS, numbers(self._requests).reshape(-1, len(REQUESTS)).T, strict=True)),
+                "nominal_s": nullable_floats(np.asarray(self._nominal_s)),
+                **{name: requests[numbers(self._requests), i] for i, name in enumerate(REQUESTS)},
             }
         )
         replicas = replica_table(submitted, *replica_rows(pods, submitted), t_end_us)

@@ -15,6 +15,7 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 BLOCK = 64
@@ -25,14 +26,14 @@ NEVER = -1
 """Timestamp of an event that has not occurred; written as null."""
 
 
-def integers(values: array[int], kind: pa.DataType | None = None) -> pa.Array:
+def integers(values: array[int], kind: pa.DataType | None = None, rows: slice = _ALL) -> pa.Array:
     """Convert an array to an Arrow column of type ``kind`` (default: int64)."""
-    return pa.array(numbers(values)).cast(kind or pa.int64())
+    return pa.array(numbers(values)[rows]).cast(kind or pa.int64())
 
 
-def times(values: array[int]) -> pa.Array:
+def times(values: array[int], rows: slice = _ALL) -> pa.Array:
     """Return the int64 column of an ``array("q")`` of times, NEVER as null."""
-    known = numbers(values)
+    known = numbers(values)[rows]
     return pa.array(known, mask=known == NEVER)
 
 
@@ -43,7 +44,7 @@ def numbers(values: array[int]) -> np.ndarray[tuple[int], np.dtype[Any]]:
 
 
 class Texts:
-    """A column of mostly distinct strings, packed in chunks so that each costs its length plus four bytes."""
+    """A column of many distinct strings, packed in chunks. Runs of equal strings are stored once until it is read."""
 
     __slots__ = ("_packed", "_texts")
 
@@ -57,12 +58,19 @@ class Texts:
             self._pack()
 
     def _pack(self) -> None:
-        self._packed.append(pa.array(self._texts, pa.string()))
+        plain = pa.array(self._texts, pa.string())
+        self._packed.append(min(plain, pc.run_end_encode(plain), key=pa.Array.get_total_buffer_size))
         self._texts = []
+
+    def share(self, other: Texts) -> None:
+        """Use the memory of ``other`` if the columns are equal."""
+        if self.to_arrow().equals(other.to_arrow()):
+            self._packed = list(other._packed)
 
     def to_arrow(self) -> pa.ChunkedArray:
         """Return the string column."""
         self._pack()
+        self._packed = [each if each.type == pa.string() else pc.run_end_decode(each) for each in self._packed]
         return pa.chunked_array(self._packed, pa.string())
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 import numpy as np
@@ -265,47 +266,50 @@ class PodLog:
     def to_arrow(self, *, can_end: bool) -> pa.Table:
         """Build the table. ``can_end``: whether pods of this run end at all, so that unfinished ones are censored."""
         before, rows = self._incarnations(), slice(len(self))
-        ended = times(self._t_end[rows])
+        ended = times(self._t_end, rows)
         censored = pc.and_(pc.is_null(ended), can_end)
         if self.cut_off:
-            of = zip(self._workload.to_arrow()[rows].to_pylist(), self._index[rows], strict=True)
-            censored = pc.or_(censored, pa.array([pod in self.cut_off for pod in of]))
+            censored = pc.or_(censored, pa.array(self._were_cut_off()))
         i32 = pa.int32()
-        requests = self._requested(numbers(self._requests[rows]))
+        requests, codes = self._distinct_requests(), numbers(self._requests)
+        self._job.share(self._workload)
         return pa.table(
             {
                 "pod": self._names.to_arrow()[rows],
                 "workload": self._workload.to_arrow()[rows],
-                "index": integers(self._index[rows], i32),
+                "index": integers(self._index, i32, rows),
                 "incarnation": pa.array(before[rows]).cast(i32),
-                "t_create_us": integers(self._t_create[rows]),
-                "t_scheduled_us": times(self._t_scheduled[rows]),
-                "t_running_us": times(self._t_running[rows]),
-                "t_finished_us": times(self._t_finished[rows]),
-                "t_deleted_us": times(self._t_deleted[rows]),
+                "t_create_us": integers(self._t_create),
+                "t_scheduled_us": times(self._t_scheduled, rows),
+                "t_running_us": times(self._t_running, rows),
+                "t_finished_us": times(self._t_finished, rows),
+                "t_deleted_us": times(self._t_deleted, rows),
                 "node": self._node.to_strings(rows),
                 "outcome": self._outcome.to_arrow(rows),
                 "reason": self._reason.to_strings(rows),
-                "attempts": integers(self._attempts[rows], i32),
-                "cpu_milli": pa.array(requests[:, 0]),
-                "memory_b": pa.array(requests[:, 1]),
-                "gpu_milli": pa.array(requests[:, 2]),
-                "gpu_count": pa.array(requests[:, 3]).cast(i32),
-                "priority": pa.array(requests[:, 4]).cast(i32),
+                "attempts": integers(self._attempts, i32, rows),
+                "cpu_milli": pa.array(requests[codes, 0]),
+                "memory_b": pa.array(requests[codes, 1]),
+                "gpu_milli": pa.array(requests[codes, 2]),
+                "gpu_count": pa.array(requests[codes, 3]).cast(i32),
+                "priority": pa.array(requests[codes, 4]).cast(i32),
                 "censored": censored,
                 "job": self._job.to_arrow(),
-                "replica": integers(self._replica[rows], i32),
+                "replica": integers(self._replica, i32, rows),
                 "t_end_us": ended,
-                "t_stopped_us": times(self._t_stopped[rows]),
+                "t_stopped_us": times(self._t_stopped, rows),
                 "useful_s": numbers(self._useful_ns)[rows] / SECOND,
                 "wasted_s": numbers(self._wasted_ns)[rows] / SECOND,
             }
         )
 
-    def _requested(self, codes: Ints) -> Ints:
-        """Decode request codes to int64[pods, 5] (see _Requests)."""
-        requests: Ints = np.array(list(self._codes), dtype=np.int64).reshape(-1, 5)
-        return requests.take(codes, axis=0)
+    def _were_cut_off(self) -> npt.NDArray[np.bool_]:
+        workloads = chain.from_iterable(chunk.to_pylist() for chunk in self._workload.to_arrow().chunks)
+        return np.fromiter(map(self.cut_off.__contains__, zip(workloads, self._index, strict=True)), np.bool_)
+
+    def _distinct_requests(self) -> Ints:
+        """Return the requests by code, int64[codes, 5] (see _Requests)."""
+        return np.array(list(self._codes), dtype=np.int64).reshape(-1, 5)
 
     def row(self, uid: str) -> int | None:
         """Return the row of a pod that exists."""
@@ -340,7 +344,7 @@ class PodLog:
         if as_tried:
             codes = codes[numbers(self._tried)]
         demand = np.zeros((len(codes) + 1, 3), dtype=np.int64)
-        np.cumsum(self._requested(codes)[:, :3], axis=0, out=demand[1:])
+        np.cumsum(self._distinct_requests()[codes, :3], axis=0, out=demand[1:])
         return demand
 
 
