@@ -286,10 +286,13 @@ class _LogicalPods:
         self.workload_id = column(trace.workloads, "workload_id")
         self.index = column(trace.pods, "index")
         self.service = np.isin(column(trace.workloads, "kind"), [kind.value for kind in SERVICE_KINDS])
-        self.submit = column(trace.pods, "t_submit").copy()
-        self.run = column(trace.pods, "run_us", -1).copy()
+        self.submit = column(trace.pods, "t_submit")
+        self.run = column(trace.pods, "run_us", -1)
         """Run time by row, -1 where it is unknown."""
-        self.rows = _last_attempts(trace, self.submit, self.run)
+        self.rows = np.arange(len(self.run), dtype=np.int32)
+        if column(trace.pods, "attempt").any():
+            self.submit, self.run = self.submit.copy(), self.run.copy()
+            self.rows = _last_attempts(trace, self.submit, self.run)
         self.siblings = np.bincount(self.workload_row[self.rows], minlength=trace.workloads.num_rows)
         self._names = trace.workloads.column("name")
         self._listed: list[str] | None = None
@@ -368,10 +371,7 @@ def _last_attempts(trace: Trace, submit: Array, run: Array) -> Array:
     Changes ``submit`` of those rows to that of the first attempt, and ``run`` to that of the longest.
     """
     pods = trace.pods
-    attempt = column(pods, "attempt")
-    if not attempt.any():
-        return np.arange(pods.num_rows)
-    keys = (attempt, column(pods, "index"), column(pods, "workload_id"))
+    keys = (column(pods, "attempt"), column(pods, "index"), column(pods, "workload_id"))
     order = np.lexsort(keys)
     new = np.ones(len(order), dtype=bool)
     new[1:] = (keys[1][order][1:] != keys[1][order][:-1]) | (keys[2][order][1:] != keys[2][order][:-1])
@@ -410,7 +410,7 @@ class _Submissions:
         # Equal times keep the order of the table: by the earliest row of each group.
         by_time = np.lexsort((np.minimum.reduceat(order, starts), submit[order[starts]]))
         first = order[starts][by_time]
-        self._members, self._run = order, run[order]
+        self._members, self._run = order.astype(np.int32), run[order]
         self._start, self._stop = starts[by_time], np.append(starts[1:], len(order))[by_time]
         self._row, self._time, self._censored = rows[first], submit[first], censored[rows[first]]
         self._workload = work.workload_row[self._row]

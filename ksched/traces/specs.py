@@ -52,7 +52,7 @@ Array = np.ndarray[Any, np.dtype[Any]]
 class Shapes:
     """The distinct pod shapes of a trace.
 
-    ``code`` is int64[rows of pods]: which shape each row has; ``first`` the first row of each shape, ``count`` its
+    ``code`` is int32[rows of pods]: which shape each row has; ``first`` the first row of each shape, ``count`` its
     rows. :meth:`spec` gives the shape's PodSpec, the same object each time.
     """
 
@@ -64,7 +64,7 @@ class Shapes:
         self._specs: dict[tuple[int, str, bool], PodSpec] = {}
         keys = _shape_keys(trace, self._priority)
         _, first, code, count = np.unique(keys, return_index=True, return_inverse=True, return_counts=True)
-        self.code: Array = code
+        self.code: Array = code.astype(np.int32)
         self.first: Array = first
         self.count: Array = count
 
@@ -160,13 +160,17 @@ def _shape_keys(trace: Trace, priority: tuple[Array, Array]) -> Array:
         parts.append(_text_codes(pa.array(texts, pa.utf8())))
     keys = np.zeros(pods.num_rows, dtype=np.int64)
     for codes in parts:
-        _, keys = np.unique(keys * (int(codes.max(initial=0)) + 1) + codes, return_inverse=True)
+        keys = _ranks(keys * (int(codes.max(initial=0)) + 1) + codes)
     return keys
 
 
 def _codes(values: Array, present: Array) -> Array:
-    _, codes = np.unique(values, return_inverse=True)
-    return np.asarray(np.where(present, codes + 1, 0))
+    return np.asarray(np.where(present, _ranks(values) + 1, 0))
+
+
+def _ranks(values: Array) -> Array:
+    """Rank each value among the distinct ones. There are few, so hashing beats sorting the column."""
+    return np.asarray(np.searchsorted(np.unique(pc.unique(pa.array(values)).to_numpy()), values))
 
 
 def _text_codes(texts: pa.Array) -> Array:

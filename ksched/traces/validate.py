@@ -78,7 +78,7 @@ def _check_names(table: pa.Table, schema: TableSchema, where: str) -> None:
 
 
 def _cast(chunked: pa.ChunkedArray, target: pa.DataType, column: Column, where: str) -> pa.Array:
-    array = chunked.combine_chunks()
+    array = _plain(chunked)
     if isinstance(array, pa.ChunkedArray):  # older pyarrow keeps chunks for dictionaries
         array = pa.concat_arrays(array.unify_dictionaries().chunks) if array.num_chunks else pa.nulls(0, array.type)
     if pa.types.is_null(array.type):
@@ -164,6 +164,8 @@ def _check_values(array: pa.Array, column: Column, where: str) -> None:
     if not column.nullable and array.null_count:
         row = int(np.flatnonzero(array.is_null().to_numpy(zero_copy_only=False))[0])
         raise _bad(where, None, column.name, row, "is empty; the column must be complete")
+    if array.null_count == len(array):
+        return
     if pa.types.is_floating(column.type):
         values = array.fill_null(0).to_numpy(zero_copy_only=False)
         _reject(~np.isfinite(values), array, column, where, "is not a finite number")
