@@ -171,6 +171,7 @@ class Simulation:
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
         if close:
             self.cluster.close()
+            pa.default_memory_pool().release_unused()
         tables = self.recorder.tables(can_end=self._mode == "timestamp")
         tables |= self._driver.accounts(tables["pods"])
         audit(tables, submitted=self._driver.arrived_replicas, nominal_speed=nominal_speed, kubelets=kubelets)

@@ -313,9 +313,15 @@ def compile_spec(spec: PodSpec) -> SpecInfo:
         return _specs.put(spec, _unbound.put(spec.containers, _compile(spec)))
     # Binding copies a spec once per node, and nothing that is compiled depends on the node.
     pending = _unbound.get(spec.containers)
-    if pending is not None and vars(pending.spec) | {"node_name": spec.node_name} == vars(spec):
+    if pending is not None and _is_bound_copy(spec, pending.spec):
         return _specs.put(spec, SpecInfo(spec, *_after_spec(pending)))
     return _specs.put(spec, _compile(spec))
+
+
+def _is_bound_copy(spec: PodSpec, pending: PodSpec) -> bool:
+    """Return whether two specs differ only in their node. ``spec`` may store only its set fields."""
+    expected = vars(pending) | {"node_name": spec.node_name}
+    return spec.model_fields_set >= pending.model_fields_set and vars(spec).items() <= expected.items()
 
 
 def pairing_id(annotations: Mapping[str, str], key: str) -> str:

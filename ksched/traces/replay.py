@@ -113,7 +113,7 @@ class Replay:
 
     ``awaited`` has, for each workload that others wait for, how many pods it has.
 
-    In modes where pods end, each pass makes its objects one by one, to save memory; inflate, where all pods stay, makes
+    In modes where pods end, each pass makes its objects in chunks, to save memory; inflate, where all pods stay, makes
     them once.
 
     ``pods`` is the number of pods they create. ``node_ranks`` is what to hand to :func:`cluster_nodes`. ``last_ns()``

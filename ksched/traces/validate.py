@@ -31,12 +31,14 @@ def conform(table: pa.Table, schema: TableSchema, where: str) -> pa.Table:
     table = table.select([name for name in table.column_names if name in known or not PANDAS_INDEX.fullmatch(name)])
     _check_names(table, schema, where)
     fields, arrays = [], []
-    absent = {column.type: pa.nulls(table.num_rows, column.type) for column in schema.columns}
+    # The children of a null struct share one buffer.
+    absent = pa.nulls(table.num_rows, pa.struct([(column.name, column.type) for column in schema.columns]))
     for column in schema.columns:
-        array = absent[column.type]
+        array = absent.field(column.name)
         if column.name in table.column_names:
-            array = _cast(table.column(column.name), column.type, column, where)
-            _check_values(array, column, where)
+            given = _cast(table.column(column.name), column.type, column, where)
+            _check_values(given, column, where)
+            array = given if given.null_count < len(given) else array
         fields.append(pa.field(column.name, column.type, nullable=column.nullable))
         arrays.append(array)
     for name in sorted(n for n in table.column_names if n.startswith(EXTENSION_PREFIX)):

@@ -107,7 +107,7 @@ class ApiServer:
         self.sizes = Sizes()
         self.outages = Outages(kernel)
         self.is_dry_run = False
-        self.bound_specs = subresources.BoundSpecs(self.sizes)
+        self._bound_specs = subresources.BoundSpecs(self.sizes)
         self.names = Names(streams)
         self._service_allocator = ServiceAllocator(lambda: self._cacher(Service).objects.values())
         self._resources = Resources()
@@ -388,7 +388,7 @@ class ApiServer:
                 then(None, error)
                 return
         change = partial(
-            subresources.bound, name, wanted, self.clock, self.bound_specs, self._binding_clears_nomination
+            subresources.bound, name, wanted, self.clock, self._bound_specs, self._binding_clears_nomination
         )
         self._modify(_PODS, namespace, name, change, then)
 

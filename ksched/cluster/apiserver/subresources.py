@@ -11,7 +11,7 @@ from ksched.cluster.apiserver.sizes import Sizes
 from ksched.cluster.apiserver.updates import other_uid
 from ksched.cluster.clock import Clock
 from ksched.objects.core.pod import Pod, PodSpec, PodStatus
-from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.base import IdentityCache, sparse
 from ksched.objects.machinery.meta import Condition, with_condition
 
 _MOST_KEPT = 1 << 14
@@ -30,16 +30,19 @@ class Assignment(NamedTuple):
 class BoundSpecs:
     """Specs with ``nodeName`` set: one object per spec and node, shared by pods of one template."""
 
-    def __init__(self, sizes: Sizes) -> None:
+    def __init__(self, sizes: Sizes | None) -> None:
+        """Without ``sizes`` the specs are never stored in etcd, and can be sparse."""
         self._sizes = sizes
-        # Per spec its size, and the copies there are by node.
-        self._by_node: IdentityCache[PodSpec, tuple[int, dict[str, PodSpec]]] = IdentityCache()
+        # Per spec what to copy, and the copies there are by node.
+        self._by_node: IdentityCache[PodSpec, tuple[PodSpec, dict[str, PodSpec]]] = IdentityCache()
         self._kept = 0
 
     def get(self, spec: PodSpec, node: str) -> PodSpec:
         """``spec`` on ``node``."""
         known = self._by_node.entries.get(id(spec))
-        size, by_node = self._by_node.put(spec, (self._sizes.of_spec(spec), {})) if known is None else known[1]
+        if known is None:
+            known = spec, self._by_node.put(spec, (sparse(spec) if self._sizes is None else spec, {}))
+        unbound, by_node = known[1]
         bound = by_node.get(node)
         if bound is None:
             if self._kept >= _MOST_KEPT:
@@ -48,8 +51,9 @@ class BoundSpecs:
                     copies[1].clear()
                 self._kept = 0
             self._kept += 1
-            bound = by_node[node] = spec.replaced(node_name=node)
-            self._sizes.specs.put(bound, size + len(node) + _NODE_NAME_KEY)
+            bound = by_node[node] = unbound.replaced(node_name=node)
+            if self._sizes is not None:
+                self._sizes.specs.put(bound, self._sizes.of_spec(spec) + len(node) + _NODE_NAME_KEY)
         return bound
 
 

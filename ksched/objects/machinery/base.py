@@ -6,7 +6,7 @@ when a manifest is read; afterwards objects are shared, never changed, and new v
 """
 
 from collections.abc import Mapping
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Annotated, Any, Final, Generic, Self, TypeVar
 from weakref import WeakSet
 
@@ -53,6 +53,7 @@ def _struct_or_null(value: Any, handler: ValidatorFunctionWrapHandler) -> Any:
 
 
 _T = TypeVar("_T")
+_M = TypeVar("_M", bound="KubeModel")
 # In Go's JSON null means absent: here it gives an empty list or map, never None.
 Many = Annotated[tuple[_T, ...], WrapValidator(_list_or_null)]
 Map = Annotated[dict[str, _T], WrapValidator(_map_or_null)]
@@ -158,6 +159,34 @@ class KubeModel(BaseModel):
         raise TypeError(f"{type(self).__name__} holds maps and cannot be hashed; key by name, uid or id()")
 
 
+def sparse(model: _M) -> _M:
+    """Return an equal model that stores only its set fields, as do its copies. For a pod spec that saves a kilobyte.
+
+    It supports attributes, comparison, ``replaced`` and ``to_dict``, but not pydantic's serialization.
+    """
+    copy = model.replaced()
+    _set_values(copy, {name: value for name, value in model.__dict__.items() if name in model.model_fields_set})
+    object.__setattr__(copy, "__class__", _sparse_class(type(model)))
+    return copy
+
+
+@cache
+def _sparse_class(cls: Any) -> type:
+    """Derive a class that has the defaults of the fields as class attributes."""
+
+    def equals(self: Any, other: Any) -> bool:
+        names = (*cls.model_fields, "model_extra")
+        return isinstance(other, cls) and all(getattr(self, name) == getattr(other, name) for name in names)
+
+    def reduce(self: Any) -> tuple[Any, ...]:
+        return cls.model_validate, (self.to_dict(),)  # pickle cannot find the derived class by name
+
+    derived = type(cls.__name__, (cls,), {"__eq__": equals, "__reduce__": reduce, "__module__": cls.__module__})
+    for name, field in cls.model_fields.items():
+        setattr(derived, name, field.get_default(call_default_factory=True))
+    return derived
+
+
 def jsonable(value: Any) -> Any:
     """Return the JSON form of a field's value."""
     if isinstance(value, KubeModel):
@@ -229,5 +258,5 @@ _caches: WeakSet[IdentityCache[Any, Any]] = WeakSet()
 
 def forget_results() -> None:
     """Clear every :class:`IdentityCache` to release objects that are no longer needed."""
-    for cache in list(_caches):
-        cache.clear()
+    for each in list(_caches):
+        each.clear()

@@ -129,7 +129,8 @@ class DirectCluster(AssembledCluster):
         return {stored.pod.key: stored.pod for stored in self._pods.by_name.values()}
 
     def close(self) -> None:
-        vars(self._pods).clear()
+        for part in (self._pods, self._workloads):
+            vars(part).clear()
         super().close()
 
 

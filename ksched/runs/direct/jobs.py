@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import zip_longest
 from operator import attrgetter
+from sys import intern
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.pods import is_terminating
@@ -147,7 +148,7 @@ class Jobs:
     def _create_pod(self, job: TraceJob, index: int) -> None:
         prefix, labels, annotations = f"{job.name}-", job.labels, job.annotations
         if len(job.run_ns) > 1:
-            mark = {COMPLETION_INDEX: str(index)}
+            mark = {COMPLETION_INDEX: intern(str(index))}
             prefix, labels, annotations = f"{prefix}{index}-", labels | mark, annotations | mark
         stored = StoredPod(job, (job.name, index), job.run_ns[index])
         self._store.generate(stored, job.blank, prefix, labels, annotations, job.owners)

@@ -7,6 +7,7 @@ from typing import Any
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.subresources import BoundSpecs
 from ksched.cluster.scheduler.api_port import ApiServerPort
 from ksched.cluster.scheduler.port import Done, Handlers, Subscription
 from ksched.framework import Api
@@ -43,7 +44,7 @@ class DirectPort(ApiServerPort):
         """Whether one update both binds a pod and marks it as running. No plugin may run between the two."""
         self._store = store
         self._kernel = client.api.kernel
-        self._bound_specs = client.api.bound_specs
+        self._bound_specs = BoundSpecs(None)
         self._clears_nomination = binding_clears_nomination
         self._api = _NoApi(self._kernel)
 
@@ -103,3 +104,7 @@ class DirectPort(ApiServerPort):
 
     def plugin_api(self, on_response: Callable[[], object] | None = None) -> Api:
         return self._api
+
+    def close(self) -> None:
+        super().close()
+        vars(self).clear()

@@ -305,14 +305,14 @@ def test_a_replay_can_be_run_again_and_knows_its_length() -> None:
     assert times == sorted(times)
 
 
-def test_replay_makes_arrivals_one_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replay_makes_arrivals_a_chunk_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[int] = []
     original = Job.model_validate
     monkeypatch.setattr(Job, "model_validate", lambda data: (made.append(1), original(data))[1])
-    arrivals = iter(timestamp(trace([{}], [{"t_submit": i} for i in range(50)])))
-    next(arrivals)
-    next(arrivals)
-    assert len(made) == 2
+    arrivals = iter(timestamp(trace([{}], [{"t_submit": i} for i in range(600)])))
+    assert next(arrivals).time_ns == 0
+    assert len(made) < 300
+    assert [arrival.time_ns for arrival in arrivals] == list(range(NS, 600 * NS, NS))
 
 
 # ---------------------------------------------------------------------------------------------------- snapshot
