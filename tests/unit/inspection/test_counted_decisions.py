@@ -67,7 +67,7 @@ def test_explain_and_life_agree(results):
         assert (full.decision.node, full.decision.rejections) == (counted.decision.node, counted.decision.rejections)
         assert len(full.notes) == len(counted.notes) == 1  # both were re-simulated
     full, counted = (ksched.life(folder, POD, policy="default") for folder in results)
-    assert full.rows == counted.rows
+    assert full.table.equals(counted.table)
     assert not counted.notes
 
 
