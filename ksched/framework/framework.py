@@ -49,7 +49,7 @@ from ksched.framework.served_resources import ServedResources
 from ksched.framework.status import Code, Status
 from ksched.objects import Node
 from ksched.objects.machinery.meta import condition_of
-from ksched.tables import ExpectedPod, Memo, NodeTable, PodView
+from ksched.tables import ExpectedPod, Memo, NodeTable, NodeView, PodView
 from ksched.tables.arrays import Int32Array, IntArray
 
 _MAX_SHARED_CACHES = 8
@@ -98,6 +98,8 @@ class Framework(ReleasedFramework):
         """The plugins that filter and score."""
         self.evaluation = evaluator(algorithm, self.deciding)
         """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
+        self.preempts_any_priority = not all(getattr(p, "skips_hopeless_groups", False) for p in self._at["postFilter"])
+        """Whether a PostFilter plugin may act although no pod of lower priority runs."""
         placing = self._at["place"]
         self.plan = BatchPlan(self, placing[0]) if placing else None
         """The plan of the Place plugin, if there is one."""
@@ -376,6 +378,10 @@ class Framework(ReleasedFramework):
             if result.nominated_node is not None:
                 nominated = result.nominated_node
         return self._record_post_filter(decision, PostFilterResult(Status.unschedulable(*reasons), nominated))
+
+    def may_preempt(self, pod: PodView) -> bool:
+        """Return whether PostFilter might find victims for the pod."""
+        return self.preempts_any_priority or NodeView(self.table).any_priority_below(pod.priority)
 
     def _record_post_filter(self, decision: Decision, result: PostFilterResult) -> PostFilterResult:
         if result.status is None:

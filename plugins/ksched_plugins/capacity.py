@@ -40,11 +40,10 @@ def capacity_shortfall(pod: PodView, count: int, nodes: NodeView, among: frozens
 
 def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) -> int:
     """Return an upper bound on the number of such pods that fit on the nodes."""
-    names = [name for name in (CPU, MEMORY, EPHEMERAL_STORAGE, GPU_MILLI) if pod.requests.get(name)]
-    free = nodes.free_of((PODS, *names))
-    fitting = count_fitting(free, np.array([1, *(pod.requests[name] for name in names)]))
-    if not np.count_nonzero(fitting):
-        return 0
+    requests, fitting = pod.requests, nodes.free(PODS)
+    for name in (CPU, MEMORY, EPHEMERAL_STORAGE, GPU_MILLI):
+        if requests.get(name):
+            fitting = np.minimum(fitting, nodes.free(name) // requests[name])
     if pod.gpu is not None:
         # Without a plugin that chooses devices all of them stay free, and the sum above decides.
         if pod.gpu.milli < WHOLE:
@@ -52,7 +51,10 @@ def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) 
         else:
             devices = nodes.devices.wholly_free // pod.gpu.count
         fitting = np.minimum(fitting, devices)
-    allowed = selected_by(pod.spec, nodes)
+    allowed = fitting > 0
+    if not np.count_nonzero(allowed):
+        return 0
+    allowed &= selected_by(pod.spec, nodes)
     if among is not None:
         allowed &= np.isin(nodes.names, list(among))
     return int(fitting[allowed].sum())

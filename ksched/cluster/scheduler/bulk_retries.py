@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable, Sequence
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.common.row_store import RowStore
@@ -18,7 +18,7 @@ from ksched.framework.signing import RetrySigner
 from ksched.objects import Pod
 from ksched.objects.machinery.meta import condition_of
 from ksched.sim.kernel import Kernel
-from ksched.tables import PodView
+from ksched.tables import Memo, PodView
 from ksched.tables.arrays import Int64Array
 
 if TYPE_CHECKING:
@@ -48,14 +48,21 @@ class FailureSink(Protocol):
         """Record consecutive failed attempts of distinct pods."""
 
 
+class _Failure(NamedTuple):
+    kind: int
+    """The kind of a pod after this failure."""
+    record: int
+    message: int
+    """The hash of its message."""
+    plugins: frozenset[str]
+
+
 class _KnownFailures(RowStore):
     """The failures in the current cluster state. Failure ``first + i`` is in row ``i``; lower numbers are stale."""
 
     kind: Int64Array
-    """The kind of a pod after this failure."""
     record: Int64Array
     message: Int64Array
-    """The hash of its message."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -63,6 +70,12 @@ class _KnownFailures(RowStore):
         self.state: Hashable = None
         self.by_signature: dict[Hashable, int] = {}
         self.plugins: frozenset[str] = frozenset()
+
+    def add(self, signature: Hashable, failure: _Failure) -> None:
+        row = self.extend(1)
+        self.by_signature[signature] = self.first + row
+        self.kind[row], self.record[row], self.message[row], plugins = failure
+        self.plugins |= plugins
 
     def expire(self, state: Hashable) -> None:
         """Forget all failures unless the cluster is still in the same ``state``."""
@@ -86,6 +99,8 @@ class BulkRetries:
         self._members = scheduler.queue.members
         self._signers = {name: RetrySigner(framework) for name, framework in scheduler.frameworks.items()}
         self._known = _KnownFailures()
+        self._hopeless: Memo[Hashable, _Failure] = Memo()
+        """Failures of pods that have nothing to preempt, by signature and rejections. These outlast a cluster state."""
         self._gangs: dict[Hashable, list[str]] = {}
         """The uids of signed pods by gang."""
 
@@ -96,11 +111,7 @@ class BulkRetries:
         # Pods that have failed once arrived at different times, and each would be a cohort of its own.
         if not attempt.queued.rejections or len(self._queue) < MIN_BACKLOG or attempt.pod.key == self.exempt:
             return None
-        signature = self._sign(attempt.cycle, attempt.decision)
-        if signature is not None:
-            self._expire()
-            self._remember(signature, attempt.decision, attempt.decision.plugins)
-        return signature
+        return self._sign(attempt.cycle, attempt.decision)
 
     def sign_group(self, cycle: Cycle, group: Sequence[QueuedPod], decision: Decision) -> list[Hashable | None]:
         """Return the retry signatures of a group that was rejected before any of its pods was tried.
@@ -124,7 +135,7 @@ class BulkRetries:
         self._expire()
         self._remember(of_first, decision, frozenset())
         self._remember(of_others, None, frozenset())
-        return [of_first, *[of_others] * (len(group) - 1)]
+        return [of_first if queued is first else of_others for queued in group]
 
     def _sign(self, cycle: Cycle, decision: Decision) -> Hashable | None:
         pod, nominator = decision.pod, self._scheduler.nominator
@@ -203,35 +214,43 @@ class BulkRetries:
             kind = kinds.item(end)
             signature = members.kinds.signatures[kind]
             if signature is not None and cohort.plugins and signature not in known.by_signature:
-                self._probe(members.pods[slots.item(end)].pod)
+                self._probe(members.pods[slots.item(end)].pod, signature)
             number = known.by_signature.get(signature)
             if number is None:
                 break
             members.kinds.failure[kind] = number
         return members.kinds.failure[kinds[:end]] - known.first
 
-    def _probe(self, pod: PodView) -> None:
+    def _probe(self, pod: PodView, signature: Hashable) -> None:
         """Evaluate a pod without side effects, and remember the result if it can neither be placed nor preempt."""
         framework = self._scheduler.frameworks[pod.scheduler_name]
         cycle = framework.new_cycle(pod, now=self._kernel.now)
         decision = framework.rejection(pod, cycle)
         if decision is None or decision.outcome is not Outcome.UNSCHEDULABLE:
             return
+        key = None
+        if not (framework.may_preempt(pod) or framework.nominator.concerns(pod)):
+            contents = cycle.objects.kinds_seen, framework.table.counts.any_terms, cycle.failure.evaluation.cache_key()
+            rejections = decision.rejections if decision.tally is None else frozenset(decision.tally.nodes.items())
+            key = signature, contents, rejections
+            if (failure := self._hopeless.get(key)) is not None:
+                self._known.add(signature, failure)
+                return
         result = framework.post_filter(cycle, pod, decision)
-        if not result.nominated_node and (signature := self._sign(cycle, decision)) is not None:
-            self._remember(signature, decision, decision.plugins)
+        if not result.nominated_node and self._sign(cycle, decision) == signature:
+            failure = self._remember(signature, decision, decision.plugins)
+            if key is not None:
+                self._hopeless[key] = failure
 
-    def _remember(self, signature: Hashable, decision: Decision | None, plugins: frozenset[str]) -> None:
-        known = self._known
-        if signature in known.by_signature:
-            return
-        row = known.allocate()
-        known.by_signature[signature] = known.first + row
-        known.plugins |= plugins
-        known.kind[row] = self._members.kinds.number(signature, plugins)
-        known.record[row] = _UNRECORDED if decision is None else self._sink.failure_number(decision)
-        if decision is not None and self._scheduler.cluster.stores_conditions:
-            known.message[row] = hash(decision.message())
+    def _remember(self, signature: Hashable, decision: Decision | None, plugins: frozenset[str]) -> _Failure:
+        kind = self._members.kinds.number(signature, plugins)
+        if decision is None:
+            failure = _Failure(kind, _UNRECORDED, 0, plugins)
+        else:
+            failure = _Failure(kind, self._sink.failure_number(decision), hash(decision.message()), plugins)
+        if signature not in self._known.by_signature:
+            self._known.add(signature, failure)
+        return failure
 
     def _fail(self, cohort: Cohort, slots: Int64Array, rows: Int64Array) -> None:
         members, known, now = self._members, self._known, self._kernel.now

@@ -99,7 +99,6 @@ class GroupCycles:
         self._feasibility_plugins = {
             name: feasibility_plugins(framework) for name, framework in scheduler.frameworks.items()
         }
-        self._needs_post_filter = {name: _needs_post_filter(f) for name, f in scheduler.frameworks.items()}
         self._activations = DeferredActivations()
 
     def try_schedule(self, queued: QueuedPod) -> bool:
@@ -158,7 +157,7 @@ class GroupCycles:
         pods = tuple(queued.pod for queued in members)
         leaving = self._scheduler.objects.gangs.leaving(pods[0])
         nodes = {uid: node for uid, node in self._groups.pods_of(name).nodes.items() if uid not in leaving}
-        return PodGroupInfo(name, pods, nodes, self._needs_post_filter[pods[0].scheduler_name])
+        return PodGroupInfo(name, pods, nodes, self._scheduler.frameworks[pods[0].scheduler_name].preempts_any_priority)
 
     # -- finding nodes for all ------------------------------------------------------------------------------
 
@@ -369,11 +368,6 @@ class GroupCycles:
 def feasibility_plugins(framework: Framework) -> list[Any]:
     """Return the PlacementFeasible plugins of a profile."""
     return [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
-
-
-def _needs_post_filter(framework: Framework) -> bool:
-    plugins = [framework.plugins[enabled.plugin.name] for enabled in framework.profile.points["postFilter"]]
-    return not all(getattr(plugin, "skips_hopeless_groups", False) for plugin in plugins)
 
 
 def rejected(decision: Decision, status: Status) -> Decision:

@@ -25,6 +25,7 @@ from ksched.framework import (
 from ksched.framework.events import NODE, POD, UNSCHEDULED_POD_DELETE, OnlyPods
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
+from ksched.objects.wellknown import GANG_MIN
 from ksched.tables import PodView, SpecInfo
 from ksched_plugins.capacity import capacity_shortfall
 from ksched_plugins.groups.quorum import quorum
@@ -80,7 +81,7 @@ class Coscheduling:
         self._objects = objects
 
     def _gang(self, pod: PodView) -> _Gang | None:
-        return self._gangs.get(pod.start_unit) if self._gangs else None
+        return self._gangs.get(pod.start_unit) if self._gangs and GANG_MIN in pod.annotations else None
 
     def _join(self, pod: PodView) -> _Gang | None:
         """Add a pending pod to its gang and return that; None for a pod that starts alone."""
