@@ -42,6 +42,7 @@ class Workload(NamedTuple):
     trace: str
     replay: dict = {}  # noqa: RUF012
     policy: dict = {}  # noqa: RUF012
+    cluster: dict = {}  # noqa: RUF012
     baseline: bool = True
     """Whether the baseline can run it in reasonable time."""
     repeats: int = 3
@@ -57,7 +58,7 @@ WORKLOADS = {
         for jobs in (250, 1000, 3000, 10000)
     },
     "burst-1000-own-policy": Workload("burst-1000", policy={"score": {"least_pods.py:LeastPods": 1}}, baseline=False),
-    "burst-1000-full-model": Workload("burst-1000", {"path": "full"}, baseline=False),
+    "burst-1000-full-model": Workload("burst-1000", cluster={"full_model": True}, baseline=False),
     "philly": Workload("philly", repeats=1),
     "philly-contended": Workload("philly-contended", COUNTED, baseline=False, repeats=1),
     "quickstart": Workload("quickstart", repeats=1),
@@ -110,7 +111,7 @@ def measure(name: str, baseline: Path, folder: Path) -> dict:
         prepare_trace(workload.trace, baseline, folder)
         trace = {"path": workload.trace, "replay": {"mode": "timestamp", **workload.replay}}
         experiment = {"name": name, "axes": {"policy": {"policy": workload.policy}, "seed": [1]}, "trace": trace}
-        (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment))
+        (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"cluster": workload.cluster}))
         arguments = ["run", "experiment.yaml"]
     figures = {}
     if workload.baseline:
