@@ -58,6 +58,7 @@ nav:
       - how-to/follow-a-pod.md
       - how-to/compare-decisions.md
       - how-to/step-through-a-run.md
+      - how-to/read-a-report.md
       - how-to/read-results.md
       - how-to/run-on-a-cluster.md
       - how-to/play-manifests.md

@@ -283,7 +283,7 @@ MOVED_MODULES = {
     "objects.yaml_text": "documents.yaml_dialect",
     "play.layout": "play.picture",
     "play.svg": "play.picture",
-    "report.cautions": "report.page.cautions",
+    "report.cautions": "report.page.validity",
     "report.collection": "report.analysis.collection",
     "report.columns": "report.data.columns",
     "report.comparison": "report.analysis.comparison",
@@ -291,7 +291,7 @@ MOVED_MODULES = {
     "report.control_plane_tables": "features.control_plane.report",
     "report.cost_tables": "features.autoscaling.report",
     "report.csv_cells": "report.export.load_curves",
-    "report.departures": "report.analysis.departures",
+    "report.departures": "report.analysis.divergence",
     "report.diagnosis": "report.analysis.diagnosis",
     "report.distributions": "report.views.distributions",
     "report.effects_tables": "features.run_time.report",
@@ -338,7 +338,13 @@ MOVED_MODULES = {
     "report.terminal": "report.page.terminal",
     "report.traffic_table": "features.traffic.report",
     "report.unplaced": "report.analysis.diagnosis",
-    "report.words": "report.page.words",
+    "report.words": "report.page.summary",
+    "report.ideas": "report.page.descriptions",
+    "report.kept": "report.cache",
+    "report.page.cautions": "report.page.validity",
+    "report.page.certainty": "report.page.significance",
+    "report.page.phrases": "report.page.terms",
+    "report.page.words": "report.page.summary",
     "runs.columns": "runs.recording.columns",
     "runs.decision_log": "runs.recording.decision_log",
     "runs.fault_log": "features.faults.feature",
@@ -498,6 +504,16 @@ MOVED_NAMES = {
         "UncountedTerminatedPods"
     },
     "objects.yaml_text": {"documents.document": "Document load_documents", "documents.text": "read_text"},
+    "report.charts.figure": {"report.charts.spec": "colour=policy_colour"},
+    "report.departures": {
+        "report.analysis.divergence": "Departure=Divergence departures=first_divergences "
+        "departures_table=divergence_table"
+    },
+    "report.ideas": {"report.page.descriptions": "ideas=policy_descriptions"},
+    "report.kept": {"report.cache": "keep=store_summary kept=load_summary may_be_kept=is_cacheable"},
+    "report.page.certainty": {"report.page.significance": "Certainty=Significance certainty=significance"},
+    "report.page.phrases": {"report.page.numbers": "brief=change"},
+    "report.page.tables": {"report.page.tables": "brief_cell=metric_cell"},
     "report.jobs": {"report.data.job_classes": "job_table=classify_jobs"},
     "report.metrics": {
         "report.metrics.registry": "BETTER Better ENTRY_POINT_GROUP Function Metric Outcome all_metrics "

@@ -13,7 +13,7 @@ from ksched.errors import InputError, PluginError
 
 if TYPE_CHECKING:
     from ksched.report import Comparison
-    from ksched.report.kept import Printed
+    from ksched.report.cache import Printed
 
 _LEAST_WIDTH = 60
 _MOST_WIDTH = 140
@@ -31,9 +31,7 @@ def report(
     ] = None,
     published: Annotated[
         Path | None,
-        typer.Option(
-            metavar="FOLDER", help="Published files of the export load-curves: drawn beside ours, and compared."
-        ),
+        typer.Option(metavar="FOLDER", help="Published load-curves files to plot and compare with the results."),
     ] = None,
     figures: Annotated[bool, typer.Option(help="Also write the figures as SVG and PDF files.")] = True,
     figure_width: Annotated[
@@ -42,9 +40,9 @@ def report(
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
     from ksched.report import compare, find_metric, open_results, write_report
+    from ksched.report.cache import is_cacheable, store_summary
     from ksched.report.charts.print_layout import COLUMN_WIDTH, check_width
     from ksched.report.export.published import compare_with
-    from ksched.report.kept import keep, may_be_kept
     from ksched.report.page.terminal import divergence_lines
 
     inches = COLUMN_WIDTH if figure_width is None else figure_width
@@ -73,16 +71,16 @@ def report(
     _print_page(page)
     _raise_failed_metrics(comparison)
     has_defaults = baseline is None and published is None and figure_width is None and figures and not own
-    if has_defaults and may_be_kept(comparison.results.experiment):
-        keep(directory, printed)
+    if has_defaults and is_cacheable(comparison.results.experiment):
+        store_summary(directory, printed)
 
 
 def report_if_changed(directory: Path) -> None:
-    """The same for a finished command that is given again: what has not changed is not drawn again."""
+    """Write the report, or print its cached summary if nothing has changed."""
     from ksched.report import compare, open_results
-    from ksched.report.kept import kept
+    from ksched.report.cache import load_summary
 
-    before = kept(directory)
+    before = load_summary(directory)
     if before is None:
         report(directory)
         return
@@ -95,9 +93,9 @@ def report_if_changed(directory: Path) -> None:
 
 def _describe_policies(comparison: Comparison) -> None:
     """Write missing policy descriptions. That imports the simulator, so skip it if the sweep has written them."""
-    from ksched.report.ideas import ideas
+    from ksched.report.page.descriptions import policy_descriptions
 
-    if not all(ideas(comparison).values()):
+    if not all(policy_descriptions(comparison).values()):
         from ksched.inspection.policy_ideas import write_policy_ideas
 
         write_policy_ideas(comparison.results.directory)
@@ -110,7 +108,7 @@ def _width(console: Console) -> int:
 def _print_table(comparison: Comparison, divergence: list[dict[str, Any]] | None = None) -> Printed:
     """Print the comparison; returns what was printed."""
     from ksched.report import comparison_table
-    from ksched.report.kept import Printed
+    from ksched.report.cache import Printed
 
     console = Console(record=True)
     width = _width(console)
@@ -123,14 +121,14 @@ def _print_page(page: Path) -> None:
 
 
 def _divergence(directory: Path, comparison: Comparison) -> list[dict[str, Any]]:
-    """First departures from a baseline that is not the experiment's own; they may need traces that are gone."""
+    """Find the first divergences from another baseline; none if the traces are gone."""
     from ksched.inspection.divergence import divergences
 
     axis = comparison.compared[0]
     try:
         return divergences(directory, {axis: comparison.baseline})
     except InputError as error:
-        Console(stderr=True).print(f"left out, where each policy departs from {comparison.baseline}: {error.message}")
+        Console(stderr=True).print(f"divergence from {comparison.baseline} omitted: {error.message}")
         return []
 
 

@@ -47,7 +47,7 @@ Events = Annotated[
     typer.Option(
         metavar="FILE",
         envvar="KSCHED_EVENTS",
-        help="Log every event of the simulation, to find where two versions of ksched part "
+        help="Log every event of the simulation, to find where two versions of ksched diverge "
         "(python -m ksched.sim.event_log A B). With several runs a folder with one file for each.",
     ),
 ]
@@ -59,7 +59,7 @@ Until = Annotated[
     str | None,
     typer.Option(
         metavar="METRIC=WIDTH",
-        help="Run the seeds of the file in order, first ten, then five at a time, until the 95 % interval of every "
+        help="Run the seeds of the file in order, first ten, then five at a time, until the 95% CI of every "
         "policy's paired difference is this narrow: 'pending p99=5%' of the baseline's mean, or 'makespan=60' in the "
         "metric's unit.",
     ),
@@ -78,7 +78,7 @@ def run(
     dry_run: DryRun = False,
     yes: Yes = False,
 ) -> None:
-    """Run an experiment. Finished runs are kept; what was interrupted or failed is done again."""
+    """Run an experiment. Finished runs are reused; interrupted and failed runs are repeated."""
     plan = _plan(experiment, only, data, yes)
     if dry_run:
         _show_plan(plan, output)
@@ -124,7 +124,7 @@ def compare(
 
 
 def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
-    """Batches of seeds until the intervals are narrow enough; the report says what was decided."""
+    """Run batches of seeds until the intervals are narrow enough."""
     from ksched.experiments.batches import run_in_batches
     from ksched.report.analysis.precision import judge
 
@@ -142,7 +142,7 @@ def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, r
     experiment = load_experiment(path, replicate=replicate, data=data)
     cells = count_cells(experiment)
     if cells > MANY_CELLS and not yes and sys.stdin.isatty():
-        yes = typer.confirm(f"The axes multiply to {cells:,} runs. Go on?", abort=True)
+        yes = typer.confirm(f"The axes multiply to {cells:,} runs. Continue?", abort=True)
     with console.status("reading the experiment and its traces"):
         return make_plan(experiment, only=only or (), data=data, many=yes)
 

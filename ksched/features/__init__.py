@@ -6,7 +6,8 @@ A feature's package has:
 - ``feature.py`` with ``FEATURE``, a subclass of :class:`ksched.runs.feature.Feature`;
 - ``report.py``, which runs never import, with ``TABLES`` (descriptions of those tables), ``METRICS`` and
   ``section(comparison, workload)`` (see :mod:`ksched.report.page.sections`). It may also have ``REPORT_TABLES``
-  (descriptions of the section's data) and ``time_marks(comparison, workload)`` (intervals to mark on time axes).
+  (descriptions of the section's data), ``time_marks(comparison, workload)`` (intervals to mark on time axes),
+  ``TERMS`` (display names of its metrics) and ``SUMMARY_METRICS`` (those that the terminal summary shows).
 """
 
 from __future__ import annotations

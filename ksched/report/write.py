@@ -14,11 +14,13 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from ksched._compat import renamed_argument
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison, compare
-from ksched.report.analysis.departures import Departure, departures, departures_table, scores_table
+from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
 from ksched.report.charts.print_layout import COLUMN_WIDTH, check_width
 from ksched.report.data.opening import open_results
+from ksched.report.export.latex import main_table
 from ksched.report.export.load_curves import to_csv
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import Function, Metric
@@ -42,8 +44,8 @@ def write_report(
 ) -> Path:
     """Write DIR/report atomically and reproducibly, and return the path of its ``index.html``.
 
-    It also holds ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``figures/*.svg`` and ``.pdf``. CSV text that
-    a spreadsheet would evaluate is escaped with an apostrophe.
+    It also holds ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``tables/main.tex``, ``figures/*.svg`` and
+    ``.pdf``. CSV text that a spreadsheet would evaluate is escaped with an apostrophe.
 
     Args:
         comparison: An existing comparison to reuse.
@@ -56,17 +58,19 @@ def write_report(
     check_width(figure_width)
     if comparison is None:
         comparison = compare(open_results(directory), baseline=baseline, metrics=metrics)
-    departed, parts = departures(comparison, divergence), all_sections(comparison)
+    divergences, parts = first_divergences(comparison, divergence), all_sections(comparison)
     with _replacing(directory / "report") as folder:
-        tables = report_tables(comparison, departed) | _section_tables(parts)
+        tables = report_tables(comparison, divergences) | _section_tables(parts)
         if published is not None:
             tables["published"] = published.agreement
         _write_tables(folder / "tables", tables)
-        _write_page(folder, comparison, departed, parts, published, figure_width if figures else None)
+        (folder / "tables" / "main.tex").write_text(main_table(comparison), encoding="utf-8", newline="\n")
+        _write_page(folder, comparison, divergences, parts, published, figure_width if figures else None)
     return directory / "report" / "index.html"
 
 
-def report_tables(comparison: Comparison, departed: Sequence[Departure] = ()) -> dict[str, pd.DataFrame]:
+@renamed_argument("departed", "divergences")
+def report_tables(comparison: Comparison, divergences: Sequence[Divergence] = ()) -> dict[str, pd.DataFrame]:
     """Build the tables that go with the report, by file name."""
     return {
         "comparison": comparison.frame,
@@ -76,8 +80,8 @@ def report_tables(comparison: Comparison, departed: Sequence[Departure] = ()) ->
         "overlap": comparison.overlap,
         "censoring": comparison.censoring,
         "runs": comparison.results.runs,
-        "divergence": departures_table(departed),
-        "divergence_scores": scores_table(departed),
+        "divergence": divergence_table(divergences),
+        "divergence_scores": scores_table(divergences),
     }
 
 
@@ -101,7 +105,7 @@ def _write_tables(folder: Path, tables: Mapping[str, pd.DataFrame]) -> None:
 def _write_page(
     folder: Path,
     comparison: Comparison,
-    departed: Sequence[Departure],
+    divergences: Sequence[Divergence],
     parts: Mapping[str, Sequence[Section]],
     published: Published | None,
     figure_width: float | None,
@@ -113,7 +117,7 @@ def _write_page(
     if published is not None:
         for workload in comparison.workloads:
             drawn[workload] += charts.published_curves(comparison, published, workload)
-    page = html.render(comparison, drawn, departed, parts)
+    page = html.render(comparison, drawn, divergences, parts)
     (folder / "index.html").write_text(page, encoding="utf-8", newline="\n")
     (folder / "statistics.html").write_text(statistics.render(comparison), encoding="utf-8", newline="\n")
     if figure_width is None:

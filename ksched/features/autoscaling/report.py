@@ -7,6 +7,7 @@ import math
 from ksched.accounting import states
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.section import Section
@@ -26,8 +27,8 @@ def _total(run: RunTables, *, priced: bool) -> float:
 
 @metric("cost", title="Cost", unit="money", better="lower")
 def cost(run: RunTables) -> float:
-    """What the nodes of all node groups cost from their order until they were given back, in the currency of their
-    prices; not defined without node groups."""
+    """Cost of the nodes of all node groups from provisioning to release, in the currency of their prices; not defined
+    without node groups."""
     return _total(run, priced=True)
 
 
@@ -47,9 +48,15 @@ def node_hours(run: RunTables) -> float:
 @metric("nodes_mean", title="Nodes, mean", unit="nodes", better="lower")
 def nodes_mean(run: RunTables) -> float:
     """Nodes of node groups that were paid for, on average over the run."""
-    return _total(run, priced=False) / (run.run.t_end_us / _HOUR_US) if run.run.t_end_us else math.nan
+    costs, (begin, end) = run.optional("node_costs"), run.interval_us
+    if costs is None or begin == end:
+        return math.nan
+    released = costs["t_to_us"].mask(costs["t_to_us"] >= run.run.t_end_us, end)
+    return float((measured_us(run, costs["t_from_us"], released) / _HOUR_US).sum()) / ((end - begin) / _HOUR_US)
 
 
+TERMS = {"nodes_mean": "nodes on average"}
+SUMMARY_METRICS = ("cost",)
 METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
 
 

@@ -23,7 +23,7 @@ from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import REDUCED, Metric, metric
 from ksched.report.page.headlines import ordered
-from ksched.report.page.numbers import listed, scale
+from ksched.report.page.numbers import change, listed, scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
 from ksched.report.views.series import Floats, bin_means, over_time, ratio, runs_of
@@ -85,9 +85,9 @@ CONTROL_PLANE = Table(
 
 
 PHASE_NAMES = {
-    "queue": "waiting in the queue",
-    "schedule": "being scheduled",
-    "bind": "being bound",
+    "queue": "queueing",
+    "schedule": "scheduling",
+    "bind": "binding",
     "pull": "pulling images",
     "start": "starting containers",
 }
@@ -157,13 +157,15 @@ def etcd_write_mean(run: RunTables) -> float:
 
 
 TABLES = (STARTUP, CONTROL_PLANE)
+TERMS = {"api_requests": "API requests", "etcd_write_mean": "mean etcd write latency"}
+SUMMARY_METRICS = ("startup_mean",)
 METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS), api_requests, etcd_write_mean)
 
 SLOWEST = 0.01
 """The share of pods whose start is shown beside that of all."""
-STARTS = ("in the queue", "then, until it runs", "the same, slowest 1 % of pods")
+STARTS = ("Queueing", "After queueing", "After queueing, slowest 1%")
 """Panels of the chart of start-up times: a long queue would hide all else on one axis."""
-LOADS = ("requests to the api-server, per s", "write to etcd, ms", "pods in the scheduler's queue")
+LOADS = ("API requests per second", "etcd write latency (ms)", "Queue length (pods)")
 """Panels of the chart of load."""
 
 
@@ -178,8 +180,8 @@ def section(comparison: Comparison, workload: str) -> Section:
     """Compare start-up times and draw the load of the control plane."""
     starts, load = start_up(comparison, workload), time_series(comparison, workload)
     figures = [_start_up_figure(comparison, starts)] if len(starts) and starts["seconds"].any() else []
-    note = "Renewals of leases are not among the requests."
-    figures += time_figures(comparison, workload, load, "control-plane", "Load of the control plane", note)
+    note = "Lease renewals are not counted."
+    figures += time_figures(comparison, workload, load, "control-plane", "Control-plane load", note)
     tables = metric_table(comparison, workload, ("startup_mean", "startup_p99"))
     return Section("Start-up and control plane", _sentences(comparison, workload), tables, figures)
 
@@ -226,7 +228,7 @@ def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     for panel, part in frame.groupby("panel", sort=False):
         longest = float(part.groupby("policy")["seconds"].sum().max())
         factor, unit = time_unit(longest) if longest >= 1 else (0.001, "ms")
-        panels.append(f"{panel}, {unit}")
+        panels.append(f"{panel} ({unit})")
         drawn.append(part.assign(time=part["seconds"] / factor, panel=panels[-1]))
     bars = pd.concat(drawn)
     shown = [phase for phase in PHASE_NAMES if bars.loc[bars["phase"] == phase, "time"].any()]
@@ -262,20 +264,15 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
         row = comparison.row(policy, workload, "startup_mean")
         if row is None:
             continue
-        diff, shown = float(row["diff"]), scale("s", row["diff"], row["lo"], row["hi"])
-        seeds = f"{row['n']} seed{'s' if row['n'] > 1 else ''}"
-        interval = shown.interval(row["lo"], row["hi"]) or "(one seed, so perhaps by chance)"
-        if diff == 0 or row["lo"] * row["hi"] <= 0:
-            seen = f"{shown.difference(diff)} {interval}, {seeds}" if diff else "no difference"
-            sentences.append(
-                f"Pods of {policy} start neither clearly earlier nor later than those of {baseline} ({seen})."
-            )
+        if not row["diff"]:
+            sentences.append(f"Start-up time under {policy}: no difference.")
             continue
-        rows = {phase: comparison.row(policy, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
-        parts = {phase: float(one["diff"]) for phase, one in rows.items() if one is not None}
-        word = "later" if diff > 0 else "earlier"
-        size = f"{shown.value(abs(diff))} {word} {interval}"
-        sentences.append(f"Pods of {policy} start {size}: {_main_phases(parts, diff)}.")
+        text = f"Start-up time under {policy}: {change(row)}"
+        if not row["lo"] <= 0 <= row["hi"]:
+            rows = {phase: comparison.row(policy, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
+            parts = {phase: float(one["diff"]) for phase, one in rows.items() if one is not None}
+            text += f"; {_main_phases(parts, row['diff'])}"
+        sentences.append(f"{text}.")
     return sentences
 
 
@@ -284,4 +281,4 @@ def _main_phases(seconds: dict[str, float], whole: float) -> str:
     shares = {phase: value / whole for phase, value in seconds.items() if value / whole >= _NOTABLE}
     most = sorted(shares, key=lambda phase: -shares[phase])
     named = [f"{scale('s', seconds[phase]).value(abs(seconds[phase]))} of it is {PHASE_NAMES[phase]}" for phase in most]
-    return listed([named[0], *(text.replace(" of it is", "") for text in named[1:])]) if named else "a little of each"
+    return listed([named[0], *(text.replace(" of it is", "") for text in named[1:])]) if named else "no phase dominates"

@@ -21,7 +21,7 @@ _ETCD = ("etcd_crash", "etcd_pause", "etcd_partition")
 
 @metric("control_plane_down", title="Time without a control plane", unit="s", better="lower")
 def control_plane_down(run: RunTables) -> float:
-    """Seconds in which nothing could be written, as the api-server was down or most members of etcd were."""
+    """Seconds in which the api-server was down or etcd had no quorum."""
     faults = run.optional("faults")
     if faults is None:
         return math.nan
@@ -78,6 +78,7 @@ LOSSES = Table(
 )
 
 TABLES = (FAULTS, LOSSES)
+TERMS = {"control_plane_down": "control-plane downtime"}
 METRICS = (control_plane_down,)
 
 MOST_FAULTS = 100
@@ -98,7 +99,13 @@ def time_marks(comparison: Comparison, workload: str) -> list[tuple[float, float
     rows = []
     for begin, end, text in sorted(longest):
         count = seeds[begin, end, text]
-        rows.append((begin, end, text if count == len(runs) else f"{text} ({count} of {len(runs)} seeds)"))
+        rows.append(
+            (
+                begin,
+                end,
+                text if count == len(runs) else f"{text} ({count} of {len(runs)} {comparison.replicate_name}s)",
+            )
+        )
     return rows
 
 

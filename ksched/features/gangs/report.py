@@ -28,33 +28,33 @@ from ksched.report.views.series import runs_of
 
 @metric("group_wait_mean", title="Waiting of groups, mean", unit="s", better="lower")
 def group_wait_mean(run: RunTables) -> float:
-    """From the creation of a group's first pod until enough of its pods have nodes; groups that never get there do not
-    count. Defined for runs by the trace's times with workloads whose pods start together, as are the next five."""
+    """Time from the creation of a gang's first pod until `gang_min` pods are bound, over gangs that get that far. Gang
+    metrics require a timed replay."""
     return _mean_time(run, "t_create_us", "t_complete_us")
 
 
 @metric("group_start_spread", title="First to last start in a group, mean", unit="s", better="lower")
 def group_start_spread(run: RunTables) -> float:
-    """From when a group's first pod runs until enough of them do."""
+    """Time from the start of a gang's first pod until `gang_min` pods run."""
     return _mean_time(run, "t_first_start_us", "t_start_us")
 
 
 @metric("group_idle", title="Node held without work, mean over pods of groups", unit="s", better="lower")
 def group_idle(run: RunTables) -> float:
-    """How long a pod has a node, reserved or bound, while others that its group needs have none."""
+    """Time that a pod holds a node, reserved or bound, while its gang is incomplete."""
     return _per_pod(run, "idle_us") / 1e6
 
 
 @metric("group_reserved_in_vain", title="Nodes reserved in vain, per pod of a group", unit="", better="lower")
 def group_reserved_in_vain(run: RunTables) -> float:
-    """How often a node was reserved for a pod and given back, since its group could not start."""
+    """Reservations per pod that were cancelled because its gang could not start."""
     return _per_pod(run, "held_in_vain")
 
 
 @metric("groups_in_part", title="Groups started in part", unit="groups", better="lower")
 def groups_in_part(run: RunTables) -> float:
-    """Groups of which a pod ran before enough of them had nodes, or that never were complete."""
-    groups = run.optional("groups")
+    """Gangs of which a pod ran before `gang_min` pods were bound."""
+    groups = run.of_measured_jobs("groups")
     if groups is None:
         return math.nan
     started, complete = (
@@ -65,21 +65,29 @@ def groups_in_part(run: RunTables) -> float:
 
 @metric("groups_never_complete", title="Groups that never start", unit="groups", better="lower")
 def groups_never_complete(run: RunTables) -> float:
-    """Groups of which not enough pods ever had a node."""
-    groups = run.optional("groups")
+    """Gangs that never had `gang_min` pods bound."""
+    groups = run.of_measured_jobs("groups")
     return math.nan if groups is None else float(groups["t_complete_us"].isna().sum())
 
 
 def _mean_time(run: RunTables, since: str, until: str) -> float:
-    groups = run.optional("groups")
+    groups = run.of_measured_jobs("groups")
     return math.nan if groups is None else float((groups[until] - groups[since]).astype(float).mean()) / 1e6
 
 
 def _per_pod(run: RunTables, column: str) -> float:
-    groups = run.optional("groups")
+    groups = run.of_measured_jobs("groups")
     return math.nan if groups is None or not len(groups) else float(groups[column].sum() / groups["pods"].sum())
 
 
+TERMS = {
+    "group_wait_mean": "mean gang wait",
+    "group_start_spread": "mean gang start skew",
+    "group_idle": "idle time per gang pod",
+    "group_reserved_in_vain": "cancelled reservations per gang pod",
+    "groups_in_part": "partly started gangs",
+    "groups_never_complete": "unscheduled gangs",
+}
 METRICS = (
     group_wait_mean,
     group_start_spread,
@@ -147,7 +155,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
     if not len(phases):
         return None
     return Section(
-        "Groups that start together",
+        "Gang scheduling",
         sentences=_sentences(comparison, workload),
         tables=metric_table(comparison, workload, [one.name for one in METRICS]),
         figures=[_timeline_figure(phases)],
@@ -185,8 +193,8 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
     idle = {policy: comparison.mean(policy, workload, "group_idle") for policy in comparison.policies}
     clauses = [f"{scale('s', value).value(value)} under {policy}" for policy, value in idle.items() if value > 0]
     if not clauses:
-        return ["No pod holds a node while its group waits for others."]
-    return [f"A pod of a group holds a node without work for {listed(clauses)}, on average."]
+        return ["No pod holds a node while its gang is incomplete."]
+    return [f"Mean time that a pod holds a node while its gang is incomplete: {listed(clauses)}."]
 
 
 def _timeline_figure(phases: pd.DataFrame) -> Figure:

@@ -22,25 +22,30 @@ def interference_mean(run: RunTables) -> float:
 
 @metric("interference_p99", title="Slowdown by neighbours, p99", unit="times", better="lower")
 def interference_p99(run: RunTables) -> float:
-    """What 99 of 100 pods stay below."""
+    """99th percentile of the slowdown by interference."""
     return _slowdown(run, "p99")
 
 
 @metric("run_time_factor", title="Run time over that of the trace", unit="times", better="lower")
 def run_time_factor(run: RunTables) -> float:
-    """Time that all pods ran over the time that the trace says their work takes: neighbours and slower nodes."""
-    rows = run.optional("run_times")
+    """Total run time over nominal run time, which reflects interference and node speed."""
+    rows = run.of_measured_jobs("run_times")
     return math.nan if rows is None or not rows["work_s"].sum() else float(rows["run_s"].sum() / rows["work_s"].sum())
 
 
 def _slowdown(run: RunTables, statistic: str) -> float:
-    rows = run.optional("run_times")
+    rows = run.of_measured_jobs("run_times")
     if rows is None:
         return math.nan
     ran = rows[rows["alone_s"] > 0]
     return REDUCED[statistic][1]((ran["run_s"] / ran["alone_s"]).to_numpy()) if len(ran) else math.nan
 
 
+TERMS = {
+    "interference_mean": "mean interference slowdown",
+    "interference_p99": "p99 interference slowdown",
+    "run_time_factor": "actual over nominal run time",
+}
 METRICS = (interference_mean, interference_p99, run_time_factor)
 
 
@@ -74,6 +79,6 @@ def section(comparison: Comparison, workload: str) -> Section:
     clauses = [f"{mean:.2f} times as long under {policy}" for policy, mean in means.items() if not math.isnan(mean)]
     return Section(
         "Slowdown",
-        sentences=[f"Neighbours make pods take {listed(clauses)}."] if clauses else [],
+        sentences=[f"Interference makes pods take {listed(clauses)}."] if clauses else [],
         tables=metric_table(comparison, workload, [one.name for one in METRICS]),
     )

@@ -22,7 +22,7 @@ GIB = 1 << 30
 @metric("lost_requests", title="Lost requests", unit="%", better="lower")
 def lost_requests(run: RunTables) -> float:
     """Share of the requests between workloads that no pod answered."""
-    rows = run.optional("traffic")
+    rows = _measured(run)
     if rows is None or not rows["requests"].sum():
         return math.nan
     return 100 * float(rows.loc[rows["reached"].isna(), "requests"].sum() / rows["requests"].sum())
@@ -37,7 +37,7 @@ def request_latency_mean(run: RunTables) -> float:
 
 @metric("request_latency_p99", title="Request latency, p99", unit="s", better="lower")
 def request_latency_p99(run: RunTables) -> float:
-    """Time within which 99 of 100 answered requests had their answer."""
+    """99th percentile of the latency of answered requests."""
     rows = _answered(run)
     if rows is None:
         return math.nan
@@ -59,15 +59,29 @@ def traffic_between_zones(run: RunTables) -> float:
     return math.nan if rows is None else float(rows.loc[rows["reached"] == "far", "bytes"].sum()) / GIB
 
 
+def _measured(run: RunTables) -> pd.DataFrame | None:
+    """Return the rows that begin in the measurement interval."""
+    rows = run.optional("traffic")
+    if rows is None or not run.run.replicate:
+        return rows
+    return rows[rows["t_us"].between(*run.interval_us, inclusive="left")]
+
+
 def _answered(run: RunTables) -> pd.DataFrame | None:
     """Return the rows of answered requests, or None if there are none."""
-    rows = run.optional("traffic")
+    rows = _measured(run)
     if rows is None:
         return None
     answered = rows[rows["reached"].notna()]
     return answered if len(answered) else None
 
 
+TERMS = {
+    "lost_requests": "request loss",
+    "traffic_between_nodes": "cross-node traffic",
+    "traffic_between_zones": "cross-zone traffic",
+}
+SUMMARY_METRICS = ("lost_requests", "traffic_between_zones")
 METRICS = (lost_requests, request_latency_mean, request_latency_p99, traffic_between_nodes, traffic_between_zones)
 
 
@@ -94,7 +108,7 @@ TRAFFIC = Table(
 
 TABLES = (TRAFFIC,)
 
-CALLS = ("lost requests, %", "latency of the others, ms", "traffic between zones, MiB/s")
+CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")
 """Panels of the chart of traffic."""
 
 

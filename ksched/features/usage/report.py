@@ -11,6 +11,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
 from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed
@@ -37,7 +38,11 @@ def _time_mean(run: RunTables, column: str) -> float:
     rows = run.optional("usage")
     if rows is None or len(rows) < 2 or rows["t_us"].iloc[-1] == rows["t_us"].iloc[0]:
         return math.nan
-    return 100 * float(np.average(rows[column].iloc[1:], weights=np.diff(rows["t_us"])))
+    times, values = rows["t_us"].to_numpy(), rows[column].to_numpy()[1:]
+    weights = np.diff(times)
+    if run.run.replicate:  # nothing is used between the end of the run and that of the interval
+        values, weights = np.append(values, 0.0), measured_us(run, times, np.append(times[1:], run.interval_us[1]))
+    return 100 * float(np.average(values, weights=weights)) if weights.any() else math.nan
 
 
 USAGE = Table(
@@ -60,9 +65,10 @@ USAGE = Table(
 
 
 TABLES = (USAGE,)
+TERMS = {"used": "actual {part} usage", "overloaded_time": "CPU overload time"}
 METRICS = (used, overloaded_time)
 
-USED = ("CPU used, %", "memory used, %", "time with too little CPU, %")
+USED = ("CPU usage (%)", "Memory usage (%)", "CPU overload time (%)")
 """Panels of the chart of usage."""
 
 
@@ -80,7 +86,7 @@ def _used(rows: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
 def section(comparison: Comparison, workload: str) -> Section | None:
     """Compare requested and used resources; return None if usage was not recorded."""
     clauses = [
-        f"{comparison.mean(policy, workload, 'allocation_mean', 'cpu'):.0f} % and {cpu:.0f} % under {policy}"
+        f"{comparison.mean(policy, workload, 'allocation_mean', 'cpu'):.0f}% and {cpu:.0f}% under {policy}"
         for policy in comparison.policies
         if not math.isnan(cpu := comparison.mean(policy, workload, "used", "cpu"))
     ]
@@ -89,7 +95,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
     shown = ("used", "allocation_mean.cpu", "allocation_mean.memory", "overloaded_time")
     return Section(
         "Resource usage",
-        sentences=[f"Of the cluster's CPU pods request and use {listed(clauses)}."],
+        sentences=[f"Requested and actual CPU utilisation: {listed(clauses)}."],
         tables=metric_table(comparison, workload, shown),
-        figures=time_figures(comparison, workload, time_series(comparison, workload), "usage", "What pods really use"),
+        figures=time_figures(comparison, workload, time_series(comparison, workload), "usage", "Actual usage"),
     )

@@ -14,6 +14,7 @@ from ksched.accounting import states
 from ksched.errors import InputError, PluginError, nearest
 from ksched.report.analysis.diagnosis import Fingerprint, Refusals, fingerprint, last_nodes, moved_share, placed_nothing
 from ksched.report.analysis.work import Work, WorkMeter
+from ksched.report.analysis.workload import WorkloadProfile, workload_profile
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import (
     POLICY_AXIS,
@@ -147,41 +148,52 @@ class Collected:
     """(policy, workload) -> why no run of them placed any pod."""
     work: dict[tuple[str, str], dict[str, Work]] = field(default_factory=dict)
     """(policy, workload) -> seed -> the work that the run did."""
+    profiles: dict[str, list[WorkloadProfile]] = field(default_factory=dict)
+    replicate_kinds: dict[str, str] = field(default_factory=dict)
     tables: dict[str, RunTables] = field(default_factory=dict)
     """Run id -> tables, of the first runs up to RETAINED_PODS."""
     failures: dict[str, PluginError] = field(default_factory=dict)
     """Metrics that failed on some run, with the first failure; they are left out everywhere."""
 
 
-def collect(grid: Grid, known: Mapping[str, Metric]) -> Collected:
-    """Evaluate one pair of runs at a time, so that memory does not grow with the number of runs."""
+def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -> Collected:
+    """Evaluate one pair of runs at a time, so that memory does not grow with the number of runs.
+
+    Without ``diagnose``, skip what only a report needs: censoring, overlaps, fingerprints and profiles.
+    """
     collected = Collected()
     placing = set()
     pods_read = 0
     for workload in grid.workloads:
         prints = []
         for pair, runs in grid.of(workload):
-            reference = RunTables(runs[grid.baseline]) if grid.baseline in runs else None
+            reference = RunTables(runs[grid.baseline]).measured if grid.baseline in runs else None
             meter = WorkMeter()
             for policy in grid.policies:
                 if policy not in runs:
                     continue
-                tables = reference if reference and policy == grid.baseline else RunTables(runs[policy])
+                tables = reference if reference and policy == grid.baseline else RunTables(runs[policy]).measured
                 key = (workload, pair, policy)
+                if tables.run.replicate:
+                    collected.replicate_kinds[workload] = tables.run.replicate["kind"]
                 collected.run_ids[key] = tables.run.run_id
                 collected.values[key] = _values(collected, tables, known)
-                collected.censoring.append(_censoring(policy, workload, pair, tables))
-                meter.add(policy, tables)
-                pods_read += len(tables.pods) + _RUN_OVERHEAD
+                if diagnose:
+                    collected.censoring.append(_censoring(policy, workload, pair, tables))
+                meter.add(policy, tables.with_warm_up)  # dropping warm-up jobs is less work too
+                pods_read += len(tables.with_warm_up.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:
-                    collected.tables[tables.run.run_id] = tables
-                if placed_nothing(tables):
+                    collected.tables[tables.run.run_id] = tables.with_warm_up
+                if placed_nothing(tables.with_warm_up):
                     collected.refusals.setdefault((policy, workload), Refusals()).add(tables)
                 else:
                     placing.add((policy, workload))
-                if policy == grid.baseline:
+                if policy == grid.baseline and diagnose:
                     prints.append(fingerprint(tables))
-                elif reference is not None:
+                    collected.profiles.setdefault(workload, []).append(workload_profile(tables))
+                elif policy != grid.baseline and reference is not None:
+                    if diagnose:
+                        collected.overlap.append(_overlap(key, tables, reference))
                     _collect_common(collected, key, tables, reference, grid.baseline, known)
             for policy, work in meter.measure().items():
                 collected.work.setdefault((policy, workload), {})[pair] = work
@@ -227,7 +239,6 @@ def _collect_common(
 ) -> None:
     workload, pair, policy = key
     own, other = _aligned(tables.replicas, reference.replicas)
-    collected.overlap.append(_overlap(key, tables, reference, own, other))
     whole = {tables: collected.values[key], reference: collected.values[workload, pair, baseline]}
     limited: dict[tuple[str, bool], tuple[RunTables, RunTables]] = {}
     for metric in known.values():
@@ -249,9 +260,10 @@ def _collect_common(
         collected.common.setdefault(key, {})[metric.name] = both
 
 
-def _overlap(key: Cell, tables: RunTables, reference: RunTables, mine: Rows, theirs: Rows) -> dict[str, Any]:
+def _overlap(key: Cell, tables: RunTables, reference: RunTables) -> dict[str, Any]:
     """Count how the outcomes of the same replicas differ between two runs."""
     workload, pair, policy = key
+    mine, theirs = _aligned(tables.replicas, reference.replicas)
     here, there = (
         side.replicas.assign(
             node=last_nodes(side), scheduled=was_placed(side), finished=side.replicas["state"] == states.COMPLETED

@@ -23,6 +23,7 @@ from ksched.report.analysis.collection import Collected, Grid, baseline_of, coll
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals
 from ksched.report.analysis.primary import Key, asked_about, by_pressure, default_primary, find_name, named_primary
 from ksched.report.analysis.work import Shortfall, WorkBySeed, shortfall
+from ksched.report.analysis.workload import WorkloadProfile
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
 from ksched.report.page.numbers import scale
@@ -64,7 +65,7 @@ class Comparison:
     """The comparison of one experiment; made by :func:`compare`.
 
     ``frame``: one row per (policy, workload, metric, part), without the baseline's own rows. ``value`` and
-    ``baseline`` are means over the pairs, ``diff`` the mean paired difference with its 95 % interval ``lo``, ``hi``;
+    ``baseline`` are means over the pairs, ``diff`` the mean paired difference with its 95% interval ``lo``, ``hi``;
     ``relative*`` the same in percent of the baseline's mean, with Fieller's interval; ``effect`` Hedges' g of the
     paired differences, ``rank_biserial`` its counterpart on ranks; ``p`` of the t test, ``p_wilcoxon`` and
     ``p_permutation`` beside it; ``family`` "primary" for the metrics of ``primary``, else "secondary"; ``p_holm``
@@ -80,6 +81,8 @@ class Comparison:
     part) of the family that is tested, ``declared`` by the experiment file or by default. ``cells``: (policy,
     workload) -> its axes without the seed. ``refusals``: (policy, workload) that placed no pod -> why; only
     the numbers of pods and jobs are compared with these. ``work``: (policy, workload) -> seed -> the work done.
+    ``profiles``: workload -> its size and load in each of the baseline's runs. ``replicate_kinds``: workload ->
+    "window" or "draw", if the seed selects the workload.
     """
 
     results: Results
@@ -102,6 +105,8 @@ class Comparison:
     cells: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
     refusals: Mapping[tuple[str, str], Refusals] = field(default_factory=dict)
     work: Mapping[tuple[str, str], WorkBySeed] = field(default_factory=dict, repr=False)
+    profiles: Mapping[str, Sequence[WorkloadProfile]] = field(default_factory=dict, repr=False)
+    replicate_kinds: Mapping[str, str] = field(default_factory=dict)
     _tables: Mapping[str, RunTables] = field(default_factory=dict, repr=False, compare=False)
 
     def tables(self, run: Run) -> RunTables:
@@ -126,6 +131,12 @@ class Comparison:
         for workload, policy, run_id in self.per_run[["workload", "policy", "run_id"]].drop_duplicates().to_numpy():
             found[workload][policy].append(by_id[run_id])
         return {w: {policy: runs for policy, runs in group.items() if runs} for w, group in found.items()}
+
+    @property
+    def replicate_name(self) -> str:
+        """What one pair of runs is called: seed, window or draw; replicate if that differs between workloads."""
+        kinds = {self.replicate_kinds.get(workload, "seed") for workload in self.workloads}
+        return kinds.pop() if len(kinds) == 1 else "replicate"
 
     def shortfalls(self, policy: str, workload: str) -> dict[str, Shortfall]:
         """Return the policies that did more work than this one. A policy with any is never named the winner."""
@@ -224,6 +235,8 @@ def compare(
         cells=grid.cells,
         refusals=collected.refusals,
         work=collected.work,
+        profiles=collected.profiles,
+        replicate_kinds=collected.replicate_kinds,
         _tables=collected.tables,
     )
 
@@ -239,7 +252,7 @@ def pairs_and_work(
 ) -> tuple[pd.DataFrame, Mapping[tuple[str, str], WorkBySeed]]:
     """Return :func:`metric_pairs` and ``Comparison.work`` from one pass over the runs."""
     grid = Grid(results, baseline_of(results, None))
-    collected = collect(grid, known)
+    collected = collect(grid, known, diagnose=False)
     for failure in collected.failures.values():
         raise failure
     return _pairs(grid, known, _parts(collected, known), collected), collected.work
@@ -404,7 +417,9 @@ def _row(
 ) -> dict[str, Any] | None:
     key = f"{policy}\0{workload}\0{metric.name}\0{part}"
     values, baseline = pairs.T
-    found = statistics.paired_difference(values, baseline, key=key)
+    # Differences between windows or draws are dominated by the few busiest.
+    varied = workload in collected.replicate_kinds
+    found = statistics.paired_difference(values, baseline, key=key, interval="skew-adjusted" if varied else "auto")
     if found.n == 0:
         return None
     pods = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs))
@@ -426,12 +441,14 @@ def _skew_note(
 ) -> Iterable[str]:
     """Describe the studentised interval for skewed differences, where its coverage is better."""
     d = differences[np.isfinite(differences)]
+    if found.method.startswith("skew-adjusted"):
+        return
     if math.isnan(found.low) or len(d) < SKEWED_FROM or abs(statistics.skewness(d)) < SKEWED:
         return
     low, high = statistics.studentised_interval(d, key=key)
     if math.isfinite(low) and math.isfinite(high):
         shown = scale(unit, found.value, found.baseline)
-        yield f"skewed differences: the studentised interval is {shown.interval(low, high)}{shown.suffix}"
+        yield f"skewed differences: the studentised interval is {shown.interval(low, high)} {shown.suffix.strip()}".rstrip()
 
 
 def _notes(
@@ -456,7 +473,7 @@ def _verdict(row: Mapping[str, Any]) -> str:
         return "equal"
     if math.isnan(row["p_holm"]):
         return "untested" if math.isnan(row["p"]) else "exploratory"
-    if row["p_holm"] >= SIGNIFICANT:
+    if row["p_holm"] >= SIGNIFICANT or row.get("lo", math.nan) <= 0 <= row.get("hi", math.nan):
         return "undecided"
     up = row["diff"] > 0
     if row["better"] == "none":

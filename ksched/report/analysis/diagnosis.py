@@ -27,12 +27,12 @@ class Fingerprint:
     placement: str
 
 
-_WORDS = {
-    "pods": "which pods arrive",
-    "order": "the order in which pods arrive",
-    "times": "the times at which pods arrive",
+_ASPECTS = {
+    "pods": "the sample of pods",
+    "order": "arrival order",
+    "times": "arrival times",
     "nodes": "the cluster",
-    "placement": "where pods are placed (by ties and random choices)",
+    "placement": "tie-breaking and other random choices",
 }
 
 
@@ -74,8 +74,8 @@ def seed_variation(prints: Sequence[Fingerprint]) -> tuple[list[str], list[str]]
         hidden.add("placement")  # a consequence, not a source of variation
     if "placement" not in varied:
         hidden.discard("placement")
-    changing = [words for name, words in _WORDS.items() if name in varied - hidden]
-    constant = [words for name, words in _WORDS.items() if name not in varied and name not in hidden]
+    changing = [words for name, words in _ASPECTS.items() if name in varied - hidden]
+    constant = [words for name, words in _ASPECTS.items() if name not in varied and name not in hidden]
     return changing, constant
 
 
@@ -126,13 +126,13 @@ class Refusals:
     def sentence(self) -> str:
         """Summarize the rejections: "all 1,213 nodes rejected by SsdMemory: no SSD"."""
         if not self.counts:
-            return "no node was ever looked at for them"
+            return "no node was evaluated"
         (plugin, reason), most = self.counts.most_common(1)[0]
         total = self.counts.total()
         if most == total:
             return f"all {self.nodes:,} nodes rejected by {plugin}: {reason}"
         others = [f"{name}: {cause}" for (name, cause), _ in self.counts.most_common(3)[1:]]
-        share = f"{100 * most / total:.0f} %"
+        share = f"{100 * most / total:.0f}%"
         return f"every node rejected, {share} of them by {plugin}: {reason}; others by {', '.join(others)}"
 
 

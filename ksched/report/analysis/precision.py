@@ -22,6 +22,7 @@ from ksched.report.data.opening import open_results
 from ksched.report.data.results import STOP_FILE
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import scale
+from ksched.report.page.terms import name_of
 
 _WIDTH = re.compile(r"\s*([0-9]*\.?[0-9]+)\s*(%?)\s*")
 
@@ -84,7 +85,7 @@ def judge(directory: Path, target: Target, seeds: Sequence[str], total: int) -> 
         label = ", ".join(str(name) for name in (policy, workload, part) if name)
         if target.relative and base == 0:
             raise InputError(
-                f"{target.metric.title} is 0 under the baseline, so no interval is so many percent of it wide",
+                f"{target.metric.title} is 0 under the baseline, so a relative width is undefined",
                 where="--until",
                 hint=f"give a width in {target.metric.unit or 'the unit of the metric'}, without the % sign",
             )
@@ -100,8 +101,9 @@ def judge(directory: Path, target: Target, seeds: Sequence[str], total: int) -> 
 def _text(
     target: Target, states: Mapping[str, tuple[float, statistics.Precision]], seeds: int, total: int, enough: bool
 ) -> str:
+    name = name_of(target.metric.name, target.metric.label(target.part), target.part)
     asked = (
-        f"Seeds were added until the 95 % interval of the paired difference in {target.metric.label(target.part)} was "
+        f"Seeds were added until the 95% CI of the paired difference in {name} was "
         f"at most {target.width_text} wide for every policy"
     )
     if not states:
@@ -111,8 +113,8 @@ def _text(
     width = f"{100 * widest.width / base:.3g} %" if target.relative else scale(unit, base).value(widest.width)
     if enough:
         return (
-            f"{asked}: reached after {seeds} of {total} seeds (widest: {label}, {width}). Stopping at a width makes "
-            "intervals cover slightly less often than they say."
+            f"{asked}: reached after {seeds} of {total} seeds (widest: {label}, {width}). Sequential stopping "
+            "slightly lowers coverage."
         )
     needed = f"about {widest.needed:,} seeds would be needed"
     return f"{asked}: not reached with {seeds} of {total} seeds (widest: {label}, {width}; {needed})."

@@ -94,19 +94,18 @@ class WorkMeter:
         lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
         running = replicas["state"] == states.STILL_RUNNING
         deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
-        self._replicas[policy] = (
-            replicas[["nominal_s", "useful_s", *REQUEST.values()]]
-            .assign(
-                job=pd.factorize(replicas["job"])[0],
-                lifetime=lifetime,
-                completed=replicas["state"] == states.COMPLETED,
-                lost=replicas["state"].isin(states.LOST),
-                running=running,
-                unstarted=replicas["state"] == states.NEVER_STARTED,
-                served=(running | deleted_in_service) & last_attempts(run, run.held_node, False),
-            )
-            .set_index(pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy())
-        )
+        columns = {
+            **{name: replicas[name] for name in ("nominal_s", "useful_s", *REQUEST.values())},
+            "job": pd.factorize(replicas["job"])[0],
+            "lifetime": lifetime,
+            "completed": replicas["state"] == states.COMPLETED,
+            "lost": replicas["state"].isin(states.LOST),
+            "running": running,
+            "unstarted": replicas["state"] == states.NEVER_STARTED,
+            "served": (running | deleted_in_service) & last_attempts(run, run.held_node, False),
+        }
+        keys = pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy()
+        self._replicas[policy] = pd.DataFrame({name: np.asarray(values) for name, values in columns.items()}, keys)
         self._timed[policy] = timed
         self._capacity = mean_capacity(run) | self._capacity
 
@@ -127,13 +126,13 @@ class WorkMeter:
         progress = (replicas["useful_s"] / nominal).fillna(0.0).clip(upper=1.0).mask(replicas["lost"], 0.0)
         shares = [replicas[REQUEST[resource]] / amount for resource, amount in self._capacity.items()]
         size = nominal.fillna(durations["lifetime"]) * np.max(shares, axis=0, initial=0.0)
-        flags = pd.DataFrame({"done": done, "unfinished": is_batch & ~done, "lost": replicas["lost"]})
-        jobs = flags.assign(unstarted=replicas["unstarted"]).groupby(replicas["job"]).any()
+        flags = (done, is_batch & ~done, replicas["lost"], replicas["unstarted"])
+        some_done, unfinished, lost, unstarted = (np.bincount(replicas["job"], flag) > 0 for flag in flags)
         return Work(
-            jobs=_share((jobs["done"] & ~jobs["unfinished"] & ~jobs["lost"]).sum(), len(jobs)),
+            jobs=_share((some_done & ~unfinished & ~lost).sum(), len(lost)),
             volume=_share((size * progress.mask(done, 1.0)).sum(), size.sum()),
-            lost=_share(jobs["lost"].sum(), len(jobs)),
-            unstarted=_share(jobs["unstarted"].sum(), len(jobs)),
+            lost=_share(lost.sum(), len(lost)),
+            unstarted=_share(unstarted.sum(), len(lost)),
             cut_off=bool((is_batch & replicas["running"]).any()),
         )
 

@@ -25,7 +25,7 @@ def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     x, y = number("pods", "Unscheduled pods", axis={"tickCount": 4}), category("policy", present)
     details = tooltip("policy", "reason", pods="mean", lo="minimum", hi="maximum")
     layers = [
-        mark("bar", x=x, y=y, color=policy_colour(comparison, frame), tooltip=details),
+        mark("bar", x=x, y=y, color=policy_colour(comparison, present) | {"legend": None}, tooltip=details),
         mark("rule", {"color": NEUTRAL}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
     ]
     spec = chart(frame, layers, 20 * len(present), panels="reason")

@@ -16,10 +16,10 @@ from ksched.report.charts.spec import (
     number,
     tooltip,
 )
-from ksched.report.page.certainty import VERDICT_NAMES
 from ksched.report.page.headlines import HEADLINES, headline_columns, ordered, separating_column
 from ksched.report.page.numbers import capitalised
-from ksched.report.page.phrases import name_of
+from ksched.report.page.significance import VERDICT_NAMES
+from ksched.report.page.terms import name_of
 
 _SHAPES = {
     "better": "triangle-up",

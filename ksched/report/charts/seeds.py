@@ -16,7 +16,7 @@ from ksched.report.charts.spec import (
 )
 from ksched.report.page.headlines import Column, headline_columns, ordered, separating_column
 from ksched.report.page.numbers import capitalised, listed, scale
-from ksched.report.page.phrases import name_of
+from ksched.report.page.terms import name_of
 
 MOST_PANELS = 3
 _BETTER = {"lower": "lower is better", "higher": "higher is better"}
@@ -31,7 +31,7 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     for column in _ordered_columns(comparison, workload):
         selected = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
         if selected["value"].nunique() > 1 and len(panels) < MOST_PANELS:
-            name = name_of(column.metric, column.title, column.part)
+            name = name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part)
             panels.append(_panel(comparison, selected, name, column.metric))
     if not panels:
         return []
@@ -58,7 +58,7 @@ def _panel(comparison: Comparison, rows: pd.DataFrame, name: str, metric: str) -
     frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / shown.factor)
     frame["mean"] = frame.groupby("policy")["value"].transform("mean")
     present = ordered(list(frame["policy"]), comparison.policies)
-    shade = policy_colour(comparison, frame)
+    shade = policy_colour(comparison, present) | {"legend": None}
     y = category("policy", present, axis={"ticks": False, "domain": False})
     title = ", ".join(part for part in (shown.suffix.strip(), _BETTER.get(definition.better, "")) if part)
     x, details = number("value", title, axis={"tickCount": 4}), tooltip("policy", "seed", value="value")

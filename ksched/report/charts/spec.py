@@ -79,9 +79,9 @@ def policy_styles(comparison: Comparison, frame: pd.DataFrame) -> dict[str, Spec
     return line_styles("policy", comparison.policies, comparison.baseline, frame["policy"].unique())
 
 
-def policy_colour(comparison: Comparison, frame: pd.DataFrame) -> Spec:
-    """Return the policies' colours without a legend."""
-    return policy_styles(comparison, frame)["color"] | {"legend": None}
+def policy_colour(comparison: Comparison, present: Iterable[str]) -> Spec:
+    """Return the colour channel of the policies in ``present``."""
+    return line_styles("policy", comparison.policies, comparison.baseline, present)["color"]
 
 
 def policy_lines(

@@ -32,7 +32,7 @@ def energy_options(run: RunTables) -> EnergyOptions | None:
 def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequence[float] = 1.0) -> float:
     """Integrate the power of all nodes over the run, weighting each hour of the day by its ``rate``."""
     edges, paid = _paid_hours(run.run.t_end_us, rate)
-    found = _intervals(run)
+    found = _intervals(run.with_warm_up)
     watts = _watts(found, options)
     hours = np.interp(found["end"], edges, paid) - np.interp(found["begin"], edges, paid)
     return float((watts * hours).sum()) * options.overhead / 1000

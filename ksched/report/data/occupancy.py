@@ -6,6 +6,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from ksched.report.data.job_classes import positions
 from ksched.report.data.results import RunTables, once_a_run
 
 Ints = npt.NDArray[np.int64]
@@ -22,12 +23,19 @@ def node_capacity(nodes: pd.DataFrame, resource: str) -> Ints:
     return column.to_numpy(dtype=np.int64)
 
 
+def measured_us(run: RunTables, begins: npt.ArrayLike, ends: npt.ArrayLike) -> npt.NDArray[np.float64]:
+    """Return how many microseconds of each period lie in the run's measurement interval."""
+    begin, end = run.interval_us
+    return np.asarray(np.minimum(ends, end) - np.maximum(begins, begin), dtype=np.float64).clip(min=0)
+
+
 @once_a_run
 def mean_capacity(run: RunTables) -> dict[str, float]:
-    """Return the cluster's mean capacity over the run, for each resource that it has."""
-    end = run.run.t_end_us
+    """Return the cluster's mean capacity over the measurement interval, for each resource that it has."""
     added, removed = _lifetimes(run)
-    present = (np.minimum(removed, end) - added).clip(min=0) / end if end else 1.0
+    begin, end = run.interval_us
+    removed = np.where(removed > run.run.t_end_us, end, removed)
+    present = measured_us(run, added, removed) / (end - begin) if end > begin else 1.0
     totals = {resource: float((node_capacity(run.nodes, resource) * present).sum()) for resource in REQUEST}
     return {resource: total for resource, total in totals.items() if total > 0}
 
@@ -78,6 +86,8 @@ def node_intervals(run: RunTables) -> pd.DataFrame:
 def _node_rows(nodes: pd.DataFrame, added: Ints, pods: pd.DataFrame) -> Ints:
     """Find the row of ``nodes`` that each pod was bound to, or -1. A node that rejoins has several rows."""
     codes, names = pd.factorize(nodes["node"])
+    if len(names) == len(nodes) and not added.any():
+        return positions(pods["node"], nodes["node"]).astype(np.int64)
     lifetimes = pd.DataFrame({"node": codes, "t": added, "row": np.arange(len(nodes))}).sort_values("t", kind="stable")
     bound = pods["t_scheduled_us"].to_numpy(dtype=np.int64)
     bindings = pd.DataFrame({"node": names.get_indexer(pd.Index(pods["node"])), "t": bound}).sort_values("t")
@@ -115,4 +125,4 @@ def cluster_states(run: RunTables) -> pd.DataFrame:
 def state_series(run: RunTables, measure: str) -> pd.DataFrame:
     """Return the table to read a measure from: the exact states where they exist, otherwise the samples."""
     is_exact = run.run.pending_time_meaningful and measure in ("allocated", "imbalance")
-    return cluster_states(run) if is_exact else run.samples
+    return cluster_states(run.with_warm_up) if is_exact else run.samples

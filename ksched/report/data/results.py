@@ -16,6 +16,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from copy import copy
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from pathlib import Path
@@ -27,7 +28,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.accounting import derive_accounts, held_node
+from ksched.accounting import derive_accounts, held_node, states
 from ksched.errors import InputError, nearest
 from ksched.report.data.job_classes import classify_jobs, positions
 from ksched.result_directory.axes import axis_columns, displaced_columns, result_columns
@@ -86,6 +87,11 @@ class Run:
         """``policy=best-fit, seed=42 (run 12ab...)`` for messages."""
         axes = ", ".join(f"{name}={value}" for name, value in self.axes.items())
         return f"{axes} (run {self.run_id})" if axes else f"run {self.run_id}"
+
+    @property
+    def replicate(self) -> Mapping[str, Any]:
+        """The window or draw of the workload that the seed selects; empty if all seeds replay one workload."""
+        return self.config.get("replicate") or {}
 
     def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         """Read one table of this run as Arrow. Raise InputError when it is missing, damaged or lacks a column.
@@ -174,6 +180,48 @@ class RunTables:
     def __init__(self, run: Run) -> None:
         self.run = run
         self._optional: dict[str, pd.DataFrame | None] = {}
+        self._unmeasured: RunTables | None = None
+
+    @property
+    def measured(self) -> RunTables:
+        """The tables of the jobs submitted in the measurement interval; all jobs unless the run is a replicate."""
+        replicate = self.run.replicate
+        if not replicate or not self.run.pending_time_meaningful or self._unmeasured is not None:
+            return self
+        return self._measured_jobs or self
+
+    @cached_property
+    def _measured_jobs(self) -> RunTables | None:
+        begin, end = (self.run.replicate[key] for key in ("measure_from_us", "measure_to_us"))
+        submitted = self.job_records["t_submit_us"].to_numpy(dtype="float64", na_value=np.nan)
+        jobs = self.job_records["job"][(submitted >= begin) & (submitted < (np.inf if end is None else end))]
+        if len(jobs) == len(submitted):
+            return None
+        measured = self._subset(is_among(self.pods["job"], jobs), is_among(self.replicas["job"], jobs))
+        measured._unmeasured = copy(self)  # a reference cycle would keep the tables in memory
+        return measured
+
+    @property
+    def with_warm_up(self) -> RunTables:
+        """The tables before :attr:`measured` removed jobs, which still occupy the cluster."""
+        return self._unmeasured or self
+
+    @cached_property
+    def interval_us(self) -> tuple[int, int]:
+        """The interval that time averages cover: a replicate's measurement interval, otherwise the whole run."""
+        begin, end = self.run.replicate.get("measure_from_us", 0), self.run.replicate.get("measure_to_us")
+        if end is None:
+            end = self.run.t_end_us
+        elif (self.with_warm_up.replicas["state"] == states.STILL_RUNNING).any():
+            end = min(end, self.run.t_end_us)  # a horizon cut the run off; otherwise the cluster stays idle
+        return begin, max(begin, end)
+
+    def of_measured_jobs(self, table: str) -> pd.DataFrame | None:
+        """Read an optional table that has a column ``workload``, without the rows of jobs outside the interval."""
+        rows = self.optional(table)
+        if rows is None or self._unmeasured is None:
+            return rows
+        return rows[is_among(rows["workload"], self.replicas["workload"])]
 
     @cached_property
     def _derived(self) -> dict[str, pa.Table]:
@@ -267,7 +315,11 @@ class RunTables:
         replicas = replicas_of(self, kept)
         if np.all(kept) and replicas.all():
             return self
+        return self._subset(kept, replicas)
+
+    def _subset(self, kept: npt.NDArray[np.bool_], replicas: npt.NDArray[np.bool_]) -> RunTables:
         limited = RunTables(self.run)
+        limited._unmeasured = self._unmeasured
         limited._optional = self._optional
         for name in ("nodes", "samples", "resources"):
             if name in self.__dict__:
@@ -287,7 +339,7 @@ def is_among(names: pd.Series[Any], others: pd.Series[Any]) -> npt.NDArray[np.bo
 
 def find_replicas(rows: pd.DataFrame, replicas: pd.DataFrame) -> npt.NDArray[np.intp]:
     """Return the position in ``replicas`` of each row's workload and replica number; -1 where it is absent."""
-    if rows[REPLICA_KEY].equals(replicas[REPLICA_KEY]):
+    if all(rows[name].equals(replicas[name]) for name in REPLICA_KEY):
         return np.arange(len(rows))
     numbered = replicas[REPLICA_KEY].assign(position=np.arange(len(replicas)))
     return rows[REPLICA_KEY].merge(numbered, how="left")["position"].fillna(-1).to_numpy(dtype=np.intp)

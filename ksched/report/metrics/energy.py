@@ -11,15 +11,15 @@ from ksched.report.metrics.registry import metric
 
 @metric("energy", title="Energy", unit="kWh", better="lower")
 def energy(run: RunTables) -> float:
-    """What the nodes draw over the run, by published power curves and what pods request on them; defined where the
-    experiment has the key `energy` and the replay has times."""
+    """Energy of all nodes over the run, from published power curves and pod requests. Requires the key `energy` and a
+    timed replay."""
     options = energy_options(run)
     return kilowatt_hours(run, options) if options and run.run.pending_time_meaningful else math.nan
 
 
 @metric("energy_price", title="Price of energy", unit="money", better="lower")
 def energy_price(run: RunTables) -> float:
-    """What that energy costs, at the price per kWh that the experiment names."""
+    """Energy cost at the experiment's price per kWh."""
     options = energy_options(run)
     if options is None or options.price is None or not run.run.pending_time_meaningful:
         return math.nan
@@ -28,7 +28,7 @@ def energy_price(run: RunTables) -> float:
 
 @metric("carbon", title="Carbon", unit="kg", better="lower")
 def carbon(run: RunTables) -> float:
-    """CO2 emitted for that energy, at the grams per kWh that the experiment names."""
+    """CO2 emissions at the experiment's carbon intensity."""
     options = energy_options(run)
     if options is None or options.carbon is None or not run.run.pending_time_meaningful:
         return math.nan
@@ -37,7 +37,7 @@ def carbon(run: RunTables) -> float:
 
 @metric("power_final", title="Power at the end", unit="W", better="lower")
 def power_final(run: RunTables) -> float:
-    """What the nodes draw when the run ends: for replays without times."""
+    """Power draw of all nodes at the end of a replay without times."""
     options = energy_options(run)
     return final_watts(run, options) if options and not run.run.pending_time_meaningful else math.nan
 

@@ -52,6 +52,11 @@ def _job_groups(run: RunTables, by: str) -> dict[str, npt.NDArray[np.bool_]]:
     return {name: of_jobs == code for code, name in enumerate(names)}
 
 
+@once_a_run
+def _job_values(run: RunTables, column: str) -> Floats:
+    return run.jobs[column].to_numpy(dtype="float64")
+
+
 def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
     """Build a metric over all jobs, or by class, user, tenant or queue."""
     title, unit, column, meaning = _VALUES[quantity]
@@ -59,7 +64,7 @@ def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
     def function(run: RunTables) -> float | Mapping[str, float]:
         found = {}
         if run.run.pending_time_meaningful:
-            values = run.jobs[column].to_numpy(dtype="float64")
+            values = _job_values(run, column)
             groups = {name: values[mask & ~np.isnan(values)] for name, mask in _job_groups(run, by).items()}
             found = {name: REDUCED[statistic][1](known) for name, known in groups.items() if len(known)}
         return found if by else found.get("", math.nan)
@@ -76,20 +81,19 @@ def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
 
 def _share(by: str) -> Metric:
     def function(run: RunTables) -> Mapping[str, float]:
-        shares = shares_over_time(run, by, points=1)
+        shares = shares_over_time(run.with_warm_up, by, points=1)
         return {str(name): 100 * float(values.iloc[0]) for name, values in shares.items()}
 
     return Metric(
         f"share_by_{by}", f"Share by {by}", "%", "none", function,
-        meaning=f"Dominant share of the cluster that the pods of each {by} held, mean over time: of the resource of "
-        "which it had most.",
+        meaning=f"Dominant share of the cluster that the pods of each {by} held, mean over time.",
     )  # fmt: skip
 
 
 @metric("jain_index", title="Jain's index", unit="", better="higher")
 def jain_index(run: RunTables) -> Mapping[str, float]:
-    """How evenly users (tenants, queues) were served: 1 if all alike, 1/n if one of n had everything. Compared is the
-    part of their pods' time, from creation to end, in which these had a node, weighted by their dominant share."""
+    """Jain's fairness index over users, tenants or queues: 1 if all were served equally, 1/n if only one was. Service
+    is the share of their pods' lifetime spent on a node, weighted by dominant share."""
     if not run.run.pending_time_meaningful or not capacity(run):
         return {}
     total, pods = capacity(run), run.pods
@@ -122,20 +126,21 @@ def finish_time_fairness(run: RunTables) -> Floats:
 
     That is its nominal run time, multiplied by demand over capacity while the job was there, at least 1.
     """
-    jobs = run.jobs[["submitted", "ended", "nominal_s"]]
-    jobs = jobs[jobs["ended"].notna() & (jobs["nominal_s"] > 0)]
-    if not len(jobs):
+    jobs = {name: run.jobs[name].to_numpy(dtype="float64") for name in ("submitted", "ended", "nominal_s")}
+    finished = ~np.isnan(jobs["ended"]) & (jobs["nominal_s"] > 0)
+    jobs = {name: values[finished] for name, values in jobs.items()}
+    if not finished.any():
         return np.zeros(0)
-    total, pods = capacity(run), run.pods
-    created, left = seconds(pods["t_create_us"]), end_seconds(run)
+    total, pods = capacity(run), run.with_warm_up.pods
+    created, left = seconds(pods["t_create_us"]), end_seconds(run.with_warm_up)
     times = np.unique(np.concatenate([created, left]))
     demand = np.max(
         [np.diff(integral(created, left, pods[a].to_numpy(dtype="float64"), times)) / total[a] for a in total], axis=0
     )
     contended = np.concatenate([[0.0], np.cumsum(np.maximum(demand, np.diff(times)))])
-    stayed = (jobs["ended"] - jobs["submitted"]).to_numpy()
+    stayed = jobs["ended"] - jobs["submitted"]
     over = np.interp(jobs["ended"], times, contended) - np.interp(jobs["submitted"], times, contended)
-    return np.asarray(stayed / (jobs["nominal_s"].to_numpy() * over / stayed))
+    return np.asarray(stayed / (jobs["nominal_s"] * over / stayed))
 
 
 _FAIRNESS: dict[str, tuple[str, str, str, Callable[[Floats], float]]] = {

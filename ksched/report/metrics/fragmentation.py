@@ -56,21 +56,21 @@ def _idle_gpu(run: RunTables) -> tuple[pd.Series[float], float] | None:
 
 @metric("idle_gpu_final", title="Idle GPU, final", unit="%")
 def idle_gpu_final(run: RunTables) -> Mapping[str, float]:
-    """Idle share of all GPU capacity at the end by what the workload's usual pods find it to be: short of GPU, of cpu,
-    of both, of another model, left over by pods without GPUs, or usable (q3_satisfied)."""
+    """Idle share of GPU capacity at the end, by the reason that typical pods cannot use it: too little GPU, CPU or
+    both, wrong model, or no GPU request. q3_satisfied is usable."""
     found = _idle_gpu(run)
     return {} if found is None else {bucket: 100 * found[0][bucket] / found[1] for bucket in BUCKETS if found[1]}
 
 
 @metric("fragmentation_final", title="Fragmentation, final", unit="%", better="lower")
 def fragmentation_final(run: RunTables) -> float:
-    """Share of all GPU capacity that is idle at the end and no use to the workload's usual pods."""
+    """Share of GPU capacity that is idle at the end and unusable by the workload's typical pods."""
     found = _idle_gpu(run)
     return math.nan if found is None or not found[1] else 100 * float(found[0][:-1].sum()) / found[1]
 
 
 @metric("fragmentation_ratio_final", title="Fragmentation of idle GPU, final", unit="%", better="lower")
 def fragmentation_ratio_final(run: RunTables) -> float:
-    """Share of the idle GPU capacity at the end that is no use to the workload's usual pods."""
+    """Share of the idle GPU capacity at the end that is unusable by the workload's typical pods."""
     found = _idle_gpu(run)
     return math.nan if found is None or not found[0].sum() else 100 * float(found[0][:-1].sum() / found[0].sum())

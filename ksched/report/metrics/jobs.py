@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+import numpy as np
+
 from ksched.accounting import states
-from ksched.report.data.occupancy import mean_capacity
+from ksched.report.data.job_classes import end_seconds, seconds
+from ksched.report.data.occupancy import REQUEST, mean_capacity, measured_us
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import Better, Metric, metric
 
@@ -47,10 +50,21 @@ JOB_COUNTS = (
 @metric("goodput", title="Goodput", unit="%", better="higher")
 def goodput(run: RunTables) -> Mapping[str, float]:
     """Useful CPU-seconds and GPU-seconds, at nominal speed, as a share of the cluster's capacity over the run."""
-    if not run.run.pending_time_meaningful or not run.run.t_end_us:
+    begin, end = run.interval_us
+    if not run.run.pending_time_meaningful or begin == end:
         return {}
-    offered = {resource: milli / 1000 * run.run.t_end_us / 1e6 for resource, milli in mean_capacity(run).items()}
-    return {part: 100 * _work(run, "useful", part) / offered[part] for part in _WORK_RESOURCES if part in offered}
+    offered = {resource: milli / 1000 * (end - begin) / 1e6 for resource, milli in mean_capacity(run).items()}
+    return {part: 100 * _useful_work(run, part) / offered[part] for part in _WORK_RESOURCES if part in offered}
+
+
+def _useful_work(run: RunTables, resource: str) -> float:
+    """Sum the useful resource-seconds in the measurement interval, spreading a pod's work evenly over its run time."""
+    if not run.run.replicate:
+        return _work(run, "useful", resource)
+    pods = run.with_warm_up.pods
+    began, ended = 1e6 * seconds(pods["t_running_us"]), 1e6 * end_seconds(run.with_warm_up)
+    share = measured_us(run, began, ended) / np.maximum(ended - began, 1)
+    return float(f"{(share * pods['useful_s'] * pods[REQUEST[resource]]).sum() / 1000:.12g}")
 
 
 @metric("wasted_work", title="Wasted work", unit="h", better="lower")

@@ -11,7 +11,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.report.data.occupancy import state_series
+from ksched.report.data.occupancy import measured_us, state_series
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
 from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.fairness import FAIRNESS
@@ -71,7 +71,7 @@ def failed_pods(run: RunTables) -> float:
 
 @metric("preempted_pods", title="Preempted pods", unit="pods", better="lower")
 def preempted_pods(run: RunTables) -> float:
-    """Running pods that were evicted to make room for pods of higher priority."""
+    """Running pods that were preempted by pods of higher priority."""
     return float((run.pods["outcome"] == "preempted").sum())
 
 
@@ -182,6 +182,19 @@ def _states_with(run: RunTables, column: str) -> pd.DataFrame:
     return state_series(run, column.partition("_")[0])
 
 
+def _durations(run: RunTables, samples: pd.DataFrame) -> npt.NDArray[np.float64]:
+    """Return how long each state lasts within the measurement interval."""
+    times = samples["t_us"].to_numpy()
+    return measured_us(run, times, np.append(times[1:], run.interval_us[1]))
+
+
+def _peak(run: RunTables, column: str) -> float:
+    samples = _states_with(run, column)
+    if run.run.replicate and run.run.pending_time_meaningful:
+        return float(samples[column][_durations(run, samples) > 0].max())
+    return float(samples[column].max())
+
+
 def weighted_mean(run: RunTables, column: str) -> float:
     """Average a state of the cluster: over time, each value holding until the next one; in an untimed replay over
     arrived pods instead, so that every arrival counts equally. NaN samples are left out."""
@@ -189,35 +202,30 @@ def weighted_mean(run: RunTables, column: str) -> float:
     if not len(samples):
         return math.nan
     if run.run.pending_time_meaningful:
-        ends = np.append(samples["t_us"].to_numpy()[1:], max(run.run.t_end_us, int(samples["t_us"].iloc[-1])))
-        weights = (ends - samples["t_us"].to_numpy()).astype("float64")
+        weights = _durations(run, samples)
     else:
         weights = np.diff(samples["arrived_pods"].to_numpy().astype("float64"), prepend=0.0)
     values = samples[column].to_numpy(dtype="float64", na_value=math.nan)
     kept = np.isfinite(values)
     if not weights[kept].sum() > 0:
-        return float(values[kept].mean()) if kept.any() else math.nan
+        return float(values[kept].mean()) if kept.any() and not run.run.replicate else math.nan
     mean = float(np.average(values[kept], weights=weights[kept]))
     # Equal integrals that were summed over different intervals must compare as equal.
     return round(mean, 12) if run.run.pending_time_meaningful else mean
 
 
 _STATES: dict[str, tuple[str, str, Better, str]] = {
-    "allocation": ("allocated", "Allocation", "none", "requested share of the cluster's capacity"),
+    "allocation": ("allocated", "Allocation", "none", "requested share of the cluster's capacity (utilisation)"),
     "imbalance": ("imbalance", "Imbalance", "lower", "standard deviation over nodes of their allocated share"),
     "stranded": (
         "stranded", "Stranded capacity", "lower",
-        "share of capacity that is free but on nodes where the trace's expected pod does not fit",
+        "share of capacity that is free on nodes that cannot fit a pod drawn from the workload (fragmentation)",
     ),
 }  # fmt: skip
 _OF_STATES: dict[str, tuple[str, str, Callable[[RunTables, str], float]]] = {
     "mean": ("mean", "Mean over time (over arrived pods in an inflated replay) of the", weighted_mean),
     "final": ("final", "At the end of the run: the", lambda run, column: float(run.samples[column].iloc[-1])),
-    "max": (
-        "peak",
-        "Highest value in the run of the",
-        lambda run, column: float(_states_with(run, column)[column].max()),
-    ),
+    "max": ("peak", "Highest value in the run of the", _peak),
 }
 
 

@@ -82,7 +82,7 @@ class Metric:
         """Compute the values by part; a plain number has the part ''. Raises PluginError when the function
         misbehaves."""
         try:
-            outcome = self.function(run)
+            outcome = self.function(run.measured)
             values = outcome if isinstance(outcome, Mapping) else {"": outcome}
             found = {str(part): float(value) for part, value in values.items()}
         except InputError:

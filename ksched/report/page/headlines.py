@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.numbers import scale
+from ksched.report.page.numbers import Scale, shared_scale
+from ksched.report.page.terms import display_name
 
 
 @dataclass(frozen=True)
@@ -21,11 +22,9 @@ class Column:
 
 
 OTHER_PODS = "\N{DAGGER}"
-OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and seeds that have a value under both"
+OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
 UNEQUAL_WORK_LEGEND = f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work"
-LEAST = 0.5
-"""Smallest value written in a shared unit: 0.8 h beside 2.1 h, but 70 s beside 2.1 h."""
 HEADLINES = 6
 """The number of headline metrics shown at a glance."""
 
@@ -35,14 +34,16 @@ def headline_columns(comparison: Comparison) -> list[Column]:
     timed = any(run.pending_time_meaningful for run in comparison.results.finished)
     statistic = "mean" if timed else "final"
     resources = resources_by_pressure(comparison)
-    wanted = [*comparison.primary, ("scheduled_pods", ""), ("pending_p95", ""), ("completion_mean", "")]
+    wanted = [*comparison.primary, ("scheduled_pods", ""), ("job_completion_mean", ""), ("pending_p95", "")]
     wanted += [(f"stranded_{statistic}", r) for r in resources[:1]]
     wanted += [(f"imbalance_{statistic}", r) for r in resources[:1]]
     wanted += [("pending_p50", ""), ("makespan", ""), ("nodes_used", "")]
     wanted += [(f"imbalance_{statistic}", r) for r in resources[1:]]
     wanted += [(f"stranded_{statistic}", r) for r in resources[1:]]
     present = comparison.defined
-    columns = [Column(m, p, comparison.metrics[m].label(p)) for m, p in dict.fromkeys(wanted) if (m, p) in present]
+    columns = [
+        Column(m, p, display_name(comparison.metrics[m], p)) for m, p in dict.fromkeys(wanted) if (m, p) in present
+    ]
     # Primary metrics first; within each group, metrics equal under all policies last.
     cells = [(policy, workload) for policy in comparison.policies[1:] for workload in comparison.workloads]
     differing = {
@@ -54,6 +55,29 @@ def headline_columns(comparison: Comparison) -> list[Column]:
         return key not in comparison.primary, column.metric != "scheduled_pods" and key not in differing
 
     return sorted(columns, key=place)
+
+
+def main_columns(comparison: Comparison) -> list[Column]:
+    """List the metrics of the main table: JCT, wait, makespan and the utilisation of the most contended resource.
+
+    A replay without times has scheduled pods, utilisation and fragmentation instead.
+    """
+    busiest = comparison.resources[:1]
+    if any(run.pending_time_meaningful for run in comparison.results.finished):
+        keys = [(name, "") for name in ("job_completion_mean", "pending_mean", "pending_p99", "makespan")]
+        keys += [("allocation_mean", resource) for resource in busiest]
+    else:
+        keys = [
+            ("scheduled_pods", ""),
+            *((name, r) for r in busiest for name in ("allocation_final", "stranded_final")),
+        ]
+    return [Column(m, p, display_name(comparison.metrics[m], p)) for m, p in keys if m in comparison.metrics]
+
+
+def other_primary_columns(comparison: Comparison) -> list[Column]:
+    """List the primary metrics that the main table lacks."""
+    main = main_columns(comparison)
+    return [c for c in headline_columns(comparison) if (c.metric, c.part) in comparison.primary and c not in main]
 
 
 def heading(comparison: Comparison, column: Column) -> str:
@@ -72,21 +96,24 @@ def cell(comparison: Comparison, policy: str, workload: str, column: Column) -> 
     return comparison.row(policy, workload, column.metric, column.part)
 
 
+def column_scale(comparison: Comparison, columns: Sequence[Column], workloads: Sequence[str]) -> Scale:
+    """Choose one scale for the values of all policies in ``columns``, which have the same unit."""
+    means = [comparison.mean(p, w, c.metric, c.part) for c in columns for w in workloads for p in comparison.policies]
+    return shared_scale(comparison.metrics[columns[0].metric].unit, means)
+
+
 def mean_text(comparison: Comparison, policy: str, workload: str, column: Column) -> str:
-    """Format a policy's mean over seeds, in the unit of the other policies unless it is far smaller."""
-    mean = comparison.mean(policy, workload, column.metric, column.part)
-    unit = comparison.metrics[column.metric].unit
-    common = scale(unit, *(comparison.mean(p, workload, column.metric, column.part) for p in comparison.policies))
-    return (common if abs(mean) >= LEAST * common.factor or not mean else scale(unit, mean)).value(mean)
+    """Format a policy's mean over replicates, in the unit of the other policies."""
+    shown = column_scale(comparison, [column], [workload])
+    return shown.value(comparison.mean(policy, workload, column.metric, column.part))
 
 
-def value_text(comparison: Comparison, policy: str, workload: str, column: Column) -> str:
+def value_text(comparison: Comparison, policy: str, workload: str, column: Column, shown: Scale) -> str:
     """Format the value above a difference: the policy's mean, or both compared values if they are of a subset."""
     row = cell(comparison, policy, workload, column)
     if row is None or not _is_of_subset(comparison, row):
-        return mean_text(comparison, policy, workload, column)
-    value, baseline = (scale(row["unit"], row[side]).value(row[side]) for side in ("value", "baseline"))
-    return f"{value} vs {baseline}{OTHER_PODS}"
+        return shown.value(comparison.mean(policy, workload, column.metric, column.part))
+    return f"{shown.value(row['value'])} vs {shown.value(row['baseline'])}{OTHER_PODS}"
 
 
 def _is_of_subset(comparison: Comparison, row: Mapping[Any, Any]) -> bool:

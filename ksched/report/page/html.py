@@ -8,44 +8,49 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any
 
+from ksched._compat import renamed_argument
 from ksched.report import charts
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.departures import Departure
+from ksched.report.analysis.divergence import Divergence
+from ksched.report.cache import chart_library
 from ksched.report.data.results import Run
-from ksched.report.ideas import ideas
-from ksched.report.kept import chart_library
-from ksched.report.page import cautions, words
-from ksched.report.page.accounts import job_counts
+from ksched.report.page import summary, validity
+from ksched.report.page.descriptions import policy_descriptions
 from ksched.report.page.headlines import (
     Column,
-    headline_columns,
     legends,
+    main_columns,
+    other_primary_columns,
     separating_column,
 )
+from ksched.report.page.job_balance import job_counts
 from ksched.report.page.metric_rows import COLUMNS as METRIC_COLUMNS
 from ksched.report.page.metric_rows import metric_rows, whole
 from ksched.report.page.numbers import NOTHING, scale
+from ksched.report.page.overview import describe_workload, describe_workloads, table_notes
 from ksched.report.page.section import Section
-from ksched.report.page.tables import Cell, Matrix, brief_cell, table_head
+from ksched.report.page.tables import Cell, Matrix, policy_table, workload_table
+from ksched.report.views.gantt import gantt
 from ksched.report.views.series import unscheduled_table
 from ksched.result_directory.layout import kubernetes_of
 
 MOST_HEADS = 5
-"""Metrics of the table on the first screen."""
+"""Primary metrics shown below the main table."""
 SPEC_BUDGET = 2_500_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
 MOST_CARDS = 12
 """Maximum number of policies described individually."""
 
 
+@renamed_argument("departed", "divergences")
 def render(
     comparison: Comparison,
     figures: Mapping[str, Sequence[charts.Figure]],
-    departed: Sequence[Departure] = (),
+    divergences: Sequence[Divergence] = (),
     sections: Mapping[str, Sequence[Section]] | None = None,
 ) -> str:
-    """Render the page. ``figures``: workload -> its figures; those under "" are about all workloads. ``departed``:
-    where each policy first departs from the baseline. ``sections``: workload -> its sections."""
+    """Render the page. ``figures``: workload -> its figures; those under "" are about all workloads. ``divergences``:
+    where each policy first diverges from the baseline. ``sections``: workload -> its sections."""
     import jinja2
 
     environment = jinja2.Environment(
@@ -57,11 +62,8 @@ def render(
     )
     environment.filters["unbroken"] = _unbroken
     multiple = len(comparison.workloads) > 1
-    headlines = headline_columns(comparison)[:MOST_HEADS]
-    if multiple:
-        leading = separating_column(comparison)
-        headlines = [leading, *(column for column in headlines if column != leading)][:MOST_HEADS]
-    known = ideas(comparison)
+    main, others = main_columns(comparison), other_primary_columns(comparison)[:MOST_HEADS]
+    known = policy_descriptions(comparison)
     sections = sections or {}
     figures = _within_budget(figures, sections)
     overview = [(_figure_id(comparison, "", figure), figure) for figure in figures.get("", ())]
@@ -73,40 +75,42 @@ def render(
     return environment.get_template("report.html.j2").render(
         name=comparison.results.name,
         question=comparison.results.question,
-        finding=words.finding(comparison),
+        finding=summary.finding(comparison),
         context=_context(comparison),
-        warnings=cautions.warnings(comparison),
+        warnings=validity.warnings(comparison),
         baseline=comparison.baseline,
-        idea=known[comparison.baseline],
+        description=known[comparison.baseline],
         policies=[
-            (p, known[p], _moved(comparison, p), words.statements(comparison, p))
+            (p, known[p], _moved(comparison, p), summary.statements(comparison, p))
             for p in comparison.policies[1 : MOST_CARDS + 1]
         ],
         unlisted=max(0, len(comparison.policies) - 1 - MOST_CARDS),
-        matrices=_matrices(comparison, headlines),
+        matrices=_matrices(comparison, main, others),
+        notes=table_notes(comparison, [*main, *others]),
+        described=describe_workloads(comparison),
         job_counts=job_counts(comparison),
         legends=legends(comparison),
         picture=picture,
         overview=overview[1:],
         workloads=[
-            _workload(comparison, w, figures.get(w), sections.get(w, ()), departed, picture)
+            _workload(comparison, w, figures.get(w), sections.get(w, ()), divergences, picture)
             for w in comparison.workloads
         ],
         many=multiple,
         columns=METRIC_COLUMNS,
         whole=whole(comparison),
-        seeds=cautions.describe_seed_variation(comparison),
+        seeds=validity.describe_seed_variation(comparison),
         power=_power(comparison),
-        horizon=cautions.horizon(comparison),
-        censoring_columns=cautions.CENSORING,
-        censoring=cautions.censoring_table(comparison),
-        different_pods=cautions.different_pods(comparison),
+        horizon=validity.horizon(comparison),
+        censoring_columns=validity.CENSORING,
+        censoring=validity.censoring_table(comparison),
+        different_pods=validity.different_pods(comparison),
         failed_metrics=[str(error.message) for error in comparison.failed_metrics.values()],
         unpaired=comparison.unpaired,
         failed=comparison.results.failed,
         runs=[_run_row(run) for run in comparison.results.finished],
         provenance=_provenance(comparison),
-        tested=words.tested_text(comparison),
+        tested=summary.tested_text(comparison),
         themes=_script_json({"light": charts.theme(dark=False), "dark": charts.theme(dark=True)}),
         specs=_script_json(specs),
         bundle=_bundle(),
@@ -129,8 +133,8 @@ def _within_budget(
 
 def _unbroken(text: str) -> str:
     """Prevent line breaks between numbers and their units or intervals."""
-    text = re.sub(r"\[[^\]]*\]|\([^)]* to [^)]*\)", lambda match: match[0].replace(" ", "\u00a0"), text)
-    return re.sub(r"(?<=[0-9]) (?=(%|points|pods|ms|s|min|h|d)\b|%)", "\u00a0", text)
+    text = re.sub(r"\[[^\]]*\]|\(p = [^)]*\)", lambda match: match[0].replace(" ", "\u00a0"), text)
+    return re.sub(r"(?<=[0-9]) (?=(pp|pods|ms|s|min|h|d)\b)", "\u00a0", text)
 
 
 @cache
@@ -162,7 +166,7 @@ def _context(comparison: Comparison) -> list[tuple[str, str]]:
     few = len(comparison.workloads) < 4
     return [
         ("workloads", ", ".join(comparison.workloads[:3]) if few else str(len(comparison.workloads))),
-        ("seeds", str(max(1, len(comparison.seeds)))),
+        (f"{comparison.replicate_name}s", str(max(1, len(comparison.seeds)))),
         ("runs", f"{len(results.finished)} of {results.planned}"),
     ]
 
@@ -174,30 +178,16 @@ def _moved(comparison: Comparison, policy: str) -> str:
     if common == 0:
         return ""
     share = 100 * moved / common
-    return (
-        f"{scale('%', share).plain(share)} % of pods on another node" if moved else "all common pods on the same node"
-    )
+    return f"{scale('%', share).plain(share)}% of pods on another node" if moved else "all common pods on the same node"
 
 
-def _matrices(comparison: Comparison, columns: Sequence[Column]) -> list[Matrix]:
-    """Tabulate policies against these metrics if there is one workload. Otherwise tabulate workloads against policies
-    for each metric."""
-    policies, workloads = comparison.policies, comparison.workloads
-    if not columns:
-        return []
-    heads = [table_head(comparison, column) for column in columns]
-    if len(workloads) == 1:
-        rows = [(p, [brief_cell(comparison, p, workloads[0], c) for c in columns]) for p in policies]
-        return [Matrix("", heads, rows, corner="policy")]
-    return [
-        Matrix(
-            head,
-            policies,
-            [(w, [brief_cell(comparison, p, w, column) for p in policies]) for w in workloads],
-            corner="workload",
-        )
-        for head, column in zip(heads, columns, strict=True)
-    ]
+def _matrices(comparison: Comparison, main: Sequence[Column], others: Sequence[Column]) -> list[Matrix]:
+    """Build the main table and that of the other primary metrics; with several workloads, also one per metric."""
+    tables = [policy_table(comparison, main, comparison.workloads)]
+    if len(comparison.workloads) > 1:
+        columns = dict.fromkeys([separating_column(comparison), *others])
+        return tables + [workload_table(comparison, column) for column in columns]
+    return tables + ([policy_table(comparison, others, comparison.workloads)] if others else [])
 
 
 def _power(comparison: Comparison) -> tuple[str, list[str]]:
@@ -205,7 +195,7 @@ def _power(comparison: Comparison) -> tuple[str, list[str]]:
     column = separating_column(comparison)
     workload = comparison.workloads[0]
     scope = f" on {workload}" if len(comparison.workloads) > 1 else ""
-    return f"{column.title}{scope}", cautions.describe_power(comparison, workload, column)
+    return f"{column.title}{scope}", validity.describe_power(comparison, workload, column)
 
 
 def _workload(
@@ -213,7 +203,7 @@ def _workload(
     workload: str,
     figures: Sequence[charts.Figure] | None,
     sections: Sequence[Section],
-    departed: Sequence[Departure],
+    divergences: Sequence[Divergence],
     on_first_screen: Sequence[tuple[str, charts.Figure]],
 ) -> dict[str, Any]:
     position = comparison.workloads.index(workload)
@@ -222,7 +212,9 @@ def _workload(
     return {
         "id": f"workload-{position + 1}",
         "name": workload,
-        "tied": cautions.cannot_separate(comparison, workload),
+        "described": describe_workload(comparison, workload),
+        "gantt": gantt(comparison, workload),
+        "tied": validity.cannot_separate(comparison, workload),
         "metrics": metric_rows(comparison, workload),
         "figures": [one for one in drawn if one not in on_first_screen],
         "sections": [
@@ -230,7 +222,7 @@ def _workload(
             for part in sections
         ],
         "undrawn": figures is None,
-        "departures": [(one.sentence, _score_tables(one)) for one in departed if one.workload == workload],
+        "divergences": [(one.sentence, _score_tables(one)) for one in divergences if one.workload == workload],
         "missed_columns": [str(c) for c in missed.columns],
         "missed": [
             (str(reason), [scale("pods", *row).plain(float(v)) for v in row])
@@ -239,7 +231,7 @@ def _workload(
     }
 
 
-def _score_tables(one: Departure) -> list[Matrix]:
+def _score_tables(one: Divergence) -> list[Matrix]:
     """Tabulate the scores of the relevant nodes, once for the policy and once for the baseline."""
     tables = []
     for side, judge, chosen in (
@@ -257,7 +249,7 @@ def _score_tables(one: Departure) -> list[Matrix]:
 def _score_cells(verdict: Mapping[str, Any], plugins: Sequence[str], chosen: bool) -> list[Cell]:
     """Format each plugin's points above its normalised score and weight, or a rejected node's reason."""
     if verdict["total"] is None:
-        reason = verdict["reason"] or ("not looked at" if not verdict["looked_at"] else "rejected")
+        reason = verdict["reason"] or ("not evaluated" if not verdict["looked_at"] else "rejected")
         return [*(Cell(NOTHING) for _ in plugins), Cell(NOTHING, reason)]
     cells = []
     for plugin in plugins:
@@ -282,17 +274,17 @@ def _provenance(comparison: Comparison) -> list[tuple[str, str]]:
         for run in results.finished
     }
     versions = {_version(run) for run in results.finished}
-    facts = [("ksched that ran it", "; ".join(sorted(versions)))]
+    facts = [("ksched version", "; ".join(sorted(versions)))]
     facts += [("trace", text) for text in sorted(traces)]
     kubernetes = sorted({version for run in results.finished if (version := kubernetes_of(run.facts))})
-    facts.append(("decides as", f"kube-scheduler {' and '.join(kubernetes)}"))
+    facts.append(("scheduler model", f"kube-scheduler {' and '.join(kubernetes)}"))
     facts.append(("result schema", str(results.finished[0].facts["schema_version"])))
     notes = dict.fromkeys(note for run in results.finished for note in run.notes)
-    facts += [("note of the runs", note) for note in list(notes)[:20]]
+    facts += [("note", note) for note in list(notes)[:20]]
     if results.stale:
-        facts.append(("left out", f"{results.stale} older runs in this directory that the plan no longer lists"))
-    facts.append(("write this report again", "ksched report DIR"))
-    facts.append(("run everything again", "ksched compare experiment.yaml -o DIR"))
+        facts.append(("omitted", f"{results.stale} older runs in this directory that the plan no longer lists"))
+    facts.append(("regenerate", "ksched report DIR"))
+    facts.append(("rerun", "ksched compare experiment.yaml -o DIR"))
     return facts
 
 

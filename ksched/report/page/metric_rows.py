@@ -11,15 +11,15 @@ from ksched.report.analysis.comparison import UNDER_BOTH, Comparison
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import headline_columns
 from ksched.report.page.numbers import NOTHING, Scale, p_text, scale
+from ksched.report.page.significance import VERDICT_NAMES, caveat
+from ksched.report.page.terms import display_name
 
 MOST_ROWS = 3000
 """A larger experiment has its statistics in tables/ only, and the headline metrics here."""
 COLUMNS = (
-    "policy", "value", "baseline", "difference", "95 % interval", "relative, %", "its interval",
-    "Hedges' g", "rank-biserial", "p: t", "rank", "sign flips", "Holm", "n", "verdict", "note",
+    "policy", "value", "baseline", "difference", "95% CI", "relative (%)", "95% CI",
+    "Hedges' g", "rank-biserial", "p (t)", "p (Wilcoxon)", "p (permutation)", "p (Holm)", "n", "verdict", "note",
 )  # fmt: skip
-VERDICTS = {"undecided": "not sure", "exploratory": "", "untested": ""}
-"""Verdicts worded differently from tables/. Titles name the tested metrics, so rows need not."""
 
 
 @dataclass(frozen=True)
@@ -48,13 +48,15 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
             continue
         definition = comparison.metrics[metric]
         shown = scale(definition.unit, size)
+        if definition.unit == "s":  # all times in one unit
+            shown = Scale(1.0, scale("", size).digits + (3 if 0 < size < 1 else 0), " s")
         # Do not repeat the metric name from the row above: label further parts by part name only.
-        title = RESOURCE_NAMES.get(part, part) if metric == before else definition.label(part)
-        unit = "" if metric == before and shown.suffix == " %" else shown.suffix
-        tested = " (tested)" if (metric, part) in comparison.primary else ""
+        title = RESOURCE_NAMES.get(part, part) if metric == before else display_name(definition, part)
+        unit = f" ({shown.suffix.strip()})" if shown.suffix else ""
+        tested = ", primary" if (metric, part) in comparison.primary else ""
         before = metric
         rows = _rows(comparison, workload, (metric, part), shown)
-        found.append(MetricRows(f"{title}{',' if unit else ''}{unit}{tested}", definition.meaning, rows))
+        found.append(MetricRows(f"{title}{unit}{tested}", definition.meaning, rows))
     return found
 
 
@@ -83,7 +85,7 @@ def _statistics(row: Mapping[str, Any], shown: Scale) -> list[str]:
         _size(row["rank_biserial"]),
         *(p_text(row[p]) for p in ("p", "p_wilcoxon", "p_permutation", "p_holm")),
         str(row["n"]),
-        VERDICTS.get(row["verdict"], row["verdict"]),
+        "" if math.isnan(row["p_holm"]) else caveat(row) or VERDICT_NAMES[row["verdict"]],
         str(row["note"]),
     ]
 

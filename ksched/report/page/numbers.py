@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
+
+from ksched.report.statistics.effect_sizes import relative_is_usable
 
 MINUS = "\N{MINUS SIGN}"
 NOTHING = "\N{EN DASH}"
@@ -42,8 +44,8 @@ class Scale:
         return f"{self.plain(value)}{self.suffix}" if not math.isnan(value) else NOTHING
 
     def difference(self, value: float) -> str:
-        """Format as "+1.3 s"; percentages use points, since "2 % more" would be ambiguous."""
-        suffix = " points" if self.suffix == " %" else self.suffix
+        """Format as "+1.3 s"; percentages use percentage points, since "2 % more" would be ambiguous."""
+        suffix = " pp" if self.suffix == "%" else self.suffix
         return f"{self.signed(value)}{suffix}" if not math.isnan(value) else NOTHING
 
     def interval(self, low: float, high: float) -> str:
@@ -60,7 +62,7 @@ def scale(unit: str, *magnitudes: float) -> Scale:
         factor, suffix = next(((f, s) for least, f, s in _TIME_UNITS if size >= least), (1.0, "s"))
         return Scale(factor, _digits(size / factor), f" {suffix}")
     if unit == "%":
-        return Scale(1.0, 2 if size < 1 else 1, " %")
+        return Scale(1.0, 2 if size < 1 else 1, "%")
     if unit in COUNTED:
         whole = all(m == round(m) for m in magnitudes if not math.isnan(m))
         return Scale(1.0, 0 if whole or size >= 1000 else 1, "")
@@ -83,37 +85,43 @@ def p_text(p: float) -> str:
     return NOTHING if math.isnan(p) else "< 0.001" if p < 0.001 else f"{p:.3f}"
 
 
-def change(row: Mapping[str, Any]) -> str:
-    """Format a difference with its interval: relative if unambiguous, otherwise absolute."""
-    least = -math.inf
-    # A ratio whose denominator may be zero has no interval; the difference itself has.
-    unbounded = math.isnan(row["relative_lo"]) and not math.isnan(row["lo"])
-    if row["unit"] == "%" or math.isnan(row["relative"]) or unbounded:
-        lo, hi, diff, chosen = row["lo"], row["hi"], row["diff"], row_scale(row)
-        if row["unit"] == "%":
-            chosen = Scale(1.0, _fine_digits(diff, lo, hi), " %")
-        elif row["unit"] == "s":
-            least = -row["baseline"]
-        text = chosen.difference(diff)
-    else:
-        lo, hi, diff, least = row["relative_lo"], row["relative_hi"], row["relative"], -100.0
-        chosen = Scale(1.0, _fine_digits(diff, lo, hi), "")
-        text = f"{chosen.signed(diff)} %"
-    if diff != 0 and not chosen.plain(diff).strip(f"0.,{MINUS}"):
-        text = text.replace(chosen.plain(diff), f"{'+' if diff > 0 else MINUS}<0.001", 1)
-    if lo < least and min(row["value"], row["baseline"]) >= 0:
-        # No time and no number of pods falls by more than all of it.
-        if hi >= 0:
-            return f"{text} [{row['n']} seeds: no useful interval]"
-        lo = least
-    interval = chosen.interval(lo, hi)
-    return f"{text} {interval}" if interval else text
+def shared_scale(unit: str, values: Iterable[float]) -> Scale:
+    """Choose one unit and number of decimals for a column, so that its small values stay readable."""
+    sizes = [abs(value) for value in values if value and not math.isnan(value)]
+    chosen = scale(unit, *sizes)
+    if not sizes or unit in COUNTED:
+        return chosen
+    if unit == "s" and max(sizes) >= 1:
+        chosen = scale(unit, max(min(sizes), max(sizes) / 100, 1.0))
+        chosen = replace(chosen, digits=_digits(max(sizes) / chosen.factor))
+    return _resolving(chosen, min(sizes) / 5, 3)
 
 
-def _fine_digits(*numbers: float) -> int:
-    """Choose enough decimals that a small percentage does not round to zero."""
-    size = max((abs(x) for x in numbers if not math.isnan(x)), default=0.0)
-    return 1 if size >= 1 or size == 0 else 2 if size >= 0.1 else 3
+def _resolving(chosen: Scale, value: float, most: int) -> Scale:
+    """Add decimals, up to ``most``, until ``value`` does not round to zero."""
+    while chosen.digits < most and value and not round(value / chosen.factor, chosen.digits):
+        chosen = replace(chosen, digits=chosen.digits + 1)
+    return chosen
+
+
+def change(row: Mapping[str, Any], shown: Scale | None = None) -> str:
+    """Format a difference with its 95% CI: "−72.2% [−80.3, −61.0]".
+
+    It is absolute, in the unit of ``shown``, for percentages and where the relative interval is not usable.
+    """
+    diff, low, high = row["diff"], row["lo"], row["hi"]
+    usable = math.isnan(low) or relative_is_usable((row["relative_lo"], row["relative_hi"]), (low, high))
+    relative = usable and row["unit"] != "%" and not math.isnan(row["relative"])
+    chosen = Scale(1.0, 1, "%") if relative else shown or row_scale(row)
+    if relative:
+        diff = row["relative"]
+        if not math.isnan(low):
+            floor = -100.0 if min(row["value"], row["baseline"]) >= 0 else -math.inf
+            low, high = max(row["relative_lo"], floor), row["relative_hi"]
+    for value in (diff, low, high):  # a bound that is printed as 0 would hide on which side of zero it lies
+        chosen = _resolving(chosen, value, 6)
+    text = f"{chosen.signed(diff)}%" if relative else chosen.difference(diff)
+    return f"{text} {chosen.interval(low, high)}".rstrip()
 
 
 def listed(items: Sequence[str]) -> str:

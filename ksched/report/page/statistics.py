@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.page.terms import display_name
 from ksched.shipped import shipped
 
 DOCUMENT = "docs/background/statistics.md"
@@ -26,5 +27,5 @@ def render(comparison: Comparison) -> str:
     return environment.get_template("statistics.html.j2").render(
         name=comparison.results.name,
         document=MarkdownIt("commonmark", {"html": False}).enable("table").render(text),
-        metrics=[comparison.metrics[name] for name in names],
+        metrics=[(display_name(comparison.metrics[name]), comparison.metrics[name]) for name in names],
     )

@@ -8,19 +8,21 @@ from dataclasses import dataclass
 from typing import Any
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.headlines import Column, cell, value_text, work_mark
-from ksched.report.page.numbers import capitalised, change, p_text
-from ksched.report.page.phrases import brief, name_of
+from ksched.report.page.headlines import Column, cell, column_scale, value_text, work_mark
+from ksched.report.page.numbers import Scale, change, p_text
+from ksched.report.page.significance import VERDICT_NAMES, caveat
+from ksched.report.page.terms import display_name
 
 
 @dataclass(frozen=True)
 class Cell:
-    """One cell of a matrix: main text, a smaller second line, and its tone (a verdict)."""
+    """One cell of a matrix: main text, a smaller second line, its colour, a tooltip and the verdict in words."""
 
     text: str
     small: str = ""
     tone: str = ""
     hint: str = ""
+    verdict: str = ""
 
 
 @dataclass(frozen=True)
@@ -39,8 +41,28 @@ def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str], 
     ``name.part``) that no run of the workload has, or that are 0 in all of them, are left out; a list with one table,
     or an empty one where nothing is left, so that it can be added to others."""
     columns = metric_columns(comparison, metrics, workload)
-    rows = [(p, [metric_cell(comparison, p, workload, c) for c in columns]) for p in comparison.policies]
-    return [Matrix(title, [c.title for c in columns], rows, corner="policy")] if columns else []
+    return [policy_table(comparison, columns, [workload], title)] if columns else []
+
+
+def policy_table(
+    comparison: Comparison, columns: Sequence[Column], workloads: Sequence[str], title: str = ""
+) -> Matrix:
+    """Tabulate one row per workload and policy, with one unit per column."""
+    scales = {column: column_scale(comparison, [column], workloads) for column in columns}
+    rows = [
+        (f"{w}: {p}" if len(workloads) > 1 else p, [metric_cell(comparison, p, w, c, scales[c]) for c in columns])
+        for w in workloads
+        for p in comparison.policies
+    ]
+    return Matrix(title, [c.title for c in columns], rows, "workload: policy" if len(workloads) > 1 else "policy")
+
+
+def workload_table(comparison: Comparison, column: Column) -> Matrix:
+    """Tabulate one metric by workload and policy, in one unit."""
+    policies, workloads = comparison.policies, comparison.workloads
+    shown = column_scale(comparison, [column], workloads)
+    rows = [(w, [metric_cell(comparison, p, w, column, shown) for p in policies]) for w in workloads]
+    return Matrix(column.title, policies, rows, "workload")
 
 
 def metric_columns(comparison: Comparison, metrics: Iterable[str], workload: str | None = None) -> list[Column]:
@@ -52,7 +74,7 @@ def metric_columns(comparison: Comparison, metrics: Iterable[str], workload: str
     ]
     present = list(dict.fromkeys(zip(defined["metric"], defined["part"], strict=True)))
     return [
-        Column(metric, part, comparison.metrics[metric].label(part))
+        Column(metric, part, display_name(comparison.metrics[metric], part))
         for name in metrics
         for metric, part in present
         if name in (metric, f"{metric}.{part}")
@@ -70,47 +92,32 @@ def part_table(
     """Tabulate a metric's parts (classes, users, queues) against policies, as a list of at most one table. ``heads``:
     part -> row header."""
     columns = {c.part: c for c in metric_columns(comparison, [metric], workload)}
+    if not columns:
+        return []
+    shown = column_scale(comparison, list(columns.values()), [workload])
     heads = heads or {part: part for part in columns}
     rows = [
-        (head, [brief_cell(comparison, policy, workload, columns[part]) for policy in comparison.policies])
+        (head, [metric_cell(comparison, policy, workload, columns[part], shown) for policy in comparison.policies])
         for part, head in heads.items()
         if part in columns
     ]
     return [Matrix(title, comparison.policies, rows, note=note)] if rows else []
 
 
-def metric_cell(comparison: Comparison, policy: str, workload: str, column: Column) -> Cell:
-    """Build a cell with a policy's mean above its difference from the baseline, coloured if significant."""
-    own = value_text(comparison, policy, workload, column)
+def metric_cell(comparison: Comparison, policy: str, workload: str, column: Column, shown: Scale | None = None) -> Cell:
+    """Build a cell with a policy's mean, its difference from the baseline and, for a primary metric, the verdict."""
+    shown = shown or column_scale(comparison, [column], [workload])
+    own = value_text(comparison, policy, workload, column, shown)
     row = cell(comparison, policy, workload, column)
-    if policy == comparison.baseline:
-        return Cell(own, "baseline")
     if row is None:
         return Cell(own)
     if row["verdict"] == "equal":
         return Cell(own, "equal", "equal")
-    return Cell(own, change(row) + work_mark(row), str(row["verdict"]), _hint(row))
-
-
-def table_head(comparison: Comparison, column: Column, *, marked: bool = True) -> str:
-    """Format a metric as a column header; ``marked`` flags it if it is not tested."""
-    name = name_of(column.metric, column.title, column.part)
-    tested = (column.metric, column.part) in comparison.primary
-    return f"{capitalised(name)}{' (not tested)' if marked and not tested else ''}"
-
-
-def brief_cell(comparison: Comparison, policy: str, workload: str, column: Column) -> Cell:
-    """Build a summary cell with the policy's mean above the difference in words."""
-    own = value_text(comparison, policy, workload, column)
-    row = cell(comparison, policy, workload, column)
-    if policy == comparison.baseline or row is None:
-        return Cell(own)
-    return Cell(own, f"{brief(row)}{work_mark(row)}", str(row["verdict"]), f"{change(row)}; {_hint(row)}".strip("; "))
+    verdict = "" if math.isnan(row["p_holm"]) else caveat(row) or VERDICT_NAMES[row["verdict"]]
+    return Cell(own, change(row, shown) + work_mark(row), str(row["verdict"]), _hint(row), verdict)
 
 
 def _hint(row: Mapping[str, Any]) -> str:
-    p_label = f"p = {p_text(row['p_holm'])}" if not math.isnan(row["p_holm"]) else ""
-    if row["verdict"] == "exploratory":
-        p_label = f"not tested; p alone would be {p_text(row['p'])}"
-    parts = [p_label, str(row["note"])]
-    return "; ".join(part for part in parts if part)
+    labels = {"p": "unadjusted p", "p_holm": "Holm-adjusted p"}
+    parts = [f"{label}: {p_text(row[key])}" for key, label in labels.items() if not math.isnan(row[key])]
+    return "; ".join(filter(None, [*parts, str(row["note"])]))

@@ -9,67 +9,72 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from ksched import features
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.departures import departures
-from ksched.report.ideas import ideas
-from ksched.report.page import cautions, words
-from ksched.report.page.accounts import job_counts
+from ksched.report.analysis.divergence import first_divergences
+from ksched.report.page import summary, validity
+from ksched.report.page.descriptions import policy_descriptions
 from ksched.report.page.headlines import (
-    Column,
-    headline_columns,
     legends,
+    main_columns,
+    other_primary_columns,
+    separating_column,
 )
-from ksched.report.page.tables import brief_cell, metric_columns, table_head
+from ksched.report.page.job_balance import job_counts
+from ksched.report.page.overview import describe_workloads, table_notes
+from ksched.report.page.tables import (
+    Cell,
+    Matrix,
+    metric_columns,
+    policy_table,
+)
 
 _STYLES = {"better": "green", "worse": "red", "higher": "cyan", "lower": "cyan", "neutral": "cyan"}
 _SIGNS = {"better": "+", "worse": "-"}
 _GAP = 2
 _NAME = 22
 """Longest name of a policy or workload in one line; longer ones are folded."""
-_LEAST_COLUMN = 12
-_COSTS = ("cost", "wasted_work", "lost_requests", "startup_mean", "traffic_between_zones")
-"""Cost metrics by importance, since few columns fit. The report has them all."""
+_LEAST_COLUMN = 15
 MOST_POLICIES = 6
 MOST_ROWS = 60
-MOST_DEPARTURES = 6
+MOST_WRAPPED_ROWS = 12
+"""With more rows, metrics that do not fit the width are left to the page."""
+MOST_DIVERGENCES = 6
 
 
 def comparison_table(
     comparison: Comparison, *, width: int = 100, divergence: Sequence[Mapping[str, Any]] | None = None
 ) -> RenderableType:
-    """Tabulate policies against the metrics that fit into ``width`` columns, with the verdict and warnings.
+    """Summarize a comparison in ``width`` columns: finding, workload, job balance and the main metrics.
 
-    Every cell holds a policy's mean and, below it, the paired difference to the baseline with its 95 % interval; a
-    colour marks what is sure after correction, a question mark what is not. ``divergence``: see ``write_report``.
+    A cell holds a policy's mean, its paired difference from the baseline with the 95% confidence interval and, for a
+    primary metric, the verdict after Holm correction. For ``divergence`` see ``write_report``.
     """
-    parts: list[RenderableType] = [Text(words.finding(comparison), style="bold")]
-    parts += [Text(f"! {text}", style="yellow") for text in cautions.warnings(comparison)]
+    parts: list[RenderableType] = [Text(summary.finding(comparison), style="bold")]
+    parts += [Text(f"! {text}", style="yellow") for text in validity.warnings(comparison)]
     if comparison.results.question:
         parts.insert(0, Text(comparison.results.question, style="dim"))
-    parts += [
-        "",
-        _job_table(comparison),
-        "",
-        *_policies(comparison),
-        _table(comparison, width, headline_columns(comparison)),
-    ]
-    found = metric_columns(comparison, _COSTS)
-    if found:
-        parts += [Text("\nWhat placements cost", style="bold"), _table(comparison, width, found), ""]
-    legend = f"below each value: the difference to {comparison.baseline}, where it lies at 95 %, ? not sure"
-    if len(comparison.policies) > 1:
-        tables = [part for part in parts if isinstance(part, Table)]
-        printed = "".join(str(cell) for table in tables for column in table.columns for cell in column.cells)
-        marks = [text for text in legends(comparison) if text[0] in printed]
-        parts.append(Text("; ".join([legend, *marks]), style="dim"))
+    parts += ["", *map(Text, describe_workloads(comparison)), "", _job_table(comparison), "", *_policies(comparison)]
+    costs = [name for module in features.modules("report") for name in getattr(module, "SUMMARY_METRICS", ())]
+    columns = [*main_columns(comparison), *other_primary_columns(comparison)]
+    columns += metric_columns(comparison, ["wasted_work", *costs])
+    is_long = len(comparison.cells) > MOST_WRAPPED_ROWS
+    columns = list(dict.fromkeys([separating_column(comparison), *columns] if is_long else columns))
+    matrix = policy_table(comparison, columns, comparison.workloads)
+    tables = _tables(matrix, width)[: 1 if is_long else None]
+    parts += [part for table in tables for part in (table, "")]
+    printed = "".join(str(cell) for table in tables for column in table.columns for cell in column.cells)
+    notes = table_notes(comparison, columns[: sum(len(table.columns) - 1 for table in tables)])
+    notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
+    parts.append(Text(" ".join(notes), style="dim"))
     return Group(*parts, *divergence_lines(comparison, divergence))
 
 
 def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None) -> list[Text]:
     """Describe the first decision at which each policy diverges from the baseline."""
-    departed = [one for one in departures(comparison, entries) if one.decision is not None]
+    divergences = [one for one in first_divergences(comparison, entries) if one.decision is not None]
     lines = []
-    for one in departed[:MOST_DEPARTURES]:
+    for one in divergences[:MOST_DIVERGENCES]:
         scope = f" on {one.workload}" if len(comparison.workloads) > 1 else ""
         lines.append(Text(f"{one.policy}{scope}: {one.sentence}", style="dim"))
     return lines
@@ -90,50 +95,40 @@ def _policies(comparison: Comparison) -> list[Text]:
     """Describe each policy with its gains and losses, unless there are too many."""
     if len(comparison.policies) > MOST_POLICIES:
         return []
-    known, paragraphs = ideas(comparison), []
+    known, paragraphs = policy_descriptions(comparison), []
     for policy in comparison.policies:
         paragraphs.append(Text.assemble((policy, "bold"), f"  {known[policy]}" if known[policy] else ""))
-        findings = words.statements(comparison, policy) if policy != comparison.baseline else []
+        findings = summary.statements(comparison, policy) if policy != comparison.baseline else []
         paragraphs += [
             Text(f"  {_SIGNS.get(one.tone, '.')} {one.text}", style=_STYLES.get(one.tone, "")) for one in findings
         ]
     return [*paragraphs, Text("")]
 
 
-def _table(comparison: Comparison, width: int, metrics: Sequence[Column]) -> Table:
-    multiple = len(comparison.workloads) > 1
-    rows = [(w, p) for w in comparison.workloads for p in comparison.policies]
-    shown = rows[:MOST_ROWS]
-    names = [("workload", [w if p == comparison.policies[0] else "" for w, p in shown])] if multiple else []
-    names.append(("policy", [p for _, p in shown]))
-    left = width - sum(_width(header, [Text(v) for v in values]) for header, values in names)
-    table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
-    columns: list[list[Text]] = [[Text(value) for value in values] for _, values in names]
-    for header, _ in names:
-        table.add_column(header, max_width=_NAME, overflow="fold")
-    for column in metrics:
-        cells = [_cell(comparison, policy, workload, column) for workload, policy in shown]
-        needed = max([_LEAST_COLUMN, *(len(line) for cell in cells for line in cell.plain.split("\n"))]) + _GAP
-        if needed > left and len(columns) > len(names):
-            break
-        left -= needed
-        title = table_head(comparison, column, marked=column.metric not in _COSTS)
-        table.add_column(title, justify="right", max_width=max(1, needed - _GAP), overflow="fold")
-        columns.append(cells)
-    for row in zip(*columns, strict=True):
-        table.add_row(*row)
-    if len(rows) > len(shown):
-        table.caption = f"{len(rows) - len(shown)} more rows are in the report"
-    return table
+def _tables(matrix: Matrix, width: int) -> list[Table]:
+    """Split a matrix into tables that fit ``width``."""
+    rows = matrix.rows[:MOST_ROWS]
+    available = width - _GAP - min(_NAME, max(len(matrix.corner), *(len(name) for name, _ in rows)))
+    groups: list[dict[int, int]] = []
+    for i in range(len(matrix.columns)):
+        needed = max(_LEAST_COLUMN, *(len(text) for _, row in rows for text in (row[i].text, row[i].small))) + _GAP
+        if not groups or sum(groups[-1].values()) + needed > available:
+            groups.append({})
+        groups[-1][i] = needed
+    tables = []
+    for group in groups:
+        table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
+        table.add_column(matrix.corner, max_width=_NAME, overflow="fold")
+        for i, needed in group.items():
+            table.add_column(Text(matrix.columns[i]), justify="right", max_width=needed - _GAP, overflow="fold")
+        for name, cells in rows:
+            table.add_row(Text(name), *(_cell(cells[i]) for i in group))
+        if len(matrix.rows) > len(rows):
+            table.caption = f"{len(matrix.rows) - len(rows)} more rows are in the report"
+        tables.append(table)
+    return tables
 
 
-def _width(header: str, cells: list[Text]) -> int:
-    return min(_NAME, max(len(header), *(len(cell.plain) for cell in cells))) + _GAP
-
-
-def _cell(comparison: Comparison, policy: str, workload: str, column: Column) -> Text:
-    found = brief_cell(comparison, policy, workload, column)
-    if not found.small:
-        return Text(found.text)
-    small = found.small.replace(" points", " pt")
-    return Text.assemble(found.text, "\n", (small, _STYLES.get(found.tone, "dim")))
+def _cell(cell: Cell) -> Text:
+    below = "".join(f"\n{line}" for line in (cell.small, cell.verdict.replace("p = ", "p=")) if line)
+    return Text.assemble(cell.text, (below, _STYLES.get(cell.tone, "dim")))

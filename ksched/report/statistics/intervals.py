@@ -21,7 +21,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common.randomness import resampling_generator
-from ksched.report.statistics.samples import Floats, sample, standard_error
+from ksched.report.statistics.samples import Floats, sample, skewness, standard_error
 
 CONFIDENCE = 0.95
 BOOTSTRAP_FROM = 30
@@ -29,7 +29,7 @@ BOOTSTRAP_FROM = 30
 RESAMPLES = 4999
 """With a number that ends in 999 the usual quantiles are order statistics: no interpolation."""
 
-Method = Literal["auto", "t", "studentised", "BCa"]
+Method = Literal["auto", "t", "studentised", "BCa", "skew-adjusted"]
 
 _BATCH = 500_000
 """Resampled numbers held at once: bounds the memory of a bootstrap to a few megabytes."""
@@ -51,12 +51,14 @@ def mean_interval(
         method = "t" if np.size(values) < BOOTSTRAP_FROM else "BCa"
     if method == "t":
         return (*t_interval(values, confidence=confidence), "t")
+    if method == "skew-adjusted":
+        return (*skew_adjusted_interval(values, confidence=confidence), "skew-adjusted t")
     if method == "studentised":
         bounds = studentised_interval(values, key=key, confidence=confidence, resamples=resamples)
         return (*bounds, "studentised bootstrap")
     if method == "BCa":
         return (*bca_interval(values, key=key, confidence=confidence, resamples=resamples), "BCa bootstrap")
-    raise ValueError(f"no interval {method!r}: there are auto, t, studentised, BCa")
+    raise ValueError(f"no interval {method!r}: there are auto, t, studentised, BCa, skew-adjusted")
 
 
 def t_interval(values: npt.ArrayLike, *, confidence: float = CONFIDENCE) -> tuple[float, float]:
@@ -65,6 +67,21 @@ def t_interval(values: npt.ArrayLike, *, confidence: float = CONFIDENCE) -> tupl
     half = t_quantile(len(d) - 1, 0.5 + confidence / 2) * standard_error(d)
     mean = float(np.mean(d))
     return mean - half, mean + half
+
+
+def skew_adjusted_interval(values: npt.ArrayLike, *, confidence: float = CONFIDENCE) -> tuple[float, float]:
+    """Compute Student's interval, extended on the side of the long tail by Hall's cubic transformation of t.
+
+    A few values estimate the skewness poorly, so that side at most doubles and the other is not shortened.
+    """
+    d = sample(values, least=2)
+    below = above = quantile = t_quantile(len(d) - 1, 0.5 + confidence / 2)
+    a = skewness(d) / (6 * math.sqrt(len(d)))
+    if abs(a) > 1e-9:
+        upper, lower = ((math.cbrt(1 + 6 * a * (q - a)) - 1) / (2 * a) for q in (quantile, -quantile))
+        below, above = (min(max(bound, quantile), 2 * quantile) for bound in (upper, -lower))
+    mean, error = float(np.mean(d)), standard_error(d)
+    return mean - below * error, mean + above * error
 
 
 @cache

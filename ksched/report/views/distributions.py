@@ -22,7 +22,7 @@ Floats = npt.NDArray[np.float64]
 
 def waiting(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Compute the CDF of replicas' total wait: columns policy, seconds, share (%, mean over seeds), lo and hi
-    (extremes). Pods that were never bound keep a curve below 100 %."""
+    (extremes). Pods that were never bound keep a curve below 100%."""
     return _distribution(comparison, workload, lambda run: (_floats(pending_seconds(run)), len(run.replicas)))
 
 
@@ -40,7 +40,7 @@ def _distribution(
 ) -> pd.DataFrame:
     """Compute a CDF; ``times`` returns a run's sorted seconds and its total number of pods or jobs."""
     found = {
-        policy: [times(comparison.tables(run)) for run in runs if run.pending_time_meaningful]
+        policy: [times(comparison.tables(run).measured) for run in runs if run.pending_time_meaningful]
         for policy, runs in runs_of(comparison, workload).items()
     }
     known = [seconds for several in found.values() for seconds, _ in several if len(seconds)]

@@ -44,7 +44,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     than the budget allows, or nothing to show.
     """
     size = _size(len(comparison.policies) * len(comparison.workloads))
-    runs = _one_seed(runs_of(comparison, workload))
+    runs = first_replicate(runs_of(comparison, workload))
     if size is None or not runs:
         return None
     tables = {policy: comparison.tables(run) for policy, run in runs.items()}
@@ -88,7 +88,7 @@ def _size(maps: int) -> tuple[int, int] | None:
     return int(MOST_ROWS * shrink), int(MOST_BINS * shrink)
 
 
-def _one_seed(runs: dict[str, list[Run]]) -> dict[str, Run]:
+def first_replicate(runs: dict[str, list[Run]]) -> dict[str, Run]:
     """Pick each policy's run with the first shared seed, or else its own first."""
     by_seed = {policy: {run.axes.get("seed", ""): run for run in group} for policy, group in runs.items()}
     shared = [s for s in next(iter(by_seed.values()), {}) if all(s in group for group in by_seed.values())]
@@ -99,14 +99,14 @@ def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
     """Return columns node, kind, capacity of the nodes that have the resource, the same kinds side by side."""
     kind = [c for c in ("gpu_model", "gpu_count", "cpu_milli", "memory_b") if c in nodes.columns]
     kept = nodes.loc[node_capacity(nodes, resource) > 0].copy()
-    kept["natural"] = [_natural(str(name)) for name in kept["node"]]
+    kept["natural"] = [node_sort_key(str(name)) for name in kept["node"]]
     kept = kept.sort_values([*kind, "natural"], kind="stable").drop_duplicates("node", keep="last")
     kept["kind"] = [str(model) for model in kept["gpu_model"]] if "gpu_model" in kept else ""
     kept["capacity"] = node_capacity(kept, resource).astype("float64")
     return kept[["node", "kind", "capacity"]].reset_index(drop=True)
 
 
-def _natural(name: str) -> str:
+def node_sort_key(name: str) -> str:
     """Sort node-2 before node-10."""
     return re.sub(r"\d+", lambda digits: digits[0].zfill(12), name)
 

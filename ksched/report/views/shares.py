@@ -48,24 +48,25 @@ def owners(run: RunTables, by: str) -> pd.Series[Any]:
 
 
 def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: float | None = None) -> pd.DataFrame:
-    """Compute the dominant share of the cluster that each owner's pods held, as means over equal spans of the run,
-    or of the time ``until_s``.
+    """Compute the dominant share of the cluster that each owner's pods held, as means over equal spans of the
+    measurement interval, or of the time up to ``until_s``.
 
     The index is the middle of each span in seconds, a column is an owner. The dominant share is that of the resource of
     which it has most (Ghodsi et al., 2011), 0 to 1, of the mean node capacity over the run.
     """
-    named = owners(run, by)
-    end = run.run.t_end_us / 1e6
-    if not len(named) or not end > 0 or not capacity(run) or not run.run.pending_time_meaningful:
+    names, codes = owner_codes(run, by)
+    submitters = run.optional("submitters")
+    begin, end = (0.0, until_s) if until_s else (time / 1e6 for time in run.interval_us)
+    if submitters is None or not (names and end > begin and capacity(run) and run.run.pending_time_meaningful):
         return pd.DataFrame()
     pods = run.pods
-    owner = np.append(named.cat.codes, -1)[positions(pods["workload"], pd.Series(named.index))]
+    owner = codes[positions(pods["workload"], submitters["workload"])]
     begins, ends = held(run)
-    edges = np.linspace(0.0, until_s or end, points + 1)
+    edges = np.linspace(begin, end, points + 1)
     total = capacity(run)
     shares = {}
     requests = {asked: pods[asked].to_numpy(dtype="float64") for asked in total}
-    for code, name in enumerate(named.cat.categories):
+    for code, name in enumerate(names):
         mask = owner == code
         amounts = {asked: values[mask] for asked, values in requests.items()}
         parts = [np.diff(integral(begins[mask], ends[mask], amounts[asked], edges)) / total[asked] for asked in total]

@@ -16,7 +16,7 @@ from ksched.report import Comparison, RunTables, compare, metric, open_results
 from ksched.report import statistics as s
 from ksched.report.analysis.collection import _aligned
 from ksched.report.analysis.comparison import _correct, _shape, _skew_note
-from ksched.report.page import words
+from ksched.report.page import summary
 from ksched.report.page.headlines import headline_columns
 from tests.unit.messages import Mentions, pattern
 
@@ -153,7 +153,7 @@ def test_only_the_family_the_file_declares_is_tested(small: Path, tmp_path: Path
     assert set(zip(tested["metric"], tested["part"], strict=True)) <= set(comparison.primary)
     others = comparison.frame.loc[comparison.frame["family"] == "secondary", "verdict"]
     assert set(others) <= {"exploratory", "equal", "untested"}
-    assert words.tested_text(comparison) == Mentions("primary", "p99", "uneven", "GPU")
+    assert summary.tested_text(comparison) == Mentions("primary", "p99", "GPU", "imbalance")
 
 
 UNKNOWN = [("pending_p98", "did you mean 'pending_p99'"), ("imbalance_mean.gpus", "no part 'gpus' here")]

@@ -107,7 +107,7 @@ def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) ->
     first, second = control_plane.section(found, "demo").sentences
     assert "2 under default" in lost and "4 under packing" in lost
     assert first.startswith("Under default a pod runs ")
-    assert second.startswith("Pods of packing start 1") and " s later [" in second
+    assert "packing" in second and f"{found.row('packing', 'demo', 'startup_mean')['relative']:+.1f}% [" in second
     assert "of it is pulling images and 3.0" in second
 
 
@@ -172,11 +172,11 @@ def test_the_terminal_shows_costs_only_where_there_are_some(found: Comparison, f
         console.print("---")
         console.print(comparison_table(found_small, width=80))
     costly, plain = capture.get().split("---")
-    assert re.search(r"(?si)What placements cost.*start-up", costly)
-    assert "What placements cost" not in plain
+    assert "start-up" in costly
+    assert "start-up" not in plain
 
 
-@pytest.mark.parametrize(("seconds", "said"), [(0, "(no difference)."), (1, "1.00 s of it is starting containers.")])
+@pytest.mark.parametrize(("seconds", "said"), [(0, "no difference."), (1, "1.00 s of it is starting containers.")])
 def test_pods_may_start_in_no_time(tmp_path: Path, seconds: int, said: str) -> None:
     fabricate(tmp_path, Plan({"default": Effect(), "slow": Effect()}, seeds=(1,), pods=PODS))
     for folder in (tmp_path / "runs").iterdir():

@@ -51,7 +51,7 @@ def test_the_section_says_it_in_two_sentences(slowed: Comparison) -> None:
     assert section is not None
     (first,), (second,) = run_time.section(slowed, "demo").sentences, section.sentences
     assert first.index("2.00") < first.index("default") < first.index("3.00") < first.index("packing")
-    assert "50 % under default" in second
+    assert "50% under default" in second
     assert [figure.name for figure in section.figures] == ["usage"]
 
 

@@ -12,11 +12,11 @@ from rich.console import Console
 import ksched
 from ksched.errors import InputError
 from ksched.report import Comparison, comparison_table, metric
-from ksched.report.page import cautions
-from ksched.report.page.accounts import job_counts
+from ksched.report.page import validity
 from ksched.report.page.headlines import Column
+from ksched.report.page.job_balance import job_counts
 from ksched.report.page.leaders import leaders
-from ksched.report.page.tables import brief_cell
+from ksched.report.page.tables import metric_cell
 from tests.unit.experiments.small import GIB, S, make_trace
 
 CHECKPOINTS = {"checkpoints": [{"every": 0}]}
@@ -131,12 +131,12 @@ def test_a_crash_costs_completion_time(tmp_path):
     check(found, "packed", within=10, completion_mean=6955)
     check(found, "spread", within=10, completion_mean=(6955 + 3600) / 2)
     check(found, "packed", "cpu", within=0.01, wasted_work=4 * 3000 / 3600)
-    assert list(found.overlap["retimed"]) == [1] and not cautions._same_outcome(found)
+    assert list(found.overlap["retimed"]) == [1] and not validity._same_outcome(found)
 
 
 def test_equal_times_on_other_nodes_are_pointed_out(tmp_path):
     found = simulate(tmp_path, [(0, 2, 60), (1, 2, 60)], {"spread": {}, "packed": {"score": {"FirstFit": 1}}}, nodes=2)
-    assert list(found.overlap["retimed"]) == [0] and cautions._same_outcome(found)
+    assert list(found.overlap["retimed"]) == [0] and validity._same_outcome(found)
 
 
 def test_refusing_the_largest_job_does_not_win(tmp_path):
@@ -148,7 +148,7 @@ def test_refusing_the_largest_job_does_not_win(tmp_path):
     assert winner(found, "pending_mean") == "default"
     assert not found.row("headroom", workload, "pending_mean")["comparable"]
     # The cell gives the baseline's wait over the two common jobs, 980 s, not its mean over all three.
-    assert "16.3 min" in brief_cell(found, "headroom", workload, Column("pending_mean", "", "")).text
+    assert "16.3 min" in metric_cell(found, "headroom", workload, Column("pending_mean", "", "")).text
 
 
 def test_tuning_rejects_values_that_refuse_work(tmp_path):

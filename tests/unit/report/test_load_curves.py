@@ -38,7 +38,7 @@ def test_every_finished_run_has_a_row_in_each_file_in_the_order_of_the_plan(load
 
 def test_a_column_is_the_mean_over_the_arrivals_at_that_percent(load_curves: Results) -> None:
     found = curves(load_curves.finished[0], GPUS)
-    # 4, 5 and 6 of 80 GPUs are 5 %, 6.25 % and 7.5 %, which rounds to the even 8.
+    # 4, 5 and 6 of 80 GPUs are 5%, 6.25% and 7.5%, which rounds to the even 8.
     assert found.allocated[[5, 6, 8]].tolist() == [5.0, 6.25, 7.5]
     assert found.fragments[5] == 0.75 * 95
     assert found.fragment_ratio[[5, 50, 100]].tolist() == [75.0, 75.0, 0.0]

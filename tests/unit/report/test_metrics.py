@@ -128,7 +128,7 @@ def test_a_replay_without_time_has_no_times_and_weighs_arrivals_alike() -> None:
     run = run_of(timed=False)
     for name in ("pending_mean", "pending_p95", "pending_censored", "completion_mean", "completion_p95", "makespan"):
         assert math.isnan(value(name, run)), name
-    # 10 % held by 1 arrival, 50 % by 2, 30 % by 2
+    # 10% held by 1 arrival, 50% by 2, 30% by 2
     assert value("allocation_mean", run, "cpu") == pytest.approx((10 + 2 * 50 + 2 * 30) / 5)
 
 

@@ -34,7 +34,7 @@ def test_each_bin_is_the_mean_over_its_time() -> None:
 
 
 def test_without_time_pods_stay_from_their_arrival_on() -> None:
-    # Demand has reached 25 %, 75 % and 87.5 % of 8 cores when the pods have arrived.
+    # Demand has reached 25%, 75% and 87.5% of 8 cores when the pods have arrived.
     held = _held(run_of(timed=False), "cpu", False, {"a": 0, "b": 1}, 2, np.array([0.0, 50.0, 100.0]))
     assert held.tolist() == [[1000, 2000], [0, 2000]]
 

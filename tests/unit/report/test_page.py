@@ -22,8 +22,8 @@ from ksched.errors import InputError, PluginError
 from ksched.report import Comparison, charts, compare, comparison_table, open_results, plot, write_report
 from ksched.report.charts.curves import capitalised
 from ksched.report.page import html
-from ksched.report.page.phrases import name_of
 from ksched.report.page.sections import times
+from ksched.report.page.terms import name_of
 from ksched.report.views import series
 
 from .fabricated import Effect, Plan, fabricate
@@ -66,6 +66,32 @@ def test_repetition_gives_the_same_bytes(written: Path, tmp_path: Path) -> None:
     assert [p.name for p in other.iterdir() if "report" in p.name] == ["report"]
 
 
+def test_exported_figures_fit_a_column_with_text_of_at_least_7_pt(written: Path) -> None:
+    for path in (written / "report" / "figures").glob("*.svg"):
+        svg = path.read_text()
+        width, units = map(float, re.search(r'width="([\d.]+)pt".*?viewBox="0 0 ([\d.]+)', svg).groups())
+        paper = float(re.search(rb"MediaBox \[0 0 ([\d.]+)", path.with_suffix(".pdf").read_bytes())[1])
+        assert (width, paper) == pytest.approx((3.33 * 72, 3.33 * 72), abs=0.5), path.name
+        assert min(map(float, re.findall(r'font-size="([\d.]+)px"', svg))) * width / units >= 7, path.name
+
+
+def test_a_named_figure_has_a_legend_and_one_dash_pattern_per_policy(found: Comparison, tmp_path: Path) -> None:
+    drawn = plot(found, "jct_cdf")
+    svg = drawn.save(tmp_path / "jct.svg", width=7).read_text()
+    assert 'width="504.00pt"' in svg and all(svg.count(f">{policy}<") == 1 for policy in found.policies)
+    assert len(set(re.findall(r'stroke-dasharray="([^"]+)"', svg))) == len(found.policies)
+    for name, width in (("jct.gif", 3), ("jct.pdf", 0), ("missing/jct.svg", 3)):
+        with pytest.raises(InputError):
+            drawn.save(tmp_path / name, width=width)
+
+
+def test_an_unknown_figure_lists_the_choices(found_small: Comparison, found_inflated: Comparison) -> None:
+    with pytest.raises(InputError, match="jct_cdf"):
+        plot(found_small, "jct")
+    with pytest.raises(InputError, match="'busy', 'calm'"):
+        plot(found_inflated, "utilisation")
+
+
 def test_a_figure_does_not_depend_on_what_was_drawn_before(found: Comparison) -> None:
     drawn = figure(found, "unscheduled")
     assert drawn.svg() == drawn.svg()
@@ -86,16 +112,15 @@ def test_the_page_says_what_a_reader_needs(written: Path) -> None:
     page = (written / "report" / "index.html").read_text().replace("\u00a0", " ")
     for text in [
         "Does more weight on free memory schedule more pods?",
-        "No clear winner in pods placed",
+        "Mean JCT",
         "1 of 20 runs failed",
         "the plugin BestFit returned NaN for node n-3",
         "demo, seed 44: no finished run of best-fit",
         "Insufficient memory",
-        "Pods that never got a node have no waiting time",
-        "From seed to seed changes the times at which pods arrive",
+        "400 jobs (400 pods) on 20 nodes",
+        "arrival times",
         "ksched report DIR",
         "ab12ab12ab12ab12",
-        "as many pods placed",
         'href="statistics.html"',
     ]:
         assert text in page, text
@@ -146,7 +171,7 @@ def figure(comparison: Comparison, name: str, workload: str = "demo") -> charts.
 def test_the_forest_plot_holds_the_rows_of_the_comparison(found: Comparison) -> None:
     drawn = data_of(figure(found, "differences"))
     rows = found.frame[found.frame["metric"] == "pending_p99"].set_index("policy")
-    panel = drawn[drawn["panel"] == "Longest waits (p99) (s)"].set_index("policy")
+    panel = drawn[drawn["panel"] == "P99 wait (s)"].set_index("policy")
     for policy in ("free-memory", "best-fit"):
         assert panel.loc[policy, ["diff", "lo", "hi"]].tolist() == pytest.approx(
             rows.loc[policy, ["diff", "lo", "hi"]].tolist(), rel=1e-4
@@ -295,7 +320,7 @@ def test_workloads_beyond_the_budget_are_drawn_in_files_only(
     monkeypatch.setattr(html, "SPEC_BUDGET", first)
     page = html.render(grid, figures)
     drawn = {name.split("-")[1] for name in embedded(page)}
-    assert drawn == {"0", "1", "2"} and page.count("no room for the charts of this workload") == 4
+    assert drawn == {"0", "1", "2"} and page.count("Charts omitted") == 4
 
 
 def test_a_failing_metric_is_named_and_the_rest_is_written(
@@ -322,7 +347,7 @@ def test_the_terminal_table_fits(found: Comparison, found_inflated: Comparison, 
         console.print(comparison_table(comparison, width=width))
         text = console.export_text()
         assert max(len(line.rstrip()) for line in text.splitlines()) <= width
-        assert "Pods placed" in text and "no clear difference" in text and "free-memory" in text
+        assert "Scheduled pods" in text and "not significant" in text and "free-memory" in text
 
 
 def test_an_unwritable_directory_is_one_message(tmp_path: Path) -> None:
@@ -356,7 +381,7 @@ def test_the_command_prints_the_table_and_writes_the_page(
     shutil.copytree(small, directory)
     report(directory, baseline="free-memory", figures=False)
     out = capsys.readouterr().out
-    assert "the difference to free-memory" in " ".join(out.split())
+    assert "the difference from free-memory" in " ".join(out.split())
     assert str(directory / "report" / "index.html") in out.replace("\n", "")
 
 
@@ -365,7 +390,10 @@ def test_a_browser_without_network_draws_every_chart(written: Path, tmp_path: Pa
     options = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-sync"]
     options += ["--disable-component-update", f"--user-data-dir={tmp_path}", "--enable-logging=stderr", "--v=0"]
     options += ["--virtual-time-budget=8000", "--window-size=1300,3000", "--dump-dom"]
-    page = written / "report" / "index.html"
+    page = tmp_path / "opened.html"
+    opener = "<script>onload = () => { document.querySelector('.gantt').parentNode.open = true; };</script>"
+    page.write_text((written / "report" / "index.html").read_text() + opener)
     done = subprocess.run(["chromium", *options, page.as_uri()], capture_output=True, text=True, timeout=120)
     assert "CONSOLE" not in done.stderr
+    assert done.stdout.count("<option>free-memory</option>") == 2, "the Gantt chart has two panels"
     assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 10

@@ -14,7 +14,7 @@ from ksched.report import Comparison, all_metrics, open_results
 from ksched.report import statistics as s
 from ksched.report.analysis.comparison import metric_pairs
 from ksched.report.analysis.precision import judge, parse_target
-from ksched.report.page import cautions
+from ksched.report.page import validity
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -108,7 +108,7 @@ def test_the_report_says_why_it_stopped_as_long_as_that_is_what_is_here(copied: 
             shutil.rmtree(run.path)
     results = open_results(copied)
     cells = {(policy, "demo"): {"policy": policy, "trace": "demo"} for policy in results.axes["policy"]}
-    told = cautions.warnings(replace(found_small, results=results, cells=cells))
+    told = validity.warnings(replace(found_small, results=results, cells=cells))
     assert stop.text in told and not any("have not finished" in text for text in told)
 
 

@@ -43,7 +43,7 @@ def test_a_module_named_in_the_list_is_a_section_of_the_page(
     page = write_report(results, figures=False).read_text()
     assert "<summary>Users and queues</summary>" in page and "Silence" not in page
     assert "Ann waits longest on demo." in page and "<td>90.0 s</td><td>3</td>" in page
-    assert 'id="figure-1-users"' in page and "Imbalance, mean: CPU</th>" in page
+    assert 'id="figure-1-users"' in page and "CPU load imbalance</th>" in page
     written = pd.read_parquet(results / "report" / "tables" / "users.parquet")
     assert written.to_dict("list") == {
         "workload": ["demo"] * 2,
@@ -56,4 +56,4 @@ def test_a_module_named_in_the_list_is_a_section_of_the_page(
 def test_a_metric_table_is_empty_where_no_run_has_the_metric(found: Comparison) -> None:
     assert metric_table(found, "demo", ["cost", "no_such_metric"]) == []
     (table,) = metric_table(found, "demo", ["imbalance_mean"])
-    assert table.columns == ["Imbalance, mean: CPU", "Imbalance, mean: memory"]
+    assert table.columns == ["CPU load imbalance", "Memory load imbalance"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ksched.report.analysis.work import Work, WorkMeter, shortfall
-from ksched.report.page import words
+from ksched.report.page import summary
 from ksched.report.page.headlines import Column
 from ksched.report.page.leaders import leaders, ranks
 
@@ -71,19 +71,19 @@ def test_a_gain_from_less_work_is_incomparable_in_either_direction():
     assert (ahead.best, ahead.excluded) == ("good", ("lazy",))
     found = invented(waits(lazy=1, good=50), work={"lazy": Work(0.5, 0.5)})
     assert list(found.frame["verdict"]) == ["incomparable"]
-    assert "No winner" in words.finding(found)
+    assert "No winner" in summary.finding(found)
 
 
 def test_nobody_leads_if_each_did_less_than_the_other():
     found = invented(waits(a=100, b=1), work={"a": Work(0.5, 0.9), "b": Work(0.9, 0.5)})
     assert leaders(found, "demo", WAIT) is None
-    assert "No winner" in words.finding(found)
+    assert "No winner" in summary.finding(found)
 
 
 def test_less_work_ranks_last():
     found = invented({name: waits(base=100, lazy=1, good=50) for name in "abcde"}, work={"lazy": Work(0.5, 0.5)})
     assert list(ranks(found, WAIT).policies) == ["good", "base", "lazy"]
-    assert words.finding(found).count("lazy") == 1
+    assert summary.finding(found).count("lazy") == 1
 
 
 def test_a_horizon_excuses_neither_lost_nor_refused_jobs():

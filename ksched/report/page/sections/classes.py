@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import CLASSES
-from ksched.report.page.certainty import Certainty, certainty
 from ksched.report.page.numbers import listed
 from ksched.report.page.section import Section
+from ksched.report.page.significance import Significance, significance
 from ksched.report.page.tables import part_table
 
 WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
@@ -17,15 +17,15 @@ def section(comparison: Comparison, workload: str) -> Section:
     heads = {name: f"{name} jobs" for name in CLASSES}
     limits = f"Small: {CLASSES['small'].removesuffix(', over all pods of the job')}. Short: {CLASSES['short']}."
     return Section(
-        "Results by class of job",
+        "Results by job class",
         sentences=losers(comparison, workload),
         tables=[
-            *part_table(comparison, workload, WAITING, "Waiting on average", heads),
+            *part_table(comparison, workload, WAITING, "Mean wait", heads),
             *part_table(
                 comparison,
                 workload,
                 SLOWDOWN,
-                "Slowdown: time from submission to end, over nominal run time",
+                "Mean slowdown (JCT over nominal run time)",
                 heads,
                 limits,
             ),
@@ -39,7 +39,9 @@ def losers(comparison: Comparison, workload: str) -> list[str]:
     for policy in comparison.policies[1:]:
         rows = {name: comparison.row(policy, workload, WAITING, name) for name in CLASSES}
         seen = {
-            n: row["diff"] for n, row in rows.items() if row and certainty(row) in (Certainty.SHOWN, Certainty.LIKELY)
+            n: row["diff"]
+            for n, row in rows.items()
+            if row and significance(row) in (Significance.SHOWN, Significance.LIKELY)
         }
         longer, shorter = [n for n, diff in seen.items() if diff > 0], [n for n, diff in seen.items() if diff < 0]
         if longer and shorter:

@@ -38,9 +38,7 @@ def assumed(options: EnergyOptions, nodes: Iterable[str], gpu_models: Iterable[s
     power, names, texts = NodePower(options), list(nodes), []
     unused = [repr(pattern) for pattern in options.machines if not any(fnmatchcase(name, pattern) for name in names)]
     if unused:
-        texts.append(
-            f"No node is named like {listed(unused)}; nodes that no pattern fits count as {DEFAULT_ARCHITECTURE}."
-        )
+        texts.append(f"No node name matches {listed(unused)}; unmatched nodes count as {DEFAULT_ARCHITECTURE}.")
     models = sorted({str(model) for model in gpu_models if model and not power.knows_gpu(model)})
     if models:
         idle, *_, busy = power.gpu("").curve

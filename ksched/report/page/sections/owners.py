@@ -6,7 +6,7 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.shares import shares_figure
-from ksched.report.page.numbers import listed, scale
+from ksched.report.page.numbers import listed, scale, shared_scale
 from ksched.report.page.section import Section
 from ksched.report.page.tables import Cell, Matrix, metric_table
 from ksched.report.views.series import runs_of
@@ -23,7 +23,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
         return None
     shares = _shares(comparison, workload, by)
     return Section(
-        f"Who waits: by {by}",
+        f"Fairness by {by}",
         sentences=_longest(comparison, workload, by),
         tables=[_waits(comparison, workload, by), *metric_table(comparison, workload, _FAIRNESS)],
         figures=[shares_figure(shares, by)] if len(shares) else [],
@@ -48,18 +48,15 @@ def _owner_kind(comparison: Comparison, workload: str) -> str | None:
 
 
 def _waits(comparison: Comparison, workload: str, by: str) -> Matrix:
-    rows = []
-    for name in _names(comparison, workload, by):
-        means, tails = (
-            [comparison.mean(policy, workload, f"waiting_by_{by}_{statistic}", name) for policy in comparison.policies]
-            for statistic in ("mean", "p99")
-        )
-        shown = scale("s", *means)
-        rows.append(
-            (name, [Cell(shown.value(m), f"p99 {scale('s', t).value(t)}") for m, t in zip(means, tails, strict=True)])
-        )
+    names, policies = _names(comparison, workload, by), comparison.policies
+    means, tails = (
+        {(n, p): comparison.mean(p, workload, f"waiting_by_{by}_{statistic}", n) for n in names for p in policies}
+        for statistic in ("mean", "p99")
+    )
+    shown = shared_scale("s", means.values()).value
+    rows = [(n, [Cell(shown(means[n, p]), f"p99 {shown(tails[n, p])}") for p in policies]) for n in names]
     note = "Mean over jobs; one that never started counts until the end of the run."
-    return Matrix("Waiting time", comparison.policies, rows, corner=by, note=note)
+    return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note)
 
 
 def _longest(comparison: Comparison, workload: str, by: str) -> list[str]:
@@ -80,8 +77,8 @@ def _longest(comparison: Comparison, workload: str, by: str) -> list[str]:
     if len({most for most, _ in longest.values()}) == 1:
         most = next(iter(longest.values()))[0]
         return [f"Jobs of {most} wait longest: {listed([f'{wait} under {p}' for p, (_, wait) in longest.items()])}."]
-    texts = [f"those of {most} under {policy} ({wait})" for policy, (most, wait) in longest.items()]
-    return [f"Of the largest {by}s the jobs that wait longest are {listed(texts)}."]
+    texts = [f"{most} under {policy} ({wait})" for policy, (most, wait) in longest.items()]
+    return [f"Longest mean wait among the largest {by}s: {listed(texts)}."]
 
 
 def _shares(comparison: Comparison, workload: str, by: str) -> pd.DataFrame:

@@ -11,7 +11,7 @@ from ksched.report.views import distributions
 
 def section(comparison: Comparison, workload: str) -> Section:
     """Compare the distributions of waiting and completion times in timed replays."""
-    return Section("How long pods wait and jobs take", figures=figures(comparison, workload))
+    return Section("Distributions of wait and JCT", figures=figures(comparison, workload))
 
 
 def figures(comparison: Comparison, workload: str) -> list[Figure]:

@@ -77,7 +77,7 @@ def test_the_command_prints_both_tables_and_twice_the_same(capsys: pytest.Captur
         return capsys.readouterr().out
 
     first = printed()
-    assert len(re.findall(r"^\| (?:normal|skewed|heavy)", first, re.MULTILINE)) == 12 + 12
+    assert len(re.findall(r"^\| (?:normal|skewed|heavy tails)", first, re.MULTILINE)) == 12 + 12
     assert printed() == first
 
 
@@ -93,3 +93,11 @@ def test_importing_the_statistics_loads_no_scipy() -> None:
     code = "import sys, ksched.report.statistics.coverage; print('scipy' in sys.modules)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=60)
     assert done.stdout.strip() == "False"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("queue", coverage.QUEUES)
+def test_displayed_intervals_cover_skewed_waits_from_eight_windows(queue: str) -> None:
+    plain, adjusted, displayed = coverage.wait_coverage(queue, 8)
+    assert adjusted > plain + 0.03 and displayed > 0.93
+    assert f"| {queue} | 8 | {plain:.0%} | {adjusted:.0%} | {displayed:.0%} |" in DOCUMENT.read_text(encoding="utf-8")

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Mapping
 
 from ksched.report import statistics
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.diagnosis import seed_variation
 from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, ordered
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
+
+FEW_REPLICATES = 8
+"""Below this many windows or draws, coverage on skewed waits is poor; see ksched.report.statistics.coverage."""
 
 
 def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:
@@ -25,20 +28,20 @@ def warnings(comparison: Comparison) -> list[str]:
     found = of_runs(comparison)
     if cannot_separate(comparison):
         found.append(
-            "This workload cannot tell the policies apart: try a longer or busier one, or replay mode inflate, which "
+            "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "
             "adds pods until the cluster is full."
         )
     else:
         tied = [w for w in comparison.workloads if cannot_separate(comparison, w)]
         if tied:
-            found.append(f"No difference at all on {listed(tied)}: these workloads cannot tell the policies apart.")
+            found.append(f"No difference on {listed(tied)}: these workloads cannot distinguish the policies.")
         found += _same_outcome(comparison)
     found += _lost(comparison)
     found += _never_ran(comparison)
     found += _replication(comparison)
     if comparison.failed_metrics:
         names = listed(list(comparison.failed_metrics))
-        found.append(f"Left out, as they failed on a run: the metrics {names}.")
+        found.append(f"Metrics omitted because they failed on a run: {names}.")
     results = comparison.results
     done = len(results.finished)
     if results.failed:
@@ -55,10 +58,15 @@ def of_runs(comparison: Comparison) -> list[str]:
     """Collect the runs' own warnings, naming policies and workloads unless all are affected."""
     cell_of = {tuple(sorted(axes.items())): cell for cell, axes in comparison.cells.items()}
     concerned: dict[str, dict[tuple[str, str], None]] = {}
+    examples: dict[str, str] = {}
     for run in comparison.results.finished:
         cell = cell_of[tuple(sorted((name, value) for name, value in run.axes.items() if name != SEED_AXIS))]
         for text in run.facts.get("warnings") or ():
-            concerned.setdefault(text, {})[cell] = None
+            shown = text
+            if run.replicate:  # each window repeats a warning with its own counts
+                example = f"{text} (first in {run.replicate['label']})"
+                shown = examples.setdefault(re.sub(r"\d[\d,.]*", "#", text), example)
+            concerned.setdefault(shown, {})[cell] = None
     messages = []
     for text, cells in concerned.items():
         policies, workloads = (list(dict.fromkeys(names)) for names in zip(*cells, strict=True))
@@ -78,12 +86,14 @@ def _lost(comparison: Comparison) -> list[str]:
     losing = list(rows.loc[(rows["metric"] == "lost_jobs") & (rows["value"] > 0), "policy"].unique())
     if not losing:
         return []
-    return [f"Jobs were lost under {listed(losing)}. They have no completion time; the table jobs gives the reasons."]
+    return [f"Jobs were lost under {listed(losing)}. They have no JCT; the table jobs gives the reasons."]
 
 
 def _never_ran(comparison: Comparison) -> list[str]:
     """Warn about pods that were never scheduled although all could have been, with the reasons."""
     if not any(run.pending_time_meaningful for run in comparison.results.finished):
+        return []
+    if not comparison.censoring["never_scheduled"].any():
         return []
     messages: dict[str, list[str]] = {}
     for policy in comparison.policies:
@@ -113,9 +123,9 @@ def _same_outcome(comparison: Comparison) -> list[str]:
         return []
     if overlap[["finished_here_only", "finished_there_only"]].to_numpy().any():
         return []
-    text = "The policies place the same pods at the same times; they differ only in where these land."
+    text = "The policies place the same pods at the same times; only the nodes differ."
     peak = comparison.per_run.loc[comparison.per_run["metric"] == "allocation_max", "value"].max()
-    return [text if math.isnan(peak) else f"{text} The peak allocation of any resource is {peak:.0f} %."]
+    return [text if math.isnan(peak) else f"{text} The peak utilisation of any resource is {peak:.0f}%."]
 
 
 def _replication(comparison: Comparison) -> list[str]:
@@ -123,29 +133,26 @@ def _replication(comparison: Comparison) -> list[str]:
     decided = comparison.frame[comparison.frame["diff"] != 0]
     single = bool(len(notes)) and bool((comparison.frame["n"] == 1).all())
     if single:
-        return ["One seed only: nothing says whether a difference is chance."]
+        return [f"One {comparison.replicate_name} only: there are no confidence intervals or significance tests."]
     if len(decided) and decided["note"].astype(str).str.startswith("no replication").all():
-        return ["The seed changes nothing here: differences are exact for this workload, and say nothing of another."]
+        return ["The seed changes nothing: differences are exact for this workload and have no confidence interval."]
+    if comparison.replicate_kinds and len(notes) and (count := comparison.frame["n"].max()) < FEW_REPLICATES:
+        return [
+            f"With only {count} {comparison.replicate_name}s, intervals of skewed metrics such as wait may be too "
+            f"narrow; use at least {FEW_REPLICATES}."
+        ]
     return []
 
 
 def describe_seed_variation(comparison: Comparison) -> str:
-    """Describe the variation between seeds, by comparing the baseline's runs."""
-    if len(comparison.seeds) < 2:
-        return "There is one seed, so nothing shows how much of a difference is chance."
-    messages: dict[str, list[str]] = {}
-    for workload, prints in comparison.fingerprints.items():
-        changing, _ = seed_variation(prints)
-        if len(prints) < 2:
-            text = "the baseline has fewer than two finished runs"
-        elif not changing:
-            text = "nothing in the baseline's arrivals, nodes or placements"
-        else:
-            text = listed(changing)
-        messages.setdefault(text, []).append(workload)
-    if len(messages) == 1:
-        return f"From seed to seed changes {next(iter(messages))}."
-    return " ".join(f"On {', '.join(where)} changes {text}." for text, where in messages.items())
+    """State what the confidence intervals cover."""
+    labels = dict.fromkeys(str(run.replicate["label"]) for run in comparison.results.finished if run.replicate)
+    if not labels:
+        return "Intervals cover variation between seeds, not between workloads."
+    return (
+        f"Intervals cover variation between {comparison.replicate_name}s ({'; '.join(labels)}). Time averages cover "
+        "each measurement interval, and job metrics the jobs submitted in it."
+    )
 
 
 def describe_power(comparison: Comparison, workload: str, column: Column) -> list[str]:
@@ -172,10 +179,10 @@ def describe_power(comparison: Comparison, workload: str, column: Column) -> lis
         note = statistics.power_note(selected["value"].to_numpy(), selected["baseline"].to_numpy(), alpha=alpha)
         if note.note or note.needed is None:
             continue
-        detectable = f"{row_scale(row).value(note.detectable)} ({note.detectable_percent:.0f} % of the baseline)"
+        detectable = f"{row_scale(row).value(note.detectable)} ({note.detectable_percent:.0f}% of the baseline)"
         messages.append(
-            f"{policy}: {note.n} seeds reliably show differences from {detectable} on; to see 1 % takes about "
-            f"{note.needed:,}, cautiously {note.needed_cautious:,}."
+            f"{policy}: {note.n} {comparison.replicate_name}s detect {detectable}; 1% needs about "
+            f"{note.needed:,} (conservatively {note.needed_cautious:,})."
         )
     return messages
 
@@ -184,18 +191,17 @@ def horizon(comparison: Comparison) -> str:
     """Describe when runs end and how that censors times."""
     rows = comparison.censoring
     if not any(run.pending_time_meaningful for run in comparison.results.finished):
-        return "No pod ends in this replay, so there are no times; means weigh every arrived pod alike."
+        return "No pod ends in this replay, so there are no times; means weight all arrivals equally."
     shown = scale("s", rows["horizon_s"].max())
     shortest, longest = float(rows["horizon_s"].min()), float(rows["horizon_s"].max())
     span = shown.value(longest) if shortest == longest else f"{shown.plain(shortest)} to {shown.value(longest)}"
     return (
-        f"Runs end after {span} of simulated time. Pods that never got a node have no waiting time. Differences are "
-        "over pods that both policies placed (or finished). These gain from the capacity that the others left free, "
-        "so a policy that did less work is never named the winner."
+        f"Runs end after {span} of simulated time. Waits and JCTs are compared over the pods and jobs that started "
+        "or completed under both policies. A policy that did less work is never named the winner."
     )
 
 
-CENSORING = ("created", "never placed", "their share of the demand", "unfinished at the end")
+CENSORING = ("created", "unscheduled", "their share of the demand", "unfinished at the end")
 
 
 def censoring_table(comparison: Comparison) -> list[tuple[str, list[str]]]:
@@ -214,7 +220,7 @@ def censoring_table(comparison: Comparison) -> list[tuple[str, list[str]]]:
 def _shares(mean: Mapping[str, float]) -> str:
     """Describe the demand of unscheduled pods, since a few of them may be the largest."""
     shares = {name: mean[f"never_scheduled_{key}"] for key, name in RESOURCE_NAMES.items()}
-    return ", ".join(f"{100 * share:.1f} % {name}" for name, share in shares.items() if not math.isnan(share))
+    return ", ".join(f"{100 * share:.1f}% {name}" for name, share in shares.items() if not math.isnan(share))
 
 
 def different_pods(comparison: Comparison) -> list[str]:
@@ -229,7 +235,7 @@ def different_pods(comparison: Comparison) -> list[str]:
             if here or there:
                 counts = scale("pods", here, there)
                 messages.append(
-                    f"{policy}: {counts.plain(here)} pods a run are {verb} under it alone, {counts.plain(there)} "
-                    f"under {comparison.baseline} alone."
+                    f"{policy}: {counts.plain(here)} pods per run are {verb} only under it, {counts.plain(there)} "
+                    f"only under {comparison.baseline}."
                 )
     return messages

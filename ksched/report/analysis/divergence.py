@@ -1,4 +1,4 @@
-"""The first decision in which each policy departs from the baseline, as ``divergence.json`` keeps it.
+"""The first decision in which each policy diverges from the baseline, as ``divergence.json`` keeps it.
 
 The file is computed beside the runs by the experiments package and described there; here it is read and arranged.
 """
@@ -30,7 +30,7 @@ _SCORE_COLUMNS = [
 
 
 @dataclass(frozen=True)
-class Departure:
+class Divergence:
     """One policy on one workload. ``entry`` is the file's; ``decision`` None means that the two never diverge."""
 
     policy: str
@@ -44,7 +44,7 @@ class Departure:
         """A sentence that names the pod and its nodes."""
         entry = self.entry
         if self.decision is None:
-            return f"{self.policy} decides like {self.baseline} throughout (seed {entry['seed']})."
+            return f"{self.policy} never diverges from {self.baseline} (seed {entry['seed']})."
         at = scale("s", entry["time_us"] / 1e6).value(entry["time_us"] / 1e6)
         own, base = (f"to {node}" if node else "nowhere" for node in (entry["node"], entry["baseline_node"]))
         moment = f"Decision {self.decision:,} of seed {entry['seed']}, at {at}: pod {entry['pod']} goes {own} under"
@@ -52,13 +52,13 @@ class Departure:
             return f"{moment} {self.policy}; {entry['note']}."
         feasible = " and ".join(str(n) for n in dict.fromkeys(entry["feasible"]))
         text = (
-            f"{moment} {self.policy} and {base} under {self.baseline}; {feasible} of {entry['nodes']:,} nodes could "
-            "run it."
+            f"{moment} {self.policy} and {base} under {self.baseline}; {feasible} of {entry['nodes']:,} nodes were "
+            "feasible."
         )
         return f"{text} {entry['note']}" if entry["note"] else text
 
 
-def departures(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None = None) -> list[Departure]:
+def first_divergences(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None = None) -> list[Divergence]:
     """Select the entries for this comparison's baseline, by default from divergence.json if it exists. Raise InputError
     when it is damaged."""
     path = comparison.results.directory / FILE
@@ -76,7 +76,7 @@ def departures(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | No
             policy, baseline = (_name(entry[side], comparison.compared) for side in ("policy", "baseline"))
             workload = workloads.get((policy, entry["run"]))
             if baseline == comparison.baseline and workload is not None:
-                found.append(Departure(policy, baseline, workload, entry["decision"], entry))
+                found.append(Divergence(policy, baseline, workload, entry["decision"], entry))
     except (KeyError, TypeError, AttributeError) as error:
         raise InputError(
             f"an entry of this file is not as expected: {error!r}", where=str(path), hint=_DELETE
@@ -100,7 +100,7 @@ def _name(axes: Mapping[str, str], compared: Sequence[str]) -> str:
     return joined({str(k): str(v) for k, v in axes.items()}, list(compared))
 
 
-def departures_table(found: Sequence[Departure]) -> pd.DataFrame:
+def divergence_table(found: Sequence[Divergence]) -> pd.DataFrame:
     """Tabulate the diverging decision, pod and nodes per policy and workload."""
     rows = [
         {
@@ -118,7 +118,7 @@ def departures_table(found: Sequence[Departure]) -> pd.DataFrame:
     return frame.astype({"decision": "Int64", "time_s": "Float64", "attempt": "Int64"})
 
 
-def scores_table(found: Sequence[Departure]) -> pd.DataFrame:
+def scores_table(found: Sequence[Divergence]) -> pd.DataFrame:
     """Tabulate the scores per policy, workload, node, judge (policy or baseline) and plugin."""
     rows: list[dict[str, Any]] = []
     for one in found:

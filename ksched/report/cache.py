@@ -31,13 +31,13 @@ class Printed(NamedTuple):
     width: int
 
 
-def keep(directory: Path, printed: Printed) -> None:
+def store_summary(directory: Path, printed: Printed) -> None:
     """Record the inputs of a report that was just written with default options."""
     note = {"of": _digest(directory), "width": printed.width, "printed": printed.text}
     (directory / "report" / FILE).write_text(json.dumps(note, indent=1) + "\n", encoding="utf-8")
 
 
-def kept(directory: Path) -> Printed | None:
+def load_summary(directory: Path) -> Printed | None:
     """Return the cached report's terminal output, or None if the report is stale."""
     note = read_json(directory / "report" / FILE)
     page = directory / "report" / "index.html"
@@ -46,7 +46,7 @@ def kept(directory: Path) -> Printed | None:
     return Printed(str(note["printed"]), int(note["width"]))
 
 
-def may_be_kept(experiment: Mapping[str, Any]) -> bool:
+def is_cacheable(experiment: Mapping[str, Any]) -> bool:
     """Test whether the report of an experiment depends on nothing but its results and ksched."""
     return not experiment.get("metrics") and not importlib.metadata.entry_points(group=ENTRY_POINT_GROUP)
 

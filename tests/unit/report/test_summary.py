@@ -12,10 +12,11 @@ import pytest
 
 from ksched.report import Comparison, compare, open_results
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, seed_variation
-from ksched.report.page import cautions, phrases, words
+from ksched.report.page import summary, terms, validity
 from ksched.report.page.headlines import Column, mean_text, separating_column
 from ksched.report.page.leaders import leaders, ranks
-from ksched.report.page.numbers import scale
+from ksched.report.page.numbers import change, scale
+from ksched.report.page.tables import metric_cell
 from ksched.report.views.series import unscheduled_table
 from tests.unit.messages import Mentions
 
@@ -42,37 +43,41 @@ WAIT = ("pending_p95", "Pending time, p95", "s")
 SPAN = ("makespan", "Makespan", "s")
 CPU = ("imbalance_mean", "Imbalance, mean: CPU", "%")
 REASON = ("unscheduled_by_reason", "Unscheduled: Insufficient cpu", "pods")
-CLAUSES = [
-    ("1.3 % fewer pods placed", "1.3 % fewer (0.7 to 1.9)", fact(*PODS, 987, 1000, -19, -7, "worse")),
-    ("2.0 % more pods placed", "2.0 % more?", fact(*PODS, 1020, 1000, NAN, NAN, "untested", n=1)),
-    ("as many pods placed", "the same", fact(*PODS, 1000, 1000, NAN, NAN, "equal")),
-    ("long waits (p95) 20 % longer", "20 % more (10 to 30)", fact(*WAIT, 12, 10, 1, 3, "worse")),
-    ("CPU more evenly used over the nodes (3.0 points)", "3.0 points less (2.0 to 4.0)",
-     fact(*CPU, 7, 10, -4, -2, "better", part="cpu")),
-    ("1.0 % more time until everything is done", "no clear difference", fact(*SPAN, 101, 100, -2, 4, "undecided")),
-    ("1.0 % more time until everything is done", "1.0 % more? (0.1 to 1.9)",
-     fact(*SPAN, 101, 100, 0.1, 1.9, "undecided")),
-    ("unscheduled (Insufficient cpu) 5 higher", "5 more", fact(*REASON, 5, 0, 2, 8, "worse", part="Insufficient cpu")),
-    ("long waits (p95) 1,540 % longer", "10 seeds say nothing", fact(*WAIT, 16.4, 1, -121, 99, "undecided")),
-    ("long waits (p95) 80 % shorter", "80 % less (50 to 100)", fact(*WAIT, 2, 10, -11, -5, "better")),
-    ("long waits (p95) 99.97 % shorter", "99.97 % less (50 to 100)", fact(*WAIT, 0.003, 10, -11, -5, "better")),
-    ("long waits (p95) 100 % shorter", "100 % less (50 to 100)", fact(*WAIT, 0, 10, -11, -5, "better")),
-    ("long waits (p95) 12.0 s longer", "12.0 s more", fact(*WAIT, 12, 0, 1, 23, "worse")),
-    ("under 0.01 % more time until everything is done", "under 0.01 % more (0.00 to 0.00)",
-     fact(*SPAN, 100 + 3e-7, 100, 1e-7, 5e-7, "worse")),
-]  # fmt: skip
+CHANGES = [
+    ("1.3% fewer", "−1.3% [−1.9, −0.7]", fact(*PODS, 987, 1000, -19, -7, "worse")),
+    ("2.0% more", "+2.0%", fact(*PODS, 1020, 1000, NAN, NAN, "untested", n=1)),
+    ("3.0 pp lower CPU", "−3.0 pp [−4.0, −2.0]", fact(*CPU, 7, 10, -4, -2, "better", part="cpu")),
+    ("1.0% higher", "+1.00% [−0.01, +2.00]", fact(*SPAN, 101, 100, -0.01, 2, "undecided")),
+    ("5 more", "+5 [+2, +8]", fact(*REASON, 5, 0, 2, 8, "worse", part="Insufficient cpu")),
+    ("80% lower", "−80.0% [−100.0, −50.0]", fact(*WAIT, 2, 10, -11, -5, "better")),
+    ("99.97% lower", "−100.0% [−100.0, −50.0]", fact(*WAIT, 0.003, 10, -11, -5, "better")),
+    ("12.0 s higher", "+12.0 s [+1.0, +23.0]", fact(*WAIT, 12, 0, 1, 23, "worse")),
+    ("80% lower", "−8.0 s [−11.0, −5.0]", fact(*WAIT, 2, 10, -11, -5, "better", relative_lo=NAN)),
+    ("80% lower", "−8.0 s [−11.0, +1.0]", fact(*WAIT, 2, 10, -11, 1, "undecided", relative_hi=-20)),
+    ("under 0.01%", "+0.003% [+0.001, +0.005]", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
+]
 
 
-@pytest.mark.parametrize(("text", "short", "row"), CLAUSES, ids=[f"{text}, {short}" for text, short, _ in CLAUSES])
-def test_a_difference_as_a_clause_and_in_a_cell(text: str, short: str, row: dict) -> None:
-    assert (phrases.clause(row), phrases.brief(row)) == (text, short)
+@pytest.mark.parametrize(("size", "cell", "row"), CHANGES)
+def test_a_difference_as_a_clause_and_in_a_cell(size: str, cell: str, row: dict) -> None:
+    assert terms.clause(row).startswith(size) and change(row) == cell
+
+
+def test_a_verdict_that_only_the_correction_explains_names_it() -> None:
+    values = {"default": ([10, 11, 12], [5, 6, 7]), "other": ([8, 8, 8], [6, 5, 8])}
+    comparison = invented({p: {"pending_mean": wait, "makespan": span} for p, (wait, span) in values.items()})
+    row = comparison.row("other", "demo", "pending_mean")
+    assert row["hi"] < 0 and row["p"] < 0.05 < row["p_holm"]
+    cell = metric_cell(comparison, "other", "demo", Column("pending_mean", "", ""))
+    assert cell.verdict == Mentions("Holm", "0.070")
+    assert summary.finding(comparison) == Mentions("Holm", "0.070")
 
 
 VALUES = [
     ("s", 0.0123, "12.3 ms"), ("s", 45.0, "45.0 s"), ("s", 600.0, "10.0 min"), ("s", 7200.0, "2.00 h"),
-    ("s", 864_000.0, "10.0 d"), ("s", 0.0, "0.00 s"), ("%", 12.345, "12.3 %"), ("%", 0.5, "0.50 %"),
+    ("s", 864_000.0, "10.0 d"), ("s", 0.0, "0.00 s"), ("%", 12.345, "12.3%"), ("%", 0.5, "0.50%"),
     ("pods", 1931.4, "1,931"), ("pods", 39.0, "39"), ("pods", 39.5, "39.5"), ("nodes", 3.0, "3"), ("pods", NAN, "–"),
-    ("%", -1.0, "−1.0 %"), ("frames", 3.14159, "3.14 frames"),
+    ("%", -1.0, "−1.0%"), ("frames", 3.14159, "3.14 frames"),
 ]  # fmt: skip
 
 
@@ -101,43 +106,46 @@ def test_the_finding_names_the_best_policy_its_gain_and_its_price() -> None:
             "bad": {"pending_mean": around(140), "imbalance_mean.cpu": around(10, 2)},
         }
     )
-    assert words.finding(comparison) == Mentions(
-        "good", "best", "79 % less", "default", "21.1 s", "101.1 s", "CPU", "less evenly", "5.0 points"
+    assert summary.finding(comparison) == Mentions(
+        "good", "best", "79% lower", "default", "21.1 s", "101.1 s", "5.0 pp", "CPU", "8 seeds", "this workload only"
     )
-    assert "bad" not in words.finding(comparison)
+    assert "bad" not in summary.finding(comparison)
 
 
 def test_two_policies_that_tie_at_the_top_are_both_named() -> None:
     comparison = invented(
         {name: {"pending_mean": around(mean)} for name, mean in (("default", 100), ("one", 50), ("two", 50))}
     )
-    assert words.finding(comparison) == Mentions("one", "two", "best", "49 % less", "default")
+    assert summary.finding(comparison) == Mentions("one", "two", "best", "49% lower", "default")
     ahead = leaders(comparison, "demo", Column("pending_mean", "", ""))
     assert (ahead.best, ahead.equal, ahead.open) == ("one", ("two",), ())
 
 
 def test_a_policy_that_may_be_as_good_as_the_leader_is_named_beside_it() -> None:
     values = {"default": around(100), "one": around(50, 2), "near": around(50.1, 2), "behind": around(80)}
-    text = words.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
-    assert text in (Mentions("one", "best", "near", "not sure"), Mentions("near", "best", "one", "not sure"))
+    text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
+    assert text in (
+        Mentions("one", "best", "near", "not significant"),
+        Mentions("near", "best", "one", "not significant"),
+    )
     assert "behind" not in text
 
 
 def test_the_baseline_may_lead_and_share_the_lead() -> None:
     values = {"default": around(50), "same": around(50), "bad": around(90)}
-    text = words.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
+    text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
     assert all(fact in text for fact in ("No policy", "default", "same does equally"))
 
 
 def test_where_the_leader_is_not_sure_those_that_are_stand_beside_it() -> None:
     values = {"default": [100, 101, 102], "wild": [5, 20, 70], "steady": [60, 61, 62.1]}
-    text = words.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
+    text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
     assert text == Mentions("wild", "ahead", "default", "31.7 s", "101.0 s", "steady", "better", "default")
     assert HEDGES.search(text) and "best" not in text
 
 
-HEDGES = re.compile(r"too few to be sure|chance|say nothing|is not sure|not sure")
-FORBIDDEN = re.compile(r"nan|exploratory|family-wise|told apart|stranded|censored|survive|significant", re.I)
+HEDGES = re.compile(r"not significant|not tested|no CI")
+FORBIDDEN = re.compile(r"\bnan\b", re.I)
 EFFECTS = {"much better": -80.0, "slightly better": -1.0, "equal": 0.0, "slightly worse": 1.0, "much worse": 80.0}
 
 
@@ -155,12 +163,12 @@ def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: flo
                 "other": {"pending_p95": mine, "imbalance_mean.cpu": other},
             }
             comparison = invented(values, primary=primary)
-            text = words.finding(comparison)
-            told = words.statements(comparison, "other")
+            text = summary.finding(comparison)
+            told = summary.statements(comparison, "other")
             case = (name, primary, text, told)
             assert not FORBIDDEN.search(" ".join([text, *(one.text for one in told)])), case
             rows = [comparison.row("other", "demo", *key) for key in (("pending_p95", ""), ("imbalance_mean", "cpu"))]
-            sure = {phrases.clause(row) for row in rows if row["verdict"] in ("better", "worse")}
+            sure = {terms.clause(row) for row in rows if row["verdict"] in ("better", "worse")}
             for one in told:
                 assert (one.tone in ("better", "worse")) == (one.text in sure), case
             if "does best" in text and rows[0]["diff"]:
@@ -177,9 +185,9 @@ def test_many_workloads_are_counted_and_what_is_not_sure_is_called_so() -> None:
         return {"default": {"pending_mean": around(100)}, "other": {"pending_mean": other}}
 
     comparison = invented({"a": workload(50, 1), "b": workload(30, 1), "c": workload(-40, 1), "d": workload(1, 60)})
-    assert words.finding(comparison) == Mentions("waiting", "other", "better", "default", "2 of 4", "worse", "1")
-    (one,) = words.statements(comparison, "other")
-    assert one.text == Mentions("waiting", "better", "2", "worse", "1", "not sure", "1 of 4", "median")
+    assert summary.finding(comparison) == Mentions("wait", "other", "better", "default", "2 of 4", "worse", "1")
+    (one,) = summary.statements(comparison, "other")
+    assert one.text == Mentions("wait", "better", "2", "worse", "1", "not significant", "1 of 4", "median")
 
 
 def test_ranks_name_all_who_lead() -> None:
@@ -191,8 +199,8 @@ def test_ranks_name_all_who_lead() -> None:
     comparison = invented({f"t{i}": workload(i) for i in range(8)})
     found = ranks(comparison, separating_column(comparison))
     assert found.workloads == 8 and found.policies[-1] == "default" and found.ranks[-1] == 3.0
-    assert words.finding(comparison) == Mentions(
-        "one", "two", "better", "default", "8 of 8", "worse", "none", "rank", "one", "two", "not sure"
+    assert summary.finding(comparison) == Mentions(
+        "one", "two", "better", "default", "8 of 8", "worse", "none", "rank", "one", "two", "not significant"
     )
     few = invented({"t0": workload(0), "t1": workload(1)})
     assert ranks(few, separating_column(few)) is None
@@ -200,34 +208,34 @@ def test_ranks_name_all_who_lead() -> None:
 
 @pytest.mark.slow
 def test_policies_that_serve_other_pods_are_compared_on_that_too(found: Comparison) -> None:
-    told = {text.split(":")[0]: text for text in cautions.different_pods(found) if " placed " in text}
+    told = {text.split(":")[0]: text for text in validity.different_pods(found) if " placed " in text}
     mean = found.overlap.groupby("policy")["scheduled_there_only"].mean()
     assert set(told) == {"free-memory", "best-fit"}
-    assert f"{mean['free-memory']:.0f} under default alone" in told["free-memory"]
+    assert f"{mean['free-memory']:.0f} only under default" in told["free-memory"]
 
 
 def test_the_censored_pods_stand_in_a_table(found: Comparison) -> None:
-    rows = dict(cautions.censoring_table(found))
+    rows = dict(validity.censoring_table(found))
     mean = found.censoring[found.censoring["policy"] == "free-memory"].mean(numeric_only=True)
     created, never, shares, running = rows["free-memory"]
     assert (created, never) == ("400.0", f"{mean['never_scheduled']:.1f}")
-    assert shares.startswith(f"{100 * mean['never_scheduled_cpu']:.1f} % CPU, ")
+    assert shares.startswith(f"{100 * mean['never_scheduled_cpu']:.1f}% CPU, ")
     assert running == f"{mean['unfinished'] - mean['never_scheduled']:.1f}"
 
 
 def test_how_many_seeds_one_percent_takes_is_said(found: Comparison) -> None:
     (text,) = [
         line
-        for line in cautions.describe_power(found, "demo", Column("scheduled_pods", "", "Scheduled pods"))
+        for line in validity.describe_power(found, "demo", Column("scheduled_pods", "", "Scheduled pods"))
         if line.startswith("best-fit")
     ]
-    assert re.search(r"\b4 seeds .*\d.* 1 % \D+[0-9,]+ \D+[0-9,]+", text)
+    assert re.search(r"\b4 seeds .*\d.* 1% \D+[0-9,]+\D+[0-9,]+", text)
 
 
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:
-    """best-fit schedules about 1 % more pods on four seeds: not enough to say so after correction."""
-    text = words.finding(found)
-    assert text == Mentions("pods placed", "best-fit", "ahead", "default")
+    """best-fit schedules about 1% more pods on four seeds: not enough to say so after correction."""
+    text = summary.finding(found)
+    assert text == Mentions("scheduled pods", "best-fit", "ahead", "default")
     assert "397" in text
     assert HEDGES.search(text) and "does best" not in text
 
@@ -236,36 +244,36 @@ def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> No
 def test_a_policy_that_placed_no_pod_is_named_first_with_the_reason_and_gets_no_marks(tmp_path: Path) -> None:
     policies = {"default": Effect(), "picky": Effect(fail=1.0, imbalance=0.0, stranded=0.0), "other": Effect(wait_s=1)}
     comparison = made(tmp_path, Plan(policies, seeds=(1, 2)))
-    found = words.finding(comparison)
+    found = summary.finding(comparison)
     assert re.match(r"picky .*no pod\D+56", found)
     assert found == Mentions("NodeResourcesFit: Insufficient cpu", "NodeResourcesFit: Insufficient memory")
     assert set(comparison.frame.loc[comparison.frame["policy"] == "picky", "metric"]) <= set(STILL_COMPARED)
     assert math.isnan(comparison.mean("picky", "demo", "imbalance_mean", "cpu"))
-    assert "evenly" not in " ".join(s.text for s in words.statements(comparison, "picky"))
-    assert "waiting" in " ".join(s.text for s in words.statements(comparison, "other"))
+    assert "imbalance" not in " ".join(s.text for s in summary.statements(comparison, "picky"))
+    assert "wait" in " ".join(s.text for s in summary.statements(comparison, "other"))
 
 
 @pytest.mark.slow
 def test_nothing_is_judged_against_a_baseline_that_placed_no_pod(tmp_path: Path) -> None:
     comparison = made(tmp_path, Plan({"default": Effect(fail=1.0), "other": Effect()}, seeds=(1,)))
-    assert words.finding(comparison).startswith("default placed no pod: ")
+    assert summary.finding(comparison).startswith("default placed no pod: ")
     assert set(comparison.frame["metric"]) <= set(STILL_COMPARED)
 
 
 @pytest.mark.slow
 def test_ties_are_said_loudly(tmp_path: Path) -> None:
     comparison = made(tmp_path, Plan({"default": Effect(), "same": Effect()}, seeds=(1, 2), pods=80))
-    assert cautions.cannot_separate(comparison)
-    assert words.finding(comparison).startswith("No difference: ")
-    assert cautions.warnings(comparison)[0] == Mentions("workload", "cannot", "policies")
+    assert validity.cannot_separate(comparison)
+    assert summary.finding(comparison).startswith("No difference: ")
+    assert validity.warnings(comparison)[0] == Mentions("workload", "cannot", "policies")
 
 
 @pytest.mark.slow
 def test_pods_that_never_ran_are_counted_with_the_reasons(found: Comparison, found_inflated: Comparison) -> None:
-    told = [text for text in cautions.warnings(found) if "never ran" in text]
+    told = [text for text in validity.warnings(found) if "never ran" in text]
     pods = found.mean("default", "demo", "unscheduled_pods", "")
     assert told[0] == Mentions("default", "default-again", f"{pods:.0f} of 400", "Insufficient cpu")
-    assert not any("never ran" in text for text in cautions.warnings(found_inflated))
+    assert not any("never ran" in text for text in validity.warnings(found_inflated))
 
 
 WARNINGS = [
@@ -280,19 +288,14 @@ WARNINGS = [
 def test_what_limits_the_result_is_said(tmp_path: Path, start: str, options: dict) -> None:
     effects = {"default": Effect(), "other": Effect(fail=0.1, placement=1)}
     comparison = made(tmp_path, Plan(effects, pods=100, **options))
-    assert any(text.startswith(start) for text in cautions.warnings(comparison))
+    assert any(text.startswith(start) for text in validity.warnings(comparison))
 
 
-def test_times_of_a_column_are_in_one_unit_where_that_shows_them_well() -> None:
+def test_times_of_a_column_are_in_one_unit() -> None:
     values = {"a": 7800.0, "b": 6480.0, "c": 70.0, "d": 0.0}
     comparison = invented({policy: {"pending_mean": [value, value]} for policy, value in values.items()})
     column = Column("pending_mean", "", "")
-    assert [mean_text(comparison, policy, "demo", column) for policy in values] == [
-        "2.17 h",
-        "1.80 h",
-        "70.0 s",
-        "0.00 h",
-    ]
+    assert [mean_text(comparison, policy, "demo", column) for policy in values] == ["7,800 s", "6,480 s", "70 s", "0 s"]
 
 
 WARNED = [
@@ -313,7 +316,7 @@ def test_a_warning_names_the_policies_and_workloads_it_is_about(cells: set[str],
     ]
     results = SimpleNamespace(finished=runs)
     comparison: Any = SimpleNamespace(cells=named, results=results, policies=("a", "b"), workloads=("x", "y"))
-    assert cautions.of_runs(comparison) == [told]
+    assert validity.of_runs(comparison) == [told]
 
 
 def test_runs_that_are_not_there_yet_are_counted(tmp_path: Path) -> None:
@@ -321,13 +324,13 @@ def test_runs_that_are_not_there_yet_are_counted(tmp_path: Path) -> None:
 
     fabricate(tmp_path, Plan({"a": Effect(), "b": Effect(fail=0.1)}, seeds=(1, 2), pods=60))
     shutil.rmtree(sorted((tmp_path / "runs").iterdir())[-1])
-    texts = cautions.warnings(compare(open_results(tmp_path)))
+    texts = validity.warnings(compare(open_results(tmp_path)))
     assert Mentions("1 of 4", "not finished", "3") in texts
 
 
 def test_one_policy_alone_is_reported_without_a_comparison(tmp_path: Path) -> None:
     comparison = made(tmp_path, Plan({"only": Effect()}, seeds=(1, 2), pods=60))
-    assert "nothing to compare" in words.finding(comparison)
+    assert "nothing to compare" in summary.finding(comparison)
     assert len(comparison.frame) == 0 and len(comparison.per_run) > 0
 
 
@@ -335,19 +338,19 @@ def prints(**differing: str) -> Fingerprint:
     return Fingerprint(**{"pods": "", "order": "", "times": "", "nodes": "", "placement": "", **differing})
 
 
-TIES = ["where pods are placed (by ties and random choices)"]
+TIES = ["tie-breaking and other random choices"]
 VARIES = [
     ("nothing", [prints(), prints()], []),
     ("ties alone", [prints(placement="1"), prints(placement="2")], TIES),
     (
         "the order, and placements as a consequence",
         [prints(order="1", placement="1"), prints(order="2", placement="2")],
-        ["the order in which pods arrive"],
+        ["arrival order"],
     ),
     (
         "the pods, and all that follows from it",
         [prints(pods="1", order="1", times="1"), prints(pods="2", order="2", times="2")],
-        ["which pods arrive"],
+        ["the sample of pods"],
     ),
     ("one run says nothing", [prints()], []),
 ]

@@ -9,13 +9,22 @@ from typing import Any
 
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
-from ksched.report.page.accounts import less_work_sentences
-from ksched.report.page.cautions import cannot_separate
-from ksched.report.page.certainty import Certainty, caveat, certainty, is_uninformative
-from ksched.report.page.headlines import HEADLINES, Column, cell, headline_columns, mean_text, separating_column
+from ksched.report.page.headlines import (
+    HEADLINES,
+    Column,
+    cell,
+    column_scale,
+    headline_columns,
+    mean_text,
+    separating_column,
+)
+from ksched.report.page.job_balance import less_work_sentences
 from ksched.report.page.leaders import Leaders, leaders, ranks
-from ksched.report.page.numbers import Scale, listed, row_scale
-from ksched.report.page.phrases import clause, name_of, row_name
+from ksched.report.page.numbers import Scale, change, listed, row_scale
+from ksched.report.page.overview import scope
+from ksched.report.page.significance import Significance, caveat, significance
+from ksched.report.page.terms import clause, name_of, row_name
+from ksched.report.page.validity import cannot_separate
 
 Row = Mapping[str, Any]
 
@@ -37,20 +46,18 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     if len(comparison.workloads) > 1:
         return [s for c in columns[:4] if (s := _across(comparison, policy, c)) is not None]
     rows = [row for c in columns if (row := cell(comparison, policy, comparison.workloads[0], c)) is not None]
-    by_certainty = {one: [row for row in rows if certainty(row) is one] for one in Certainty}
+    by_significance = {one: [row for row in rows if significance(row) is one] for one in Significance}
     order = {"better": 0, "worse": 1}
-    shown = sorted(by_certainty[Certainty.SHOWN], key=lambda row: order.get(row["verdict"], 2))
+    shown = sorted(by_significance[Significance.SHOWN], key=lambda row: order.get(row["verdict"], 2))
     found = [Statement(_qualified(row), row["verdict"] if row["verdict"] in order else "neutral") for row in shown]
-    tested = len(comparison.primary)
     by_caveat: dict[str, list[str]] = {}
-    for one in (Certainty.LIKELY, Certainty.ONE_SEED, Certainty.ONE_RUN):
-        for row in by_certainty[one]:
-            by_caveat.setdefault(caveat(row, tested), []).append(_qualified(row))
+    for one in (Significance.LIKELY, Significance.ONE_SEED, Significance.ONE_RUN):
+        for row in by_significance[one]:
+            by_caveat.setdefault(caveat(row), []).append(_qualified(row))
     found += [Statement(f"{', '.join(wording)}; {note}", "undecided") for note, wording in by_caveat.items()]
-    silent = [row_name(row) for row in by_certainty[Certainty.OPEN]]
-    if silent:
-        found.append(Statement(f"no clear difference: {', '.join(silent)}", "undecided"))
-    same = [clause(row) for row in by_certainty[Certainty.EQUAL] if row["metric"] == "scheduled_pods"]
+    if undecided := [row_name(row) for row in by_significance[Significance.OPEN]]:
+        found.append(Statement(f"not significant: {', '.join(undecided)}", "undecided"))
+    same = [clause(row) for row in by_significance[Significance.EQUAL] if row["metric"] == "scheduled_pods"]
     return [*found, *(Statement(text, "equal") for text in same)]
 
 
@@ -68,43 +75,44 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     if not len(selected):
         return None
     records = [{str(name): value for name, value in record.items()} for record in selected.to_dict("records")]
-    words = {"better": "better", "worse": "worse", "higher": "higher", "lower": "lower", "equal": "the same"}
+    words = {"better": "better", "worse": "worse", "higher": "higher", "lower": "lower", "equal": "equal"}
     words[INCOMPARABLE] = "incomparable (unequal work)"
-    counts = dict.fromkeys([*words.values(), "not sure"], 0)
+    counts = dict.fromkeys([*words.values(), "not significant"], 0)
     for row in records:
-        counts[words.get(row["verdict"], "not sure")] += 1
+        counts[words.get(row["verdict"], "not significant")] += 1
     wording = [f"{word} on {count}" for word, count in counts.items() if count]
     one = records[0]
     relative = one["unit"] != "%" and bool(selected["relative"].notna().all())
     median = float(selected["relative" if relative else "diff"].median())
-    size = f"{Scale(1.0, 1, '').signed(median)} %" if relative else row_scale(one).difference(median)
+    size = f"{Scale(1.0, 1, '').signed(median)}%" if relative else row_scale(one).difference(median)
     better, worse = counts["better"], counts["worse"]
     tone = "better" if better and not worse else "worse" if worse and not better else "neutral"
-    if counts["the same"] == len(selected):
-        return Statement(f"{row_name(one)}: the same on all workloads", "equal")
+    if counts["equal"] == len(selected):
+        return Statement(f"{row_name(one)}: equal on all workloads", "equal")
     text = f"{row_name(one)}: {', '.join(wording)} of {len(selected)} workloads (median difference {size})"
     return Statement(text, tone if better or worse else "undecided")
 
 
 def finding(comparison: Comparison) -> str:
-    """State the main finding, after a sentence for each policy that placed no pod or did less work."""
+    """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
-    return " ".join([*empty, *less_work_sentences(comparison), _answer(comparison)])
+    limits = [scope(comparison)] if len(comparison.frame) else []
+    return " ".join([*empty, *less_work_sentences(comparison), _answer(comparison), *limits])
 
 
 def _answer(comparison: Comparison) -> str:
     if len(comparison.policies) < 2:
         return f"Only {comparison.policies[0]} has finished runs, so there is nothing to compare it with."
     if not len(comparison.frame):
-        return f"No run of another policy has a finished run of {comparison.baseline} to be paired with."
+        return f"No run can be paired with a finished run of {comparison.baseline}."
     if cannot_separate(comparison):
-        return "No difference: every compared figure is the same under all policies."
+        return "No difference: every metric is equal under all policies."
     column = separating_column(comparison)
     if len(comparison.workloads) > 1:
         return _finding_across(comparison, column)
     workload = comparison.workloads[0]
     ahead = leaders(comparison, workload, column)
-    name = name_of(column.metric, column.title, column.part)
+    name = name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part)
     if ahead is None:
         if all(comparison.shortfalls(policy, workload) for policy in comparison.policies):
             return "No winner: each policy left work undone that another did."
@@ -126,7 +134,10 @@ def _with_caveat(comparison: Comparison, row: Row) -> str:
 
 
 def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> str:
-    baseline, name = comparison.baseline, name_of(column.metric, column.title, column.part)
+    baseline, name = (
+        comparison.baseline,
+        name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part),
+    )
     wording = f"No policy does better than {baseline} in {name}"
     if ahead.excluded:
         wording += " without doing less work"
@@ -134,8 +145,15 @@ def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> s
     if level:
         wording += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"
     if ahead.open:
-        wording += f". Whether {baseline} is really ahead of {listed(ahead.open)} is not sure"
+        wording += f". The lead of {baseline} over {listed(ahead.open)} is {_unproven(comparison)}"
     return f"{wording}."
+
+
+def _unproven(comparison: Comparison) -> str:
+    """Describe a lead that the test of the leader against all other policies does not establish."""
+    if comparison.frame["p"].isna().all():
+        return "not tested"
+    return "not significant" + (" after Holm correction over the policies" if len(comparison.policies) > 2 else "")
 
 
 def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: Leaders) -> str:
@@ -143,26 +161,28 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     assert row is not None
     best, baseline = listed([ahead.best, *ahead.equal]), comparison.baseline
     tied = bool(ahead.equal)
-    scale = row_scale(row)
-    means = f"{scale.value(row['value'])} instead of {scale.value(row['baseline'])}"
-    sure = certainty(row)
-    beats = [] if sure is Certainty.SHOWN else _better(comparison, workload, column)
-    do = "does" if len(beats) == 1 else "do"
-    certain = f" What is sure: {listed(beats)} {do} better than {baseline}." if beats else ""
-    if sure is Certainty.OPEN:
-        size = "" if is_uninformative(row) else f" ({means})"
-        wording = (
-            f"No clear winner in {row_name(row)}: {best} {'are' if tied else 'is'} ahead of {baseline}{size}, but "
+    shown = column_scale(comparison, [column], [workload])
+    means = f"{shown.value(row['value'])} vs {shown.value(row['baseline'])}"
+    level = significance(row)
+    beats = [] if level is Significance.SHOWN else _better(comparison, workload, column)
+    others = f" Significantly better than {baseline}: {listed(beats)}." if beats else ""
+    if level is Significance.OPEN:
+        return (
+            f"No winner in {row_name(row)}: {best} {'are' if tied else 'is'} ahead of {baseline} ({means}), but the "
+            f"difference is {caveat(row)}.{others}"
         )
-        return f"{wording}{caveat(row, len(comparison.primary))}.{certain}"
-    verb = ("do" if tied else "does") if sure in (Certainty.SHOWN, Certainty.ONE_RUN) else "look" if tied else "looks"
-    wording = f"{best} {verb} best: {clause(row)} than under {baseline} ({means})"
+    established = level in (Significance.SHOWN, Significance.ONE_RUN)
+    verb = ("do best" if tied else "does best") if established else "are ahead" if tied else "is ahead"
+    wording = f"{best} {verb}: {clause(row)} than {baseline} ({means})"
     if note := caveat(row, len(comparison.primary)):
         wording += f"; {note}"
-    wording += f".{_price(comparison, workload, ahead.best)}{certain}"
+    jct = comparison.row(ahead.best, workload, "job_completion_mean")
+    if jct is not None and jct is not row:
+        wording += f". Mean JCT: {change(jct) if jct['diff'] else 'equal'}"
+    wording += f".{_trade_off(comparison, workload, ahead.best)}{others}"
     rivals = [f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline]
     if rivals:
-        wording += f" Whether {'they are' if tied else 'it is'} really ahead of {listed(rivals)} is not sure."
+        wording += f" The lead over {listed(rivals)} is {_unproven(comparison)}."
     return wording
 
 
@@ -172,17 +192,16 @@ def _better(comparison: Comparison, workload: str, column: Column) -> list[str]:
     return [str(row["policy"]) for row in rows if row is not None and row["verdict"] == "better"]
 
 
-def _price(comparison: Comparison, workload: str, policy: str) -> str:
+def _trade_off(comparison: Comparison, workload: str, policy: str) -> str:
     """Name the other tested metrics that get worse."""
     rows = [cell(comparison, policy, workload, column) for column in headline_columns(comparison)]
     worse = [row for row in rows if row is not None and row["family"] == "primary" and _for_the_worse(row)]
-    sure = [clause(row) for row in worse if certainty(row) is Certainty.SHOWN]
-    unsure = [
-        clause(row) for row in worse if certainty(row) in (Certainty.LIKELY, Certainty.ONE_SEED, Certainty.ONE_RUN)
+    clauses = [
+        clause(row) if significance(row) is Significance.SHOWN else f"possibly {clause(row)}"
+        for row in worse
+        if significance(row) is not Significance.OPEN
     ]
-    if sure:
-        return f" The price: {listed([*sure, *(f'perhaps {text}' for text in unsure)])}."
-    return f" The price may be: {listed(unsure)}." if unsure else ""
+    return f" Trade-off: {listed(clauses)}." if clauses else ""
 
 
 def _for_the_worse(row: Row) -> bool:
@@ -195,11 +214,14 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
     wins = {p: int(((subset["policy"] == p) & (subset["verdict"] == "better")).sum()) for p in comparison.policies[1:]}
     excluded = [p for p in wins if wins[p] and _mostly_did_less(comparison, p)]
     wins = {policy: count for policy, count in wins.items() if policy not in excluded}
-    name, most = name_of(column.metric, column.title, column.part), max(wins.values(), default=0)
+    name, most = (
+        name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part),
+        max(wins.values(), default=0),
+    )
     if not most and (excluded or not subset["comparable"].all()):
         wording = f"No overall winner in {name}, because the policies did unequal work."
     elif not most:
-        wording = f"On no workload is it sure that a policy does better than {comparison.baseline} in {name}."
+        wording = f"No policy is significantly better than {comparison.baseline} in {name} on any workload."
     else:
         best = [policy for policy in wins if wins[policy] == most]
         lost = [int(((subset["policy"] == p) & (subset["verdict"] == "worse")).sum()) for p in best]
@@ -232,14 +254,13 @@ def _rank_sentence(comparison: Comparison, column: Column) -> str:
     if len(level) == 1:
         return f" By mean rank {level[0]} is ahead of every other policy."
     level = [policy for policy in level if not _mostly_did_less(comparison, policy)]
-    return f" By mean rank {listed(level)} lead; which of them is best is not sure." if len(level) > 1 else ""
+    return f" By mean rank {listed(level)} lead; their differences are not significant." if len(level) > 1 else ""
 
 
 def tested_text(comparison: Comparison) -> str:
     """State which metrics were tested together, and whether the experiment file or ksched chose them."""
     names = [name_of(m, comparison.metrics[m].label(p), p) for m, p in comparison.primary]
     if not names:
-        return "None of the metrics to be tested has a value here, so every difference may be chance."
-    chosen = "as the experiment file says under primary" if comparison.declared else "ksched's choice"
-    untested = "Of all other differences some are chance, as so many are looked at."
-    return f"Tested together, {chosen}: {listed(names)}. {untested}"
+        return "No primary metric has a value, so no difference was tested."
+    chosen = "from the experiment file" if comparison.declared else "the default set"
+    return f"Holm correction covers the primary metrics ({chosen}): {listed(names)}. All others are exploratory."

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ksched.report.kept import Printed, keep, kept, may_be_kept
+from ksched.report.cache import Printed, chart_library, is_cacheable, load_summary, store_summary
 
 
 @pytest.fixture
@@ -17,14 +17,14 @@ def results(tmp_path: Path) -> Path:
     }.items():  # fmt: skip
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    keep(tmp_path, Printed("table", 80))
+    store_summary(tmp_path, Printed("table", 80))
     return tmp_path
 
 
 def test_an_unchanged_report_is_kept_whatever_the_clock_says(results: Path) -> None:
     for path in results.rglob("*"):
         os.utime(path, (0, 0))
-    assert kept(results) == Printed("table", 80)
+    assert load_summary(results) == Printed("table", 80)
 
 
 CHANGES = {
@@ -39,8 +39,19 @@ CHANGES = {
 def test_a_changed_one_is_drawn_again(results: Path, file: str, text: str) -> None:
     (results / file).parent.mkdir(exist_ok=True)
     (results / file).write_text(text)
-    assert kept(results) is None
+    assert load_summary(results) is None
 
 
 def test_metrics_of_ones_own_may_read_anything() -> None:
-    assert may_be_kept({}) and not may_be_kept({"metrics": ["mine.py:waste"]})
+    assert is_cacheable({}) and not is_cacheable({"metrics": ["mine.py:waste"]})
+
+
+def test_the_chart_library_is_bundled_once_unless_its_file_is_damaged(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    monkeypatch.setattr("vl_convert.javascript_bundle", iter(["first", "second", "third"]).__next__)
+    assert chart_library() == chart_library() == "first"
+    (file,) = (tmp_path / "ksched").iterdir()
+    file.write_bytes(file.read_bytes()[:-1])
+    assert chart_library() == "second"
+    monkeypatch.setenv("XDG_CACHE_HOME", str(file))  # not a directory, so nothing can be written
+    assert chart_library() == "third"

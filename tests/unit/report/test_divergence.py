@@ -1,4 +1,4 @@
-"""The first departures from the baseline: read from divergence.json, told in words, shown with both score tables."""
+"""The first divergences from the baseline: read from divergence.json, told in words, shown with both score tables."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.report import Comparison, open_results
-from ksched.report.analysis.departures import departures, departures_table, scores_table
+from ksched.report.analysis.divergence import divergence_table, first_divergences, scores_table
 from ksched.report.page import html
 from tests.unit.messages import Mentions
 
@@ -54,17 +54,17 @@ def comparison(found: Comparison, results: Path) -> Comparison:
 
 
 def test_each_departure_is_a_sentence(comparison: Comparison) -> None:
-    told = {one.policy: one.sentence for one in departures(comparison)}
+    told = {one.policy: one.sentence for one in first_divergences(comparison)}
     assert list(told) == ["best-fit", "default-again"], "in the order of the policies"
     assert told["best-fit"] == Mentions(
         "17", "seed 42", "3.00 s", "default/w3-0", "n-4", "best-fit", "nowhere", "default", "12", "11", "20", "A note"
     )
-    assert told["default-again"] == "default-again decides like default throughout (seed 42)."
+    assert told["default-again"] == Mentions("default-again", "never", "default", "42")
 
 
 def test_the_tables_hold_both_judgements(comparison: Comparison) -> None:
-    found = departures(comparison)
-    table = departures_table(found).set_index("policy")
+    found = first_divergences(comparison)
+    table = divergence_table(found).set_index("policy")
     assert table.loc["best-fit", ["decision", "time_s", "node"]].tolist() == [17, 3.0, "n-4"]
     assert table["decision"].isna().tolist() == [False, True]
     scores = scores_table(found)
@@ -74,9 +74,8 @@ def test_the_tables_hold_both_judgements(comparison: Comparison) -> None:
 
 
 def test_the_page_shows_them(comparison: Comparison) -> None:
-    page = html.render(comparison, {}, departures(comparison)).replace("\u00a0", " ")
+    page = html.render(comparison, {}, first_divergences(comparison)).replace("\u00a0", " ")
     for text in (
-        "Where each policy first decides otherwise than default",
         "Scores under best-fit",
         "Fit: Insufficient cpu",
     ):
@@ -86,11 +85,11 @@ def test_the_page_shows_them(comparison: Comparison) -> None:
 
 
 def test_entries_of_another_baseline_are_not_mixed_in(comparison: Comparison) -> None:
-    assert departures(replace(comparison, baseline="free-memory")) == []
+    assert first_divergences(replace(comparison, baseline="free-memory")) == []
 
 
 def test_without_the_file_there_are_none(found: Comparison) -> None:
-    assert departures(found) == []
+    assert first_divergences(found) == []
 
 
 @pytest.mark.parametrize(
@@ -99,4 +98,4 @@ def test_without_the_file_there_are_none(found: Comparison) -> None:
 def test_a_damaged_file_is_one_message(results: Path, comparison: Comparison, content: str) -> None:
     (results / "divergence.json").write_text(content)
     with pytest.raises(InputError, match=r"divergence\.json.*\n  delete it"):
-        departures(comparison)
+        first_divergences(comparison)

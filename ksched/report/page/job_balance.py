@@ -40,7 +40,9 @@ def job_counts(comparison: Comparison) -> Matrix:
     ]
     workloads = len(comparison.workloads)
     corner = "jobs" if workloads == 1 else f"jobs of {workloads} workloads"
-    return Matrix("", heads, rows, corner=f"{corner} per seed" if len(comparison.seeds) > 1 else corner)
+    return Matrix(
+        "", heads, rows, corner=f"{corner} per {comparison.replicate_name}" if len(comparison.seeds) > 1 else corner
+    )
 
 
 def _total(comparison: Comparison, policy: str, metric: str) -> float:
@@ -73,5 +75,5 @@ def less_work_sentences(comparison: Comparison) -> list[str]:
 
 def _amounts(gap: Shortfall) -> str:
     digits = max(1, math.ceil(-math.log10(100 * (gap.other_share - gap.share))))
-    shown = Scale(0.01, digits, " %")
-    return f"{shown.value(gap.share)} against {shown.value(gap.other_share)} of the {_MEASURES[gap.measure]}"
+    shown = Scale(0.01, digits, "%")
+    return f"{shown.value(gap.share)} vs {shown.value(gap.other_share)} of the {_MEASURES[gap.measure]}"

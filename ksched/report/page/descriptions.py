@@ -6,7 +6,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 
-def ideas(comparison: Comparison) -> dict[str, str]:
+def policy_descriptions(comparison: Comparison) -> dict[str, str]:
     """Map each policy to its description, or to "" if it has none."""
     known = read_json(comparison.results.directory / POLICIES_FILE).get("ideas") or {}
     runs = comparison.per_run[["policy", "run_id"]].drop_duplicates()

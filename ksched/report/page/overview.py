@@ -1,0 +1,126 @@
+"""Describe the context of the main table: the workload, what the replicates vary, and the notation."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from statistics import fmean
+
+from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.diagnosis import seed_variation
+from ksched.report.analysis.workload import is_synthetic
+from ksched.report.metrics.registry import RESOURCE_NAMES
+from ksched.report.page.headlines import Column, separating_column
+from ksched.report.page.numbers import capitalised, listed, scale
+from ksched.report.page.terms import name_of
+from ksched.report.views.series import empty_fragmentation
+
+MOST_NAMED = 3
+"""Workloads that are described, and policies whose wins are counted, on the first screen."""
+_ORIGINS = {True: "synthetic", False: "real or imported trace", None: "origin not recorded"}
+_VARIED = {"window": "windows of the trace", "draw": "draws of the generator"}
+
+
+def describe_workloads(comparison: Comparison) -> list[str]:
+    """Describe the first few workloads, one paragraph each."""
+    described = [describe_workload(comparison, workload) for workload in comparison.workloads[:MOST_NAMED]]
+    more = len(comparison.workloads) - MOST_NAMED
+    return [*described, f"The report describes {more} more."] if more > 0 else described
+
+
+def describe_workload(comparison: Comparison, workload: str) -> str:
+    """State a workload's origin, size and load, averaged over the baseline's runs."""
+    run = next(iter(comparison.runs[workload].values()))[0]
+    text = f"Workload {workload} ({_ORIGINS[is_synthetic(comparison.results, run)]})"
+    profiles = comparison.profiles.get(workload)
+    if not profiles:
+        return f"{text}."
+    jobs, pods, nodes, span = (
+        fmean(getattr(p, name) for p in profiles) for name in ("jobs", "pods", "nodes", "span_s")
+    )
+    text += f", mean per {run.replicate['kind']}" if run.replicate else ""
+    text += f": {jobs:,.0f} jobs ({pods:,.0f} pods) on {nodes:,.0f} nodes"
+    text += f", submitted over {scale('s', span).value(span)}." if span else "."
+    loads = {name: fmean(p.load.get(resource, 0.0) for p in profiles) for resource, name in RESOURCE_NAMES.items()}
+    if shares := ", ".join(f"{name} {load:,.0%}" for name, load in loads.items() if load):
+        text += f" {'Offered load' if span else 'Demand over capacity'}: {shares}."
+    if immediate := sum(p.immediate * p.pods for p in profiles if p.immediate > 0):
+        text += f" Under {comparison.baseline}, {immediate / pods / len(profiles):.1%} of pods never waited."
+    return text
+
+
+def scope(comparison: Comparison) -> str:
+    """State what the replicates vary, and thus how far the result generalises."""
+    count = max(1, comparison.per_run["seed"].nunique())
+    fixed = [w for w in comparison.workloads if w not in comparison.replicate_kinds]
+    these = "this workload" if len(fixed or comparison.workloads) == 1 else "these workloads"
+    only = f"so the result holds for {these} only"
+    if count == 1:
+        return f"There is one {comparison.replicate_name}, {only}."
+    sentences = []
+    if comparison.replicate_kinds:
+        varied = " or ".join(dict.fromkeys(_VARIED[kind] for kind in comparison.replicate_kinds.values()))
+        sentences += [f"The workload varies over {count} {varied}.", *_wins(comparison)]
+    if fixed:
+        aspects = dict.fromkeys(a for w in fixed for a in seed_variation(comparison.fingerprints.get(w, ()))[0])
+        subject = f"On {listed(fixed)}, the" if sentences else "The"
+        effect = f"vary {listed(list(aspects))}" if aspects else "replay the same jobs"
+        sentences.append(f"{subject} {count} seeds {effect}, {only}.")
+    return " ".join(sentences)
+
+
+def replicate_wins(comparison: Comparison, policy: str, column: Column) -> tuple[int, int, int]:
+    """Count the windows or draws in which a policy is better (or higher) than the baseline, worse, and compared."""
+    sign = -1 if comparison.metrics[column.metric].better == "lower" else 1
+    gains = [
+        sign * difference
+        for workload in comparison.replicate_kinds
+        for difference in comparison.differences(policy, workload, column.metric, column.part).values()
+        if not math.isnan(difference)
+    ]
+    return sum(gain > 0 for gain in gains), sum(gain < 0 for gain in gains), len(gains)
+
+
+def _wins(comparison: Comparison) -> list[str]:
+    column = separating_column(comparison)
+    metric = comparison.metrics[column.metric]
+    up, down = ("higher", "lower") if metric.better == "none" else ("better", "worse")
+    counts = {policy: replicate_wins(comparison, policy, column) for policy in comparison.policies[1:]}
+    clauses = []
+    for policy in sorted((p for p in counts if counts[p][2]), key=lambda p: -counts[p][0])[:MOST_NAMED]:
+        better, worse, total = counts[policy]
+        text = f"{policy} is {up} in {better} of {total} {comparison.replicate_name}s and {down} in {worse or 'none'}"
+        less = any(comparison.shortfalls(policy, workload) for workload in comparison.replicate_kinds)
+        clauses.append(f"{text}, but did less work" if less else text)
+    name = capitalised(name_of(column.metric, metric.label(column.part), column.part))
+    return [f"{name} against {comparison.baseline}: {'; '.join(clauses)}."] if clauses else []
+
+
+def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
+    """Explain the notation of a table, and those of its metrics that are easily misread."""
+    notes = []
+    if len(comparison.policies) > 1:
+        notes.append(
+            f"Below each mean: the difference from {comparison.baseline} [95% CI over {comparison.replicate_name}s, "
+            f"unadjusted]; pp: percentage points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm "
+            "correction)."
+        )
+    for column in columns:
+        if column.metric == "makespan":
+            if any(math.isnan(comparison.mean(*cell, "makespan")) for cell in comparison.cells):
+                notes.append("Makespan is defined only if every job finishes.")
+        elif column.metric == "allocation_mean":
+            windowed = len(comparison.replicate_kinds)
+            if windowed in (0, len(comparison.workloads)):
+                period = "the measurement interval" if windowed else "the whole run, including the drain"
+                notes.append(f"Utilisation is averaged over {period}.")
+        elif column.metric.startswith("stranded_"):
+            workload = comparison.workloads[0]
+            runs = next(iter(comparison.runs[workload].values()))
+            level = empty_fragmentation([comparison.tables(run) for run in runs], column.part)
+            if level >= 0.5:
+                notes.append(
+                    f"The empty cluster of {workload} has {level:.0f}% {RESOURCE_NAMES[column.part]} fragmentation, "
+                    "because some pods never fit some nodes."
+                )
+    return list(dict.fromkeys(notes))

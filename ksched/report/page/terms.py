@@ -1,0 +1,113 @@
+"""Name metrics and their differences in the field's terms.
+
+A metric's title is an identifier that experiment files may use, so display names are kept apart from it: here, and in
+``TERMS`` of a feature's report module. A metric without an entry is named by its title.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any
+
+from ksched import features
+from ksched.report.data.job_classes import OWNERS
+from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
+from ksched.report.page.numbers import COUNTED, Scale, capitalised, row_scale
+
+FEW = 0.01
+"""Relative differences below this percentage are reported only as being below it."""
+
+
+_TIMES = {"pending": "wait", "job_wait": "job wait", "job_completion": "JCT", "completion": "pod completion time"}
+_STATES = {"allocation": "utilisation", "imbalance": "load imbalance", "stranded": "fragmentation"}
+TERMS: Mapping[str, str] = {
+    **{
+        f"{name}_{statistic}": f"{word} {term}"
+        for name, term in _TIMES.items()
+        for statistic, word in {"mean": "mean", "p50": "median", "p95": "p95", "p99": "p99"}.items()
+    },
+    **{
+        f"{name}_{statistic}": f"{word}{{part}} {term}"
+        for name, term in _STATES.items()
+        for statistic, word in {"mean": "", "final": "final ", "max": "peak "}.items()
+    },
+    **{
+        f"waiting_by_{by}_{statistic}": f"{statistic} wait by {by} ({{part}})"
+        for by in ("class", *OWNERS)
+        for statistic in ("mean", "p99")
+    },
+    "pending_censored": "pods with censored wait",
+    "unscheduled_by_reason": "unscheduled pods ({part})",
+    "goodput": "{part} goodput",
+    "wasted_work": "wasted {part} time",
+    "fragmentation_final": "final GPU fragmentation (FGD)",
+    "jain_index": "Jain's index ({part})",
+    "finish_time_fairness_unfair": "jobs with finish-time fairness above 1",
+    "energy_price": "energy cost",
+    "carbon": "carbon emissions",
+    "power_final": "final power draw",
+}
+"""Metric -> its name in a sentence. ``{part}`` is the resource, class or owner."""
+
+
+def name_of(metric: str, title: str, part: str) -> str:
+    """Name a metric in a sentence: "mean wait", "CPU load imbalance"."""
+    for terms in (TERMS, *(getattr(module, "TERMS", {}) for module in features.modules("report"))):
+        if metric in terms:
+            return str(terms[metric].format(part=_part(part)))
+    return noun(title, part)
+
+
+def display_name(metric: Metric, part: str = "") -> str:
+    """Name a metric in a heading."""
+    return capitalised(" ".join(name_of(metric.name, metric.label(part), part).replace("()", "").split()))
+
+
+def clause(row: Mapping[str, Any]) -> str:
+    """State a difference from the baseline, without its significance: "90% lower mean wait"."""
+    if row["diff"] == 0:
+        return f"no change in {row_name(row)}"
+    up, down = ("more", "fewer") if row["unit"] in COUNTED else ("higher", "lower")
+    return f"{size(row)} {up if row['diff'] > 0 else down} {row_name(row)}"
+
+
+def size(row: Mapping[str, Any]) -> str:
+    """Format an unsigned difference: in percent of the baseline's mean if possible, in points for percentages."""
+    if row["unit"] == "%":
+        return f"{_short(row['diff'])} pp"
+    if math.isnan(row["relative"]):
+        return row_scale({**row, "value": row["diff"], "baseline": math.nan}).value(abs(row["diff"]))
+    return f"{_short(row['relative'], whole=-100 if row['value'] else None)}%"
+
+
+def _short(number: float, whole: float | None = None) -> str:
+    """Format with two or three digits, never rounding up to ``whole``, which would imply that nothing is left."""
+    number, most = abs(number), abs(whole) if whole is not None else math.inf
+    if number < FEW:
+        return f"under {FEW:g}"
+    digits = 0 if number >= 10 else 1 if number >= 1 else 2
+    while round(number, digits) >= most > number and digits < 6:
+        digits += 1
+    return Scale(1.0, digits, "").plain(number)
+
+
+def row_name(row: Mapping[str, Any]) -> str:
+    """Phrase the metric of a row of the comparison, as a noun in a sentence."""
+    return name_of(str(row["metric"]), str(row["title"]), str(row["part"]))
+
+
+def _part(part: str) -> str:
+    return RESOURCE_NAMES.get(part, part)
+
+
+def noun(title: str, part: str) -> str:
+    """Phrase a title as a noun in a sentence: "Imbalance, mean: CPU" becomes "mean imbalance of CPU"."""
+    name = _part(part)
+    plain = title.removesuffix(f": {name}") if part else title
+    first, comma, kind = plain.partition(", ")
+    first = first if first[:2].isupper() else first[:1].lower() + first[1:]
+    text = f"{kind} {first}" if comma else first
+    if not part:
+        return text
+    return f"{text} of {name}" if part in RESOURCE_NAMES else f"{text} ({part})"
