@@ -448,7 +448,8 @@ def _skew_note(
     low, high = statistics.studentised_interval(d, key=key)
     if math.isfinite(low) and math.isfinite(high):
         shown = scale(unit, found.value, found.baseline)
-        yield f"skewed differences: the studentised interval is {shown.interval(low, high)} {shown.suffix.strip()}".rstrip()
+        bounds = f"{shown.interval(low, high)} {shown.suffix.strip()}".rstrip()
+        yield f"skewed differences: the studentised interval is {bounds}"
 
 
 def _notes(

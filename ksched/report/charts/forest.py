@@ -27,6 +27,7 @@ _SHAPES = {
     "higher": "square",
     "lower": "square",
     "exploratory": "diamond",
+    "equal": "triangle-right",
     "incomparable": "cross",
 }
 MOST_PANELS = 36

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import re
+import textwrap
 from collections.abc import Callable
 from typing import Any
 
@@ -67,6 +69,10 @@ def _resized(spec: dict[str, Any], width: float, panel: float, columns: int) -> 
         spec |= {"width": round(panel), "height": round(0.55 * spec["height"])}
     if "columns" in spec:
         spec["columns"] = columns
+    if "sort" in spec.get("facet", {}):
+        lines = {name: textwrap.wrap(name, int(panel / _CHARACTER) + 4) for name in spec["facet"]["sort"]}
+        position = f"indexof({json.dumps(list(lines))}, datum.value)"
+        spec["facet"] = spec["facet"] | {"header": {"labelExpr": f"{json.dumps(list(lines.values()))}[{position}]"}}
     if "spec" in spec:
         spec["spec"] = _resized(spec["spec"], width, panel, columns)
     for key in {"layer", "concat"} & spec.keys():
@@ -96,8 +102,8 @@ def _config(width: float, columns: int) -> dict[str, Any]:
         "aria": False,
         "view": {"stroke": None},
         "axis": text | lines | {"labelLimit": width / 2, "labelSeparation": 6},
-        "legend": text | {"labelLimit": width - 40, "offset": 5, "columnPadding": 6, "symbolSize": 40,
-                          "gradientThickness": 6, "layout": {"top": {"anchor": "end"}}},
+        "legend": text | {"labelLimit": width - 40, "offset": 5, "columnPadding": 10, "symbolSize": 40,
+                          "gradientThickness": 6, "layout": {"top": {"anchor": "middle"}}},
         "header": text | {"labelFontWeight": "bold", "labelPadding": 3, "labelLimit": width / columns},
         "title": {"fontSize": FONT_SIZE, "limit": width / columns},
         "text": {"fontSize": FONT_SIZE},

@@ -62,7 +62,7 @@ def chart(frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: s
     }
 
 
-def line_styles(field: str, names: Sequence[str], baseline: str, present: Iterable[str]) -> dict[str, Spec]:
+def line_styles(field: str, names: Sequence[str], baseline: str, present: Iterable[str]) -> Spec:
     """Return the channels ``color`` and ``strokeDash``, styling each line by its position in ``names``."""
     position = {name: i for i, name in enumerate(name for name in names if name != baseline)}
     shown = sorted(set(present), key=names.index)
@@ -74,7 +74,7 @@ def line_styles(field: str, names: Sequence[str], baseline: str, present: Iterab
     return {"color": channel(PALETTE, NEUTRAL), "strokeDash": channel(DASHES, [1, 0])}
 
 
-def policy_styles(comparison: Comparison, frame: pd.DataFrame) -> dict[str, Spec]:
+def policy_styles(comparison: Comparison, frame: pd.DataFrame) -> Spec:
     """Return the line styles of the policies in ``frame``, which are the same in every figure."""
     return line_styles("policy", comparison.policies, comparison.baseline, frame["policy"].unique())
 

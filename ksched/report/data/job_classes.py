@@ -68,7 +68,7 @@ def classify_jobs(run: RunTables) -> pd.DataFrame:
     if (submitters := run.optional("submitters")) is not None:
         rows = submitter_rows(run)[: len(records)]
         for name in OWNERS:
-            owners = np.array([*submitters[name].to_numpy(dtype="object", na_value=None), None], dtype="object")
+            owners = np.array([*pa.array(submitters[name]).to_numpy(zero_copy_only=False), None], dtype="object")
             added[name] = pd.Series(owners[rows], index=records.index, dtype="object")
         added["deadline"] = np.append(seconds(submitters["t_deadline_us"]), np.nan)[rows]
     jobs = pd.concat([records, pd.DataFrame(added, index=records.index)], axis=1)

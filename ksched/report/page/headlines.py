@@ -64,7 +64,8 @@ def main_columns(comparison: Comparison) -> list[Column]:
     """
     busiest = comparison.resources[:1]
     if any(run.pending_time_meaningful for run in comparison.results.finished):
-        keys = [(name, "") for name in ("job_completion_mean", "pending_mean", "pending_p99", "makespan")]
+        wait = "pending" if any(name.startswith("pending_") for name, _ in comparison.primary) else "job_wait"
+        keys = [(name, "") for name in ("job_completion_mean", f"{wait}_mean", f"{wait}_p99", "makespan")]
         keys += [("allocation_mean", resource) for resource in busiest]
     else:
         keys = [

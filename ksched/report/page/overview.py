@@ -51,7 +51,7 @@ def describe_workload(comparison: Comparison, workload: str) -> str:
 
 def scope(comparison: Comparison) -> str:
     """State what the replicates vary, and thus how far the result generalises."""
-    count = max(1, comparison.per_run["seed"].nunique())
+    count = (comparison.pairs if len(comparison.pairs) else comparison.per_run)["seed"].nunique()
     fixed = [w for w in comparison.workloads if w not in comparison.replicate_kinds]
     these = "this workload" if len(fixed or comparison.workloads) == 1 else "these workloads"
     only = f"so the result holds for {these} only"
@@ -99,7 +99,9 @@ def _wins(comparison: Comparison) -> list[str]:
 def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
     """Explain the notation of a table, and those of its metrics that are easily misread."""
     notes = []
-    if len(comparison.policies) > 1:
+    if len(comparison.frame) and comparison.frame["p"].isna().all():
+        notes.append(f"Below each value: the difference from {comparison.baseline}; pp: percentage points.")
+    elif len(comparison.frame):
         notes.append(
             f"Below each mean: the difference from {comparison.baseline} [95% CI over {comparison.replicate_name}s, "
             f"unadjusted]; pp: percentage points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm "
@@ -109,6 +111,8 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
         if column.metric == "makespan":
             if any(math.isnan(comparison.mean(*cell, "makespan")) for cell in comparison.cells):
                 notes.append("Makespan is defined only if every job finishes.")
+        elif column.metric == "pending_mean":
+            notes.append("JCT is per job, wait per pod.")
         elif column.metric == "allocation_mean":
             windowed = len(comparison.replicate_kinds)
             if windowed in (0, len(comparison.workloads)):

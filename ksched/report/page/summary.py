@@ -9,6 +9,7 @@ from typing import Any
 
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
+from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.headlines import (
     HEADLINES,
     Column,
@@ -97,7 +98,8 @@ def finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
     limits = [scope(comparison)] if len(comparison.frame) else []
-    return " ".join([*empty, *less_work_sentences(comparison), _answer(comparison), *limits])
+    axes = [] if POLICY_AXIS in comparison.compared else [f"Comparing values of {listed(comparison.compared)}."]
+    return " ".join([*axes, *empty, *less_work_sentences(comparison), _answer(comparison), *limits])
 
 
 def _answer(comparison: Comparison) -> str:

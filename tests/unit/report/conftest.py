@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 
 import numpy as np
@@ -64,8 +65,15 @@ def found_inflated(inflated: Path) -> Comparison:
 
 
 @pytest.fixture
-def load_curves(tmp_path: Path) -> Results:
+def load_curves(stored_curves: Results, tmp_path: Path) -> Results:
+    """A copy of :func:`stored_curves` that a test may change."""
+    return open_results(shutil.copytree(stored_curves.directory, tmp_path, dirs_exist_ok=True))
+
+
+@pytest.fixture(scope="session")
+def stored_curves(tmp_path_factory: pytest.TempPathFactory) -> Results:
     """Runs with a table ``fragmentation``: one GPU arrives and is used per step, a quarter of the rest is usable."""
+    tmp_path = tmp_path_factory.mktemp("curves")
     fabricate(tmp_path, Plan({"01-A": Effect(), "02-B": Effect()}, seeds=(42, 43), mode="inflate"))
     arrived = np.arange(105) * 1000
     used = np.minimum(arrived, 80_000)

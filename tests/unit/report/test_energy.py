@@ -56,7 +56,7 @@ def test_overhead_multiplies_everything() -> None:
     ("machines", "model", "told"),
     [
         ({"cpu-*": "Ice Lake"}, "T4", []),
-        ({"node-*": "Ice Lake"}, "T4", ["No node is named like 'node-*'"]),
+        ({"node-*": "Ice Lake"}, "T4", ["No node name matches 'node-*'"]),
         ({"*": "Ice Lake"}, "Z9", ["No power figure is known for GPU model Z9"]),
     ],
 )

@@ -37,7 +37,7 @@ def with_queues(results):
 def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_queues):
     (workload,) = with_queues.workloads
     found = section(with_queues, workload)
-    assert found.title == "Who waits: by queue"
+    assert found.title == "Fairness by queue"
     waits = found.tables[0]
     assert (waits.corner, list(waits.columns)) == ("queue", list(with_queues.policies))
     assert [name for name, _ in waits.rows] == ["b", "a"], "the one with most jobs first"

@@ -11,11 +11,11 @@ import pytest
 
 from ksched.cli import main
 from ksched.errors import InputError
-from ksched.report import compare, open_results, write_report
+from ksched.report import Comparison, compare, open_results, write_report
 from ksched.report.data.results import Results
 from ksched.report.export.exports import write_exports
 from ksched.report.export.load_curves import FILES
-from ksched.report.export.published import PERCENTS, Published, compare_with, read, same
+from ksched.report.export.published import PERCENTS, compare_with, read, same
 from tests.unit.messages import Mentions
 
 
@@ -38,12 +38,13 @@ def edit(path: Path, old: str, new: str) -> None:
     path.write_bytes(text.replace(old, new, 1).encode())
 
 
-def compared(results: Results, folder: Path) -> Published:
-    return compare_with(compare(open_results(results.directory)), folder)
+@pytest.fixture(scope="module")
+def comparison(stored_curves: Results) -> Comparison:
+    return compare(stored_curves)
 
 
-def test_what_was_published_as_it_came_out_here_agrees_in_every_cell(load_curves: Results, folder: Path) -> None:
-    found = compared(load_curves, folder)
+def test_what_was_published_as_it_came_out_here_agrees_in_every_cell(comparison: Comparison, folder: Path) -> None:
+    found = compare_with(comparison, folder)
     assert found.agreement[["policy", "runs", "cells", "equal", "largest"]].values.tolist() == [
         [policy, 2, 262, 262, 0.0] for policy in ("01-A", "02-B") for _ in FILES
     ]
@@ -52,9 +53,9 @@ def test_what_was_published_as_it_came_out_here_agrees_in_every_cell(load_curves
     assert (means["ours"] == means["published"]).all()
 
 
-def test_a_cell_that_differs_is_counted_and_its_difference_told(load_curves: Results, folder: Path) -> None:
+def test_a_cell_that_differs_is_counted_and_its_difference_told(comparison: Comparison, folder: Path) -> None:
     edit(folder / FILES[0], ",50.0,", ",48.5,")
-    found = compared(load_curves, folder)
+    found = compare_with(comparison, folder)
     row = found.agreement.iloc[0]
     assert (row["policy"], row["cells"], row["equal"], row["largest"]) == ("01-A", 262, 261, 1.5)
     assert found.sentence().endswith("all of 02-B; 01-A 785 of 786 (largest difference 1.5).")
@@ -62,30 +63,30 @@ def test_a_cell_that_differs_is_counted_and_its_difference_told(load_curves: Res
     assert (half["ours"], half["published"]) == (50.0, 49.25)  # of two seeds
 
 
-def test_only_runs_that_both_have_are_compared(load_curves: Results, folder: Path) -> None:
+def test_only_runs_that_both_have_are_compared(comparison: Comparison, folder: Path) -> None:
     for file in (FILES[0], FILES[2]):
         edit(folder / file, "demo,02-B,1.3,43", "demo,02-B,1.3,99")
-    found = compared(load_curves, folder)
+    found = compare_with(comparison, folder)
     assert found.agreement.groupby("policy")["runs"].max().to_dict() == {"01-A": 2, "02-B": 1}
     assert found.left_out() == "Not published: 1 of 02-B."
 
 
 @pytest.mark.slow
-def test_runs_of_one_side_only_are_told_by_policy(load_curves: Results, folder: Path) -> None:
-    assert compared(load_curves, folder).left_out() == ""
+def test_runs_of_one_side_only_are_told_by_policy(comparison: Comparison, folder: Path) -> None:
+    assert compare_with(comparison, folder).left_out() == ""
     names = [path for file in FILES for path in folder.glob(f"{file}*")]
     for path in names:
         text = gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes()
         renamed = text.replace(b"demo,02-B", b"demo,03-C")
         path.write_bytes(gzip.compress(renamed) if path.suffix == ".gz" else renamed)
-    found = compared(load_curves, folder)
+    found = compare_with(comparison, folder)
     assert "2 of 02-B" in found.left_out() and "2 runs" in found.left_out()
     assert all(fact in found.sentence() for fact in ("786", "2 runs", "all of 01-A."))
 
 
-def test_a_cell_only_one_side_has_is_told_as_that(load_curves: Results, folder: Path) -> None:
+def test_a_cell_only_one_side_has_is_told_as_that(comparison: Comparison, folder: Path) -> None:
     edit(folder / FILES[0], ",50.0,", ",,")
-    found = compared(load_curves, folder)
+    found = compare_with(comparison, folder)
     assert found.agreement.iloc[0][["equal", "one_sided", "largest"]].tolist() == [261, 1, 0.0]
     assert found.sentence().endswith("01-A 785 of 786 (1 empty on one side only).")
 
@@ -96,12 +97,12 @@ def test_a_run_that_is_published_twice_is_refused_with_its_line(folder: Path) ->
         read(folder, FILES[0])
 
 
-def test_files_of_other_runs_are_refused(load_curves: Results, folder: Path) -> None:
+def test_files_of_other_runs_are_refused(comparison: Comparison, folder: Path) -> None:
     for file in (FILES[0], FILES[2]):
         path = folder / file
         path.write_bytes(path.read_bytes().replace(b"demo,", b"other,"))
     with pytest.raises(InputError, match="none of these runs"):
-        compared(load_curves, folder)
+        compare_with(comparison, folder)
 
 
 def test_cells_are_the_same_as_printed_but_for_the_last_digits_of_a_sum() -> None:

@@ -140,7 +140,7 @@ def test_the_baseline_may_lead_and_share_the_lead() -> None:
 def test_where_the_leader_is_not_sure_those_that_are_stand_beside_it() -> None:
     values = {"default": [100, 101, 102], "wild": [5, 20, 70], "steady": [60, 61, 62.1]}
     text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
-    assert text == Mentions("wild", "ahead", "default", "31.7 s", "101.0 s", "steady", "better", "default")
+    assert text == Mentions("wild", "ahead", "default", "31.7 s", "101.0 s", "better", "default", "steady")
     assert HEDGES.search(text) and "best" not in text
 
 
@@ -311,7 +311,9 @@ WARNED = [
 def test_a_warning_names_the_policies_and_workloads_it_is_about(cells: set[str], told: str) -> None:
     named = {(policy, workload): {"policy": policy, "trace": workload} for policy in "ab" for workload in "xy"}
     runs = [
-        SimpleNamespace(axes={**axes, "seed": "1"}, facts={"warnings": ["odd"] if " on ".join(cell) in cells else []})
+        SimpleNamespace(
+            replicate={}, axes={**axes, "seed": "1"}, facts={"warnings": ["odd"] if " on ".join(cell) in cells else []}
+        )
         for cell, axes in named.items()
     ]
     results = SimpleNamespace(finished=runs)
