@@ -20,7 +20,7 @@ from ksched.report.page.headlines import ordered
 def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     """Draw bars by reason and policy; ``frame`` is that of series.failures."""
     present = ordered(list(frame["policy"]), comparison.policies)
-    reasons = list(dict.fromkeys(frame["reason"]))[:12]
+    reasons = list(dict.fromkeys(frame["reason"][frame["pods"] > 0]))[:12]
     frame = frame[frame["reason"].isin(reasons)]
     x, y = number("pods", "Unscheduled pods", axis={"tickCount": 4}), category("policy", present)
     details = tooltip("policy", "reason", pods="mean", lo="minimum", hi="maximum")

@@ -52,7 +52,7 @@ def render_for_print(spec: dict[str, Any], inches: float, render: Callable[[dict
         panel = max(40, panel - (drawn - width) / columns)
     scale = width / min(drawn, widest)
     root = f'width="{drawn * scale:.2f}pt" height="{height * scale:.2f}pt" viewBox="0 0 {drawn:g} {height:g}"'
-    return svg.replace(size[0], root, 1)
+    return _ROOT_SIZE.sub(root, svg, count=1)
 
 
 def _row_label_width(spec: dict[str, Any]) -> float:

@@ -71,7 +71,7 @@ def line_styles(field: str, names: Sequence[str], baseline: str, present: Iterab
         chosen = {name: of_baseline if name == baseline else styles[position[name] % len(styles)] for name in shown}
         return mapped(field, chosen, "stroke", symbolSize=450, symbolStrokeWidth=1.6)
 
-    return {"color": channel(PALETTE, NEUTRAL), "strokeDash": channel(DASHES, [1, 0])}
+    return {"color": channel(PALETTE, NEUTRAL), "strokeDash": channel(DASHES, [10_000, 0])}
 
 
 def policy_styles(comparison: Comparison, frame: pd.DataFrame) -> Spec:
@@ -81,7 +81,7 @@ def policy_styles(comparison: Comparison, frame: pd.DataFrame) -> Spec:
 
 def policy_colour(comparison: Comparison, present: Iterable[str]) -> Spec:
     """Return the colour channel of the policies in ``present``."""
-    return line_styles("policy", comparison.policies, comparison.baseline, present)["color"]
+    return dict(line_styles("policy", comparison.policies, comparison.baseline, present)["color"])
 
 
 def policy_lines(

@@ -18,7 +18,7 @@ from ksched.report.data.results import RunTables
 from ksched.report.views.node_use import first_replicate, node_sort_key
 
 BAR_BUDGET = 400_000
-"""Bars of all Gantt charts in a page, at about 12 bytes each."""
+"""Bars of all Gantt charts in a page, at about 16 bytes each."""
 
 
 @dataclass(frozen=True)
