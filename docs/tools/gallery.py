@@ -13,6 +13,7 @@ from typing import Any
 
 from markup import markdown_table
 
+from ksched.benchmark.suite import load_suite, shipped_scores
 from ksched.framework.configure.about import About, about
 from ksched.framework.configure.registry import points_of
 
@@ -46,7 +47,7 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     for name, cls in plugins.items():
         folders[folder_of(cls)][name] = cls
     own = folders.pop(THE_SCHEDULER)
-    parts = [_INTRODUCTION]
+    parts = [_INTRODUCTION, *_scores()]
     for folder in sorted(folders, key=lambda folder: (folder != "examples", folder)):
         header = ["policy", "idea", "when it wins", "from", "lines", "in an experiment"]
         parts += [f"## {_TITLES.get(folder, folder.capitalize())}", markdown_table(header, _policies(folders[folder]))]
@@ -59,6 +60,19 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
         markdown_table(["strategy", "idea", "lines"], _short(strategies)),
     ]
     return "\n\n".join(parts)
+
+
+def _scores() -> list[str]:
+    stored, columns = shipped_scores(), ["score", *load_suite().scored]
+    ranked = sorted(stored["policies"].items(), key=lambda item: -(item[1]["score"] or 0))
+    rows = [(name, *(f"{row[key]:.2f}" if row[key] else "less work" for key in columns)) for name, row in ranked]
+    return [
+        "## Benchmark scores",
+        f"Speed-up over the default profile on [benchmark suite {stored['version']}](../how-to/benchmark.md); higher "
+        "is better. Each is a mean over six draws, so small differences are noise. `python -m ksched.benchmark` "
+        "regenerates them, and `ksched benchmark NAME` scores any other policy.",
+        markdown_table(["policy", *columns], rows),
+    ]
 
 
 def folder_of(cls: type[Any]) -> str:
@@ -80,7 +94,7 @@ def _short(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:
 
 def usage(name: str, cls: type[Any], said: About) -> str:
     """How an experiment names the plugin, as keys of a policy."""
-    return said.use or (f"score: {{{name}: 1}}" if "score" in points_of(cls) else f"filter: [{name}]")
+    return said.use or (f"score: {{{name}: 1}}" if "score" in points_of(cls) else f"plugins: [{name}]")
 
 
 def lines_of(cls: type[Any]) -> int:

@@ -9,6 +9,7 @@ import typer
 
 from ksched import __version__
 from ksched.cli import (
+    benchmark,
     conformance,
     diff,
     explain,
@@ -74,6 +75,7 @@ def _one_line_warning(
 app.command("run")(run.run)
 app.command()(report.report)
 app.command("compare")(run.compare)
+app.command()(benchmark.benchmark)
 app.command()(tune.tune)
 app.command()(play.play)
 app.command()(explain.explain)

@@ -21,27 +21,32 @@ def warn_of_own_plugins(plan: Plan, directory: ResultDirectory, console: Console
 
     The experiment goes on: a rule may be broken on purpose. Only a plugin that never answers ends it, as an error.
     """
+    for plugin, args in _own_plugins(plan, directory):
+        warn_of_plugin(plugin, args, console)
+
+
+def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) -> None:
+    """Print one plugin's contract violations; raise PluginContractError if it hangs."""
     from ksched.contract.check import PluginContractError, plugin_checks, plugin_warnings, raise_violations
     from ksched.contract.warnings import printing
 
-    for plugin, args in _own_plugins(plan, directory):
+    try:
+        checks = plugin_checks(plugin.cls, args)
+    except InputError as error:
+        console.print(f"warning: {error}", markup=False, highlight=False, soft_wrap=True)
+        return
+    with printing(lines=0) as printed:
         try:
-            checks = plugin_checks(plugin.cls, args)
-        except InputError as error:
-            console.print(f"warning: {error}", markup=False, highlight=False, soft_wrap=True)
-            continue
-        with printing(lines=0) as printed:
-            try:
-                raise_violations(checks)
-                found = plugin_warnings(checks, names=False)
-            except PluginContractError as error:
-                if checks[0].subject.endless:
-                    raise
-                found = [str(error)]
-        for text in (*found, printed.warning()):
-            if text is not None:
-                about = text if text.startswith("plugin ") else f"plugin {plugin.name}: {text}"
-                console.print(f"warning: {about}", markup=False, highlight=False, soft_wrap=True)
+            raise_violations(checks)
+            found = plugin_warnings(checks, names=False)
+        except PluginContractError as error:
+            if checks[0].subject.endless:
+                raise
+            found = [str(error)]
+    for text in (*found, printed.warning()):
+        if text is not None:
+            about = text if text.startswith("plugin ") else f"plugin {plugin.name}: {text}"
+            console.print(f"warning: {about}", markup=False, highlight=False, soft_wrap=True)
 
 
 def _own_plugins(plan: Plan, directory: ResultDirectory) -> Iterator[tuple[PluginClass, dict[str, Any]]]:

@@ -37,7 +37,7 @@ def check(
     from ksched.framework.configure import registry
 
     found = registry.find(plugin, base=Path.cwd())
-    arguments = _arguments(args)
+    arguments = parse_arguments(args)
     found.make(arguments, where="--args")
     checks = plugin_checks(found.cls, arguments)
     with printing() as printed:
@@ -99,7 +99,8 @@ def _print(plugins: list[dict[str, Any]]) -> None:
         console.print(Padding(Text(plugin["summary"]), (0, 0, 0, 6), expand=False))
 
 
-def _arguments(text: str) -> dict[str, Any]:
+def parse_arguments(text: str) -> dict[str, Any]:
+    """Parse the JSON object given as ``--args``."""
     try:
         arguments = json.loads(text)
     except json.JSONDecodeError as error:

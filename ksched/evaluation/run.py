@@ -133,6 +133,8 @@ def label_of(value: Any) -> str:
     """Derive a label for a policy or workload that was given without one."""
     if isinstance(value, str | Path):
         return Path(str(value).rpartition(":")[2]).stem
+    if isinstance(value, list | tuple):
+        return "+".join(map(label_of, value)) or "default"
     if value is None or (isinstance(value, Mapping) and not value):
         return "default"
     name = getattr(value, "name", None)

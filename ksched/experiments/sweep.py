@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import nullcontext
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -17,7 +17,7 @@ from ksched.experiments.file import load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher
-from ksched.experiments.runner import Silent, SweepResult, run_all
+from ksched.experiments.runner import Silent, SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.runs.simulation import simulate
@@ -125,28 +125,50 @@ def run_plan(
     from ksched.inspection.divergence import divergences
     from ksched.inspection.policy_ideas import write_policy_ideas
 
-    experiment = plan.experiment
-    root = Path(output) if output is not None else default_output(experiment.name)
+    root = Path(output) if output is not None else default_output(plan.experiment.name)
     jobs = jobs or min(default_jobs(), len(plan.selected))
     workers = make_executor(executor, jobs)
+    work = partial(simulate, profile_plugins=profile_plugins, events=events)
+    with _opened_store(plan, root, cache) as store, _watcher(len(plan.selected), progress) as watcher:
+        if events is not None and len(plan.selected) > 1:
+            _make_folder(events)
+        result = run_all(plan.selected, store, work, workers, watcher)
+    divergences(store, jobs=jobs)
+    write_policy_ideas(store, plan.selected)
+    return Sweep(store.root, plan, result)
+
+
+def run_plans(plans: Mapping[Path, Plan], *, jobs: int | None, progress: bool, cache: Path | None) -> list[Sweep]:
+    """Run several plans, by result directory, on the same workers. Raise InputError after the first with a failure."""
+    sweeps = []
+    total = sum(len(plan.selected) for plan in plans.values())
+    with make_executor(PROCESSES, jobs or default_jobs()) as workers, _watcher(total, progress) as watcher:
+        for root, plan in plans.items():
+            with _opened_store(plan, root, cache) as store:
+                result = run_all(plan.selected, store, simulate, workers, watcher, is_open=True)
+            sweeps.append(Sweep(store.root, plan, result))
+            sweeps[-1].raise_failures()
+    return sweeps
+
+
+@contextmanager
+def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[ResultStore]:
+    """Prepare a result directory; afterwards index and cache its finished runs, even after an interruption."""
+    experiment, run_ids = plan.experiment, [spec.run_id for spec in plan.selected]
     store = ResultStore.create(root, experiment=experiment.name, plan=plan.to_json(), source=experiment.document.text)
     store.write_origin(experiment.path, plan.selected[0].data)
-    if events is not None and len(plan.selected) > 1:
-        _make_folder(events)
-    work = partial(simulate, profile_plugins=profile_plugins, events=events)
-    run_ids = [spec.run_id for spec in plan.selected]
     if cache is not None:
         store.restore(cache, run_ids)
     try:
-        with ConsoleWatcher(len(plan.selected)) if progress else nullcontext(Silent()) as watcher:
-            result = run_all(plan.selected, store, work, workers, watcher)
+        yield store
     finally:
         update_dataset(store)
         if cache is not None:
             store.share(cache, run_ids)
-    divergences(store, jobs=jobs)
-    write_policy_ideas(store, plan.selected)
-    return Sweep(store.root, plan, result)
+
+
+def _watcher(total: int, progress: bool) -> AbstractContextManager[Watcher]:
+    return ConsoleWatcher(total) if progress else nullcontext(Silent())
 
 
 def _make_folder(events: Path) -> None:

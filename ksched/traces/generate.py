@@ -448,6 +448,7 @@ def _pod_tables(
         "t_end": masked(submit + run, service),
         "final_state": masked(end, ~service),
         "gang_min": np.where([t.work_class.gang for t in used], pods, 1).astype(np.int32),
+        "priority": [t.work_class.priority for t in used],
         "n_pods": pods.astype(np.int32),
         "requested_runtime_us": masked(_estimates(run, draws.uniform("estimate", n)), ~service),
     }

@@ -92,6 +92,7 @@ class WorkClass(Options):
     shapes: tuple[Shape, ...] = Field(min_length=1)
     replicas: tuple[Replicas, ...] = (Replicas(pods=1),)
     gang: bool = Field(default=False, description="All pods of a workload must start together.")
+    priority: int | None = Field(default=None, ge=-(2**31), le=10**9, description="Pod priority; higher preempts.")
     median_s: Positive = Field(description="Median run time.")
     sigma: Positive = Field(description="Of the lognormal body.")
     tail_quantile: float = Field(default=0.97, gt=0.5, lt=1, description="Where the Pareto tail begins.")
