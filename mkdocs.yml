@@ -80,6 +80,7 @@ nav:
   - Background:
       - background/what-is-modelled.md
       - background/jobs.md
+      - background/direct-path.md
       - background/paired-designs.md
       - background/censoring.md
       - background/fragmentation.md

@@ -69,8 +69,8 @@ class Groups:
         codes = positions(texts, distinct)
         if numbers is None or not numbers.any():
             return cls(codes, len(distinct))
-        encoded = pa.array(codes * (numbers.max() + 1) + numbers).dictionary_encode()
-        return cls(ints(encoded.indices), len(encoded.dictionary))
+        _, first, codes = np.unique(codes * (numbers.max() + 1) + numbers, return_index=True, return_inverse=True)
+        return cls(np.argsort(np.argsort(first))[codes], len(first))
 
     def sum(self, values: npt.NDArray[Any]) -> npt.NDArray[Any]:
         """Add up the values of each group; booleans are counted."""

@@ -10,9 +10,14 @@ import pyarrow.compute as pc
 
 from ksched.accounting import states
 from ksched.accounting.arrays import NEVER, US_PER_S, Bools, Groups, floats, ints, is_in, positions
-from ksched.accounting.tables import held_node, replica_rows
+from ksched.accounting.tables import REQUESTS, held_node, replica_rows
 from ksched.errors import KschedError
 
+POD_COLUMNS = (
+    *("job", "workload", "replica", "node", "outcome", "reason", "useful_s", "wasted_s", *REQUESTS),
+    *(f"t_{event}_us" for event in ("create", "scheduled", "running", "finished", "end", "stopped")),
+)
+"""The columns of ``pods`` that the audit and the table ``replicas`` need."""
 _TOLERANCE_S = 1e-3
 """Far above the rounding of times to microseconds, summed over many attempts."""
 
@@ -101,9 +106,10 @@ def _check_capacity(nodes: pa.Table, pods: pa.Table, start_column: str) -> Itera
     node, start = positions(pods["node"], names), ints(pods[start_column])
     stop = np.minimum(ints(pods["t_end_us"]), ints(pods["t_stopped_us"]))
     ran = held_node(pods) & (start < stop) & (node >= 0)
-    node, time = np.tile(node[ran], 2), np.concatenate([stop[ran], start[ran]])
+    node, time = np.tile(node[ran].astype(np.int32), 2), np.concatenate([stop[ran], start[ran]])
+    del start, stop
     order = np.lexsort((time, node))  # stable, so at one instant stops come first
-    node, time, sizes = node[order], time[order], Groups.of(nodes["node"])
+    node, sizes = node[order], Groups.of(nodes["node"])
     gpus = sizes.max(ints(nodes["gpu_count"]))
     for resource, requests, capacity in (
         ("millicores", ints(pods["cpu_milli"]), sizes.max(ints(nodes["cpu_milli"]))),
@@ -112,9 +118,10 @@ def _check_capacity(nodes: pa.Table, pods: pa.Table, start_column: str) -> Itera
         # A kubelet does not check extended resources that its node does not offer.
         ("milli-GPUs", ints(pods["gpu_milli"]), np.where(gpus > 0, 1000 * gpus, NEVER)),
     ):
-        used = np.cumsum(np.concatenate([-requests[ran], requests[ran]])[order])
+        used = np.concatenate([-requests[ran], requests[ran]])[order]
+        np.cumsum(used, out=used)
         for at in np.flatnonzero(used > capacity[node])[:1]:
             yield (
                 f"pods on node {names[node[at]].as_py()} held {used[at]:,} of {capacity[node[at]]:,} {resource} "
-                f"at {time[at] / US_PER_S:g} s"
+                f"at {time[order[at]] / US_PER_S:g} s"
             )

@@ -34,10 +34,13 @@ def held_node(pods: pa.Table) -> Bools:
 
 def replica_rows(pods: pa.Table, replicas: pa.Table) -> tuple[pa.Table, Ints]:
     """Return the pods that are attempts of ``replicas``, and the row of each one's replica."""
-    workloads = pa.chunked_array([*replicas["workload"].chunks, *pods["workload"].chunks], pa.string())
-    numbers = np.concatenate([ints(replicas["replica"]), ints(pods["replica"])])
-    rows = Groups.of(workloads, numbers - numbers.min(initial=0)).codes[len(replicas) :]
-    known = rows < len(replicas)
+    if not len(replicas):
+        return pods[:0], np.zeros(0, np.int64)
+    workloads = pc.unique(replicas["workload"])
+    keys, wanted = ((positions(each["workload"], workloads) << 32) + ints(each["replica"]) for each in (replicas, pods))
+    order = np.argsort(keys, kind="stable")
+    rows = order.take(np.searchsorted(keys, wanted, sorter=order), mode="clip")
+    known = keys[rows] == wanted
     return (pods, rows) if known.all() else (pods.filter(pa.array(known)), rows[known])
 
 
@@ -59,6 +62,7 @@ def replica_table(submitted: pa.Table, pods: pa.Table, rows: Ints, t_end_us: int
     released = np.minimum.reduce([ints(pods["t_end_us"]), attempts.following(created), observed_until[rows]])
     wait_us = observed_until - ints(submitted["t_submit_us"]) - attempts.sum(np.maximum(released - bound, 0))
     started = attempts.min(np.where(bound <= observed_until[rows], bound, NEVER))
+    del bound, observed_until, released  # long traces reach their peak memory here
 
     lost = is_in(submitted["state"], states.LOST)
     state = positions(submitted["state"], pa.array(states.ALL))

@@ -11,7 +11,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.accounting.audit import audit
+from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
@@ -27,7 +27,7 @@ from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, submitter_table
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
-from ksched.runs.source import expected_pods, setup_source, shapes, trace_of
+from ksched.runs.source import expected_pods, release_trace, setup_source, shapes, trace_of
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables import UnknownName, noting_unknown_names
@@ -35,6 +35,9 @@ from ksched.traces import Trace
 from ksched.traces.load import missing_requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.remarks import remarks
+
+_MANY_PODS = 200_000
+"""Pods from which a run's memory matters more than the caches that the next run could reuse."""
 
 
 def simulate(
@@ -169,11 +172,19 @@ class Simulation:
         if self._mode == "timestamp" and (submitters := submitter_table(self._trace)) is not None:
             optional["submitters"] = submitters
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
+        is_long = close and self._mode == "timestamp" and len(self.recorder.pods) > _MANY_PODS
         if close:
             self.cluster.close()
-            pa.default_memory_pool().release_unused()
+        if is_long:
+            del self._driver.replay
+            release_trace(self._trace)
         tables = self.recorder.tables(can_end=self._mode == "timestamp")
-        tables |= self._driver.accounts(tables["pods"])
+        pods: pa.Table = tables.pop("pods")
+        if is_long:
+            optional["pods"] = self.recorder.store_pods(pods)
+            pods = pods.select(POD_COLUMNS)
+            pa.default_memory_pool().release_unused()
+        tables = {"pods": pods} | tables | self._driver.accounts(pods)
         audit(tables, submitted=self._driver.arrived_replicas, nominal_speed=nominal_speed, kubelets=kubelets)
         return RunOutput(
             tables=tables | optional,

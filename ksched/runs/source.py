@@ -57,6 +57,14 @@ def _load(source: str, edits: str, data: Path | None, content_hash: str) -> Trac
 _cut = lru_cache(maxsize=1)(cut_window)
 
 
+def release_trace(trace: Trace) -> None:
+    """Free the memory of a trace and of what was built from it. The next run loads it again."""
+    for cached in (_load, _cut, trace_source, shapes_of, expected_pods, shapes):
+        cached.cache_clear()
+    forget_results()
+    trace.unload()
+
+
 def setup_source(setup: Setup, *, direct: bool) -> Source:
     """Return the objects of the trace that a run replays, for the direct path or the full model."""
     assert setup.replay is not None

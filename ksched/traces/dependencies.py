@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import lru_cache
+from graphlib import CycleError, TopologicalSorter
 from typing import NamedTuple
 
 import numpy as np
@@ -41,7 +43,7 @@ def dependencies(trace: Trace) -> Dependencies:
     loops: dict[int, dict[int, None]] = {}
     for a, b in looped:
         loops.setdefault(part[row_of[a]], {}).update({a: None, b: None})
-    has_pods = set(column(trace.pods, "workload_id").tolist())
+    has_pods = set(trace.pods["workload_id"].unique().to_pylist())
     after: dict[int, tuple[int, ...]] = {}
     for a, b in pairs:
         if part[row_of[a]] != part[row_of[b]] and b in has_pods:
@@ -75,9 +77,15 @@ def dependency_faults(trace: Trace) -> dict[str, tuple[int, str]]:
 
 def _loops(edges: np.ndarray[tuple[int, int], np.dtype[np.intp]], count: int) -> list[int]:
     """The strongly connected part that each of ``count`` workloads belongs to."""
+    graph: TopologicalSorter[int] = TopologicalSorter()
+    for waiting, awaited in edges.tolist():
+        graph.add(waiting, awaited)
+    with suppress(CycleError):  # most traces have no loop, and importing SciPy costs 0.3 s and 25 MB
+        graph.prepare()
+        return list(range(count))
     from scipy.sparse import coo_array
     from scipy.sparse.csgraph import connected_components
 
-    graph = coo_array((np.ones(len(edges), dtype=np.int8), (edges[:, 0], edges[:, 1])), shape=(count, count))
-    parts: list[int] = connected_components(graph, connection="strong")[1].tolist()
+    matrix = coo_array((np.ones(len(edges), dtype=np.int8), (edges[:, 0], edges[:, 1])), shape=(count, count))
+    parts: list[int] = connected_components(matrix, connection="strong")[1].tolist()
     return parts

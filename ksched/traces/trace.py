@@ -85,6 +85,10 @@ class Trace:
             self._tables[name] = self._load(name)
         return self._tables[name]
 
+    def unload(self) -> None:
+        """Release the tables that were read from files. They are read again when needed."""
+        self._tables = {}
+
     def tables(self) -> dict[str, pa.Table]:
         """All tables the trace has, in the schema's order."""
         return {name: table for name in TABLES if (table := self.table(name)) is not None}

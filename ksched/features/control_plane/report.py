@@ -65,8 +65,8 @@ def _queue(name: str, meaning: str) -> Column:
 
 CONTROL_PLANE = Table(
     "control_plane",
-    "One row a sample, where the cluster has latencies or faults: what there was to do since the sample before. "
-    "Renewals of leases are not among it: they are not simulated one by one.",
+    "One row a sample, where the cluster has latencies or injected faults: what there was to do since the sample "
+    "before. Renewals of leases are not among it: they are not simulated one by one.",
     (
         time_column("t_us", "When the sample was taken, as in `samples`."),
         _requests("scheduler", "the scheduler"),

@@ -70,7 +70,7 @@ class Texts:
     def to_arrow(self) -> pa.ChunkedArray:
         """Return the string column."""
         self._pack()
-        self._packed = [each if each.type == pa.string() else pc.run_end_decode(each) for each in self._packed]
+        self._packed = [part if part.type == pa.string() else pc.run_end_decode(part) for part in self._packed]
         return pa.chunked_array(self._packed, pa.string())
 
 
@@ -124,8 +124,8 @@ class Labels:
         return self.to_arrow(rows).dictionary_decode()
 
 
-ROWS = 1 << 16
-"""Row group size of tables that are streamed to disk."""
+ROWS = 1 << 14
+"""Row group size of tables that are streamed to disk. Writing a decision takes up to 3 KB for a moment."""
 
 
 class TableFile:

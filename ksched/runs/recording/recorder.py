@@ -20,7 +20,7 @@ from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
 from ksched.framework import Decision
 from ksched.objects import Node
 from ksched.runs.jobs.ledger import JobLedger
-from ksched.runs.recording.columns import TableFile, integers
+from ksched.runs.recording.columns import ROWS, TableFile, integers
 from ksched.runs.recording.decision_log import DecisionLog
 from ksched.runs.recording.failure_log import FailureLog
 from ksched.runs.recording.pod_log import Ints, NodeLog, PodLog
@@ -176,6 +176,17 @@ class Recorder:
 
     def _file(self, table: str) -> TableFile | None:
         return None if self._folder is None else TableFile(self._folder / f"{table}.parquet")
+
+    def store_pods(self, pods: pa.Table) -> pa.Table | TableFile:
+        """Release the pod log, and write its table now if the run has a folder."""
+        vars(self.pods).clear()
+        file = self._file("pods")
+        if file is None:
+            return pods
+        for start in range(0, len(pods), ROWS):
+            file.append(pods[start : start + ROWS].combine_chunks())
+        file.close()
+        return file
 
     def tables(self, *, can_end: bool) -> dict[str, pa.Table | TableFile]:
         """Return the result tables by name, after :meth:`finish`. ``can_end``: see PodLog.to_arrow."""

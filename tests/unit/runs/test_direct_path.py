@@ -1,0 +1,112 @@
+"""The choice between the direct path and the full model, and cases too large for the combination test."""
+
+import json
+import pickle
+from dataclasses import replace
+
+import pyarrow.parquet as pq
+import pytest
+
+import ksched
+from ksched.experiments import load_experiment, make_plan
+from ksched.objects.machinery.base import sparse
+from ksched.tables.factories import make_pod
+from tests.combinations.paths import compare_paths, run
+from tests.unit.experiments.small import GIB, S, columns, experiment_file, make_trace, run_one
+
+TIMED = {"mode": "timestamp"}
+READS_CONDITIONS = """
+class Own:
+    name = "Own"
+
+    def filter(self, cycle, pod, nodes):
+        if not pod.pod.status.conditions:
+            return {"first attempt": nodes.allocatable("cpu") >= 0}
+"""
+DELETES_POD = """
+class Own:
+    name = "Own"
+
+    def pre_bind(self, cycle, pod, node_name):
+        cycle.api.delete(pod.pod)
+"""
+
+
+def test_run_json_names_the_path_and_the_key_is_stored_only_if_set(tmp_path):
+    make_trace(tmp_path, [{}])
+    axes = {"cluster": {"usual": {}, "forced": {"full_model": True}}}
+    ksched.run_experiment(experiment_file(tmp_path, axes=axes), tmp_path / "out", jobs=1, progress=False)
+    runs = [json.loads(path.read_text()) for path in tmp_path.rglob("run.json")]
+    assert {facts["path"]: facts["config"]["cluster"].get("full_model") for facts in runs} == {
+        "direct": None,
+        "full": True,
+    }
+
+
+@pytest.mark.parametrize(
+    ("cluster", "node", "reason"),
+    [
+        ({"runtime": {"sigterm_exit_code": 0}}, {}, "runtime.sigterm_exit_code"),
+        ({"scheduler": {"decision": "1ms"}}, {}, "latencies"),
+        ({"usage": {}}, {}, "usage"),
+        ({}, {"t_remove": 5 * S}, "nodes"),
+        ({}, {"taints": [{"key": "a", "value": "", "effect": "NoExecute"}]}, "NoExecute"),
+    ],
+)
+def test_what_the_direct_path_lacks_selects_the_full_model(tmp_path, cluster, node, reason):
+    make_trace(tmp_path, [{}], [{}, node])
+    output = run_one(tmp_path, TIMED, cluster=cluster)
+    assert output.path == "full" and reason in output.path_reason
+
+
+@pytest.mark.parametrize(
+    ("source", "reason", "pod"),
+    [(READS_CONDITIONS, "conditions", (2, "n0")), (DELETES_POD, "cycle.api", (1, None))],
+    ids=["reads", "writes"],
+)
+def test_a_plugin_that_needs_the_api_server_gets_it(tmp_path, source, reason, pod):
+    make_trace(tmp_path, [{}])
+    (tmp_path / "own.py").write_text(source)
+    output = run_one(tmp_path, TIMED | {"expand": "pods"}, axes={"policy": {"own": {"filter": ["own.py:Own"]}}})
+    assert output.path == "full" and reason in output.path_reason
+    assert columns(output, "pods", "attempts", "node") == [pod]
+
+
+def test_a_rejection_restarts_the_run_and_its_streamed_tables(tmp_path, monkeypatch):
+    monkeypatch.setattr("ksched.runs.recording.decision_log.ROWS", 2)
+    make_trace(tmp_path, [{"t_submit": t * S} for t in (0, 10, 20, 30, 31)])
+    trace = {"path": "trace", "replay": TIMED | {"expand": "pods"}}
+    path = experiment_file(tmp_path, trace=trace, axes={"policy": {"blind": {"disable": ["NodeResourcesFit"]}}})
+    output = run(replace(make_plan(load_experiment(path)).selected[0], folder=tmp_path))
+    assert output.path == "full"
+    assert output.tables["pods"]["reason"].to_pylist() == [None] * 4 + ["OutOfcpu"]
+    assert pq.read_table(tmp_path / "decisions.parquet")["seq"].to_pylist() == list(range(5))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("service", [False, True])
+def test_a_workload_with_more_pods_than_one_sync_creates(tmp_path, service):
+    pods = [{"workload_id": 0, "index": i, "cpu_milli": 10.0, "run_us": (1 + i % 7) * S // 2} for i in range(510)]
+    urgent = {"t_submit": S // 4, "priority": 9, "cpu_milli": 100.0, "run_us": S}
+    make_trace(tmp_path, [*pods, urgent], [{"cpu_milli": 1010.0, "memory_b": 200 * GIB}] * 5, service)
+    assert list(compare_paths(experiment_file(tmp_path))) == []
+
+
+def test_a_long_run_stores_its_pods_early_with_the_same_results(tmp_path, monkeypatch):
+    make_trace(tmp_path, [{}] * 3)
+    (spec,) = make_plan(load_experiment(experiment_file(tmp_path))).selected
+    expected = run(spec).tables
+    monkeypatch.setattr("ksched.runs.simulation._MANY_PODS", 2)
+    tables = run(replace(spec, folder=tmp_path)).tables
+    assert pq.read_table(tables["pods"].path).to_pylist() == expected["pods"].to_pylist()
+    assert tables["replicas"] == expected["replicas"]
+    assert run(spec).tables == expected
+
+
+def test_a_sparse_spec_behaves_like_the_original():
+    spec = make_pod("p", cpu="1").spec
+    dense, small = spec.replaced(node_name="n0"), sparse(spec).replaced(node_name="n0")
+    assert dense == small == pickle.loads(pickle.dumps(small)) and small != spec
+    assert small.to_dict() == dense.to_dict()
+    assert (small.node_selector, small.volumes, small.os) == ({}, (), None)
+    assert len(vars(small)) < len(vars(dense)) / 2
