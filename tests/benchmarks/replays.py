@@ -25,7 +25,7 @@ import yaml
 import page
 
 ROOT = Path(__file__).resolve().parents[2]
-CONTENDED_NODES = 145
+CONTENDED_NODES = 46
 LEAST_PODS = """
 import numpy as np
 
