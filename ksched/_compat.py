@@ -513,7 +513,10 @@ MOVED_NAMES = {
     "report.kept": {"report.cache": "keep=store_summary kept=load_summary may_be_kept=is_cacheable"},
     "report.page.certainty": {"report.page.significance": "Certainty=Significance certainty=significance"},
     "report.page.phrases": {"report.page.numbers": "brief=change"},
-    "report.page.tables": {"report.page.tables": "brief_cell=metric_cell"},
+    "report.page.tables": {
+        "report.page.tables": "brief_cell=metric_cell",
+        "report.page.headlines": "table_head=heading",
+    },
     "report.jobs": {"report.data.job_classes": "job_table=classify_jobs"},
     "report.metrics": {
         "report.metrics.registry": "BETTER Better ENTRY_POINT_GROUP Function Metric Outcome all_metrics "

@@ -15,7 +15,7 @@ from ksched.report.charts.spec import (
     number,
     tooltip,
 )
-from ksched.report.page.headlines import HEADLINES, headline_columns
+from ksched.report.page.headlines import HEADLINES, heading, headline_columns
 from ksched.report.page.numbers import scale
 from ksched.report.views.sweeps import differing, sweep, swept_axes
 
@@ -43,7 +43,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         selected = frame[(frame["metric"] == column.metric) & (frame["part"] == column.part)]
         unit = comparison.metrics[column.metric].unit
         chosen = scale(unit, *selected["y"])
-        title = column.title
+        title = heading(comparison, column, marked=False)
         suffix = chosen.suffix.strip() or unit
         panels.append(
             selected[["line", "x", "baseline", "verdict", "less_work"]]

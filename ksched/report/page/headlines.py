@@ -81,10 +81,10 @@ def other_primary_columns(comparison: Comparison) -> list[Column]:
     return [c for c in headline_columns(comparison) if (c.metric, c.part) in comparison.primary and c not in main]
 
 
-def heading(comparison: Comparison, column: Column) -> str:
+def heading(comparison: Comparison, column: Column, *, marked: bool = True) -> str:
     """Return a headline column's title, marked if its metric is not tested."""
     is_primary = (column.metric, column.part) in comparison.primary
-    return column.title if is_primary else f"{column.title} (not tested)"
+    return column.title if is_primary or not marked else f"{column.title} (not tested)"
 
 
 def resources_by_pressure(comparison: Comparison) -> list[str]:
