@@ -40,6 +40,9 @@ nav:
   - How to:
       - how-to/papers.md
       - how-to/write-a-plugin.md
+      - how-to/evaluate-in-python.md
+      - how-to/benchmark.md
+      - how-to/replicates.md
       - how-to/write-a-filter.md
       - how-to/write-a-score.md
       - how-to/write-a-stateful-plugin.md

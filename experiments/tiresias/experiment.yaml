@@ -9,16 +9,16 @@ axes:
   policy:
     # Discretised two-dimensional LAS, as it is set in the published runs: 3250 and 7200 GPU-seconds, here 200 times less.
     tiresias:
-      filter: [GpuShare, LeastAttainedService]
+      plugins: [GpuShare, LeastAttainedService]
       args: {LeastAttainedService: {thresholds: [16.25, 36]}}
     srtf:
-      filter: [GpuShare, ShortestRemainingTime]
+      plugins: [GpuShare, ShortestRemainingTime]
     srsf:
-      filter: [GpuShare, ShortestRemainingTime]
+      plugins: [GpuShare, ShortestRemainingTime]
       args: {ShortestRemainingTime: {by: service}}
     # Not in the published figures.
     fifo:
-      filter: [GpuShare, Fifo]
+      plugins: [GpuShare, Fifo]
       args: {Fifo: {headOfLine: true}}
   jobs: [trace3]
 

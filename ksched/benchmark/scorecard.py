@@ -135,10 +135,10 @@ class Scorecard:
         return "\n".join(lines)
 
     def _table(self) -> list[str]:
-        rows = [("scenario", "baseline", "speed-up [95% CI]", "better in", "verdict")]
+        rows = [("scenario", "baseline", "speed-up [95% CI]", "better", "verdict")]
         for row in self.frame.to_dict("records"):
-            interval = "" if math.isnan(row["low"]) else f" [{row['low']:.2f}, {row['high']:.2f}]"
-            numbers = (f"{row['speedup']:.2f}{interval}", f"{row['better_in']} of {row['replicates']}")
+            interval = "" if math.isnan(row["low"]) else f" [{row['low']:.3f}, {row['high']:.3f}]"
+            numbers = (f"{row['speedup']:.3f}{interval}", f"{row['better_in']} of {row['replicates']}")
             speedup, count = ("-", "-") if math.isnan(row["speedup"]) else numbers
             scenario = row["scenario"] if row["baseline"] == DEFAULT else ""
             rows.append((scenario, row["baseline"], speedup, count, row["verdict"]))

@@ -176,7 +176,12 @@ class _Resolver:
             seed=cell.seed,
             axes=cell.axes,
             config=config,
-            trace={"name": trace.name, "content_hash": trace.content_hash, "mode": replay["mode"]},
+            trace={
+                "name": trace.name,
+                "content_hash": trace.content_hash,
+                "mode": replay["mode"],
+                "synthetic": trace.synthetic,
+            },
             trace_source=trace.source,
             trace_edits=trace.edits,
             trace_window=trace.window,

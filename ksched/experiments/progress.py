@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import time
 from collections import deque
@@ -14,6 +15,7 @@ from ksched.runs.run_spec import Outcome
 
 _LOG_EVERY_S = 10.0
 _RATE_OVER_S = 5.0
+_LEADING_COUNTS = re.compile(r"^[\d,]+ of [\d,]+")
 
 
 class ConsoleWatcher:
@@ -65,8 +67,9 @@ class ConsoleWatcher:
         self._finished += 1
         self._computed += outcome.status != "kept"
         for warning in outcome.warnings:
-            if warning not in self._warned:
-                self._warned.add(warning)
+            kind = _LEADING_COUNTS.sub("", warning)  # replicates repeat a warning with other counts
+            if kind not in self._warned:
+                self._warned.add(kind)
                 self.console.print(f"warning: {warning}", style="yellow", markup=False, highlight=False, soft_wrap=True)
         if outcome.status == "failed":
             self.console.print(f"run {outcome.run_id} failed: {outcome.message}", style="red", markup=False)

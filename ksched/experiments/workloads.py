@@ -56,6 +56,7 @@ class TraceSummary:
     """Workloads whose pods start together."""
     asks_run_times: bool
     """Whether any workload has a requested run time."""
+    synthetic: bool
     window: TraceWindow | None = None
 
 
@@ -140,6 +141,7 @@ class Workloads:
             int(np.count_nonzero((requests(trace)["gpu"] % MILLI_PER_GPU) > 0)),
             gang_count(trace),
             trace.workloads.column("requested_runtime_us").null_count < trace.workloads.num_rows,
+            trace.manifest.importer == "ksched.traces.generate",  # unlike its settings, this survives edits
         )
 
     def _replicate(self, whole: Workload, options: ReplicateOptions, seed: int) -> Workload:

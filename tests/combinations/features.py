@@ -591,6 +591,16 @@ def untimed(s, rng):
         s.configure(kubelet={"enabled": rng.random() < 0.5})
 
 
+@feature(0.1, group="rival")  # a rival needs three seeds
+def window(s, rng):
+    s.windowed = True
+
+
+@feature(0.3)
+def plugin_list(s, rng):
+    s.policy["plugins"] = s.policy.pop("filter", [])
+
+
 @feature(0.1)
 def all_metrics(s, rng):
     """Also compute the slow breakdowns by owner and class, which must not fail."""

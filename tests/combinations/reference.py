@@ -9,7 +9,7 @@ import math
 from dataclasses import dataclass
 from functools import cached_property
 
-from .scenario import US, Job, Scenario
+from .scenario import US, WINDOW_S, Job, Scenario
 
 INTERRUPTED = ("preempted", "evicted", "failed")
 LOST = ("killed", "failed")
@@ -219,14 +219,15 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
 
 def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], float | None]:
     column, mean, peak, offered_s = RESOURCES[resource], 0, 0, 0
-    for time, following in zip(run.instants, [*run.instants[1:], run.end_us], strict=True):
+    end_us = WINDOW_S * US if run.scenario.windowed and "horizon" not in run.scenario.replay else run.end_us
+    for time, following in zip(run.instants, [*run.instants[1:], end_us], strict=True):
         nodes = [n for n in run.tables["nodes"] if n["t_add_us"] <= time < (n["t_remove_us"] or math.inf)]
         names = {node["node"] for node in nodes}
         held = sum(pod[column] for pod in run.holding(time) if pod["node"] in names)
         total = sum(capacity(node, column) for node in nodes)
         share = 100 * held / total if total else 0
         peak = max(peak, share)
-        mean += share * (following - time) / run.end_us
+        mean += share * (following - time) / end_us
         offered_s += total / 1000 * (following - time) / US
     if not offered_s:
         return {}

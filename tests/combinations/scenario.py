@@ -15,6 +15,7 @@ from ksched.traces.schema import TABLES, Manifest, WorkloadKind
 
 US = 1_000_000
 GIB = 1 << 30
+WINDOW_S = 10**7
 QUEUES = ("red", "blue")
 SPARE_CPU = 0.5
 """Extra CPU in every node and quota, so that a small service that never ends makes no job infeasible."""
@@ -93,6 +94,8 @@ class Scenario:
     """A job that never starts may block those behind it."""
     may_thrash: bool = False
     """A job may be evicted on every attempt."""
+    windowed: bool = False
+    """The jobs are a window of a longer trace."""
 
     def has(self, *features: str) -> bool:
         return any(feature in self.features for feature in features)
@@ -119,6 +122,9 @@ class Scenario:
             "trace": {"path": "trace", "replay": self.replay},
             "cluster": self.cluster,
         }
+        if self.windowed:
+            axes["seed"] = [1]
+            experiment["trace"]["replicates"] = {"starts": ["0s"], "length": f"{WINDOW_S}s"}
         text = yaml.safe_dump(experiment, sort_keys=False, default_flow_style=None, width=120)
         for name, content in (self.files | {"experiment.yaml": text}).items():
             (folder / name).write_text(content)
@@ -126,6 +132,8 @@ class Scenario:
 
     def _trace(self) -> Trace:
         jobs = sorted(self.jobs, key=lambda job: job.submit)
+        if self.windowed:
+            jobs.append(Job("outside", WINDOW_S, 1, [10]))
         ids = {job.name: number for number, job in enumerate(jobs)}
         pods = [_pod_row(job, index, ids) for job in jobs for index in range(job.size)]
         pods.sort(key=lambda pod: pod["t_submit"])

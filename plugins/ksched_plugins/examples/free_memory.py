@@ -11,7 +11,7 @@ class FreeMemory:
     """The node with the largest share of its memory free; the incoming pod is not counted.
 
     Source: an example, the shortest useful score
-    Measured: beside NodeResourcesFit, pods wait 70 s on average, under the default profile 105 s
+    Measured: beside NodeResourcesFit, no significant difference in mean wait from the default profile
         (experiments/quickstart)
     Use: score: {FreeMemory: 5, NodeResourcesFit: 1}
     """

@@ -16,7 +16,7 @@ class BestFit:
     """The node on which the least remains free once the pod is there.
 
     Source: Johnson et al., SIAM J. Comput. 3(4), 1974; Panigrahy et al., Heuristics for Vector Bin Packing, 2011
-    Measured: pods wait 29 s on average where the default profile has them wait 105 s (experiments/quickstart); on a
+    Measured: pods wait 66 s on average where the default profile has them wait 183 s (experiments/quickstart); on a
         full GPU cluster it strands more than the default (experiments/openb)
     """
 

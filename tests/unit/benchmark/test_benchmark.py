@@ -1,0 +1,80 @@
+"""The benchmark's suite, verdicts and cache."""
+
+import math
+from pathlib import Path
+
+import pytest
+
+from ksched.benchmark import Scorecard, run_benchmark
+from ksched.benchmark.run import plan_scenario
+from ksched.benchmark.scorecard import Measurements
+from ksched.benchmark.suite import load_suite, shipped_scores
+from ksched.errors import InputError
+from ksched.experiments.identity import canonical_json, sha256
+from ksched.experiments.inline import Inputs
+from ksched.report.analysis.work import Work
+
+SUITE = load_suite()
+
+
+def card(values, work=1.0):
+    done = {"default": {"1": Work(1, 1)}, "mine": {"1": Work(work, work)}}
+    measured = Measurements({"default": [100, 200, 400], "mine": values}, done)
+    return Scorecard("mine", "mine", dict.fromkeys(SUITE.scored, measured), Path())
+
+
+@pytest.mark.parametrize(
+    ("values", "work", "verdict", "score"),
+    [
+        ([50, 101, 198], 1, "win", 2),
+        ([200, 404, 792], 1, "loss", 0.5),
+        ([50, 200, 800], 1, "n.s.", 1),
+        ([100, 200, 400], 1, "equal", 1),
+        ([50, 101, 198], 0.9, "less work", math.nan),
+        ([50, math.nan, 198], 1, "less work", math.nan),
+    ],
+)
+def test_verdict_and_score(values, work, verdict, score):
+    scorecard = card(values, work)
+    assert set(scorecard.frame["verdict"]) == {verdict}
+    assert scorecard.score == pytest.approx(score, rel=1e-3, nan_ok=True)
+    assert "nan" not in str(scorecard)
+
+
+def test_stored_scores_cover_the_suite():
+    stored = shipped_scores()
+    assert (stored["version"], list(stored["policies"])) == (SUITE.version, list(SUITE.shipped))
+    for name in SUITE.scored:
+        scores = {policy: row[name] or 0 for policy, row in stored["policies"].items()}
+        assert max(scores[policy] for policy in SUITE.baselines(name)) == max(scores.values())
+
+
+def test_public_traces_are_skipped_without_their_files(tmp_path):
+    assert SUITE.select((), tmp_path) == SUITE.scored
+    with pytest.raises(InputError, match="gangs"):
+        SUITE.select(["gang"], None)
+
+
+@pytest.mark.slow
+def test_changed_workloads_need_a_new_version():
+    plans = [plan_scenario(name, {"default": {}}, Inputs()) for name in SUITE.scored]
+    traces = [spec.trace["content_hash"] for plan in plans for spec in plan.selected]
+    scenarios = [(scenario.metric, scenario.experiment) for scenario in SUITE.scenarios.values()]
+    assert (SUITE.version, sha256(canonical_json([traces, SUITE.common, scenarios]))[:12]) == (1, "a387130d5708")
+
+
+@pytest.mark.slow
+def test_stored_scores_reproduce_and_baselines_are_cached(tmp_path, monkeypatch):
+    class RefuseLarge:
+        name = "RefuseLarge"
+
+        def filter(self, cycle, pod, nodes):
+            return {"too large": nodes.allocatable("cpu") > 0} if pod.request("cpu") > 20_000 else None
+
+    monkeypatch.setenv("KSCHED_CACHE", str(tmp_path / "cache"))
+    options = {"scenarios": ["shared-gpus"], "jobs": 1, "progress": False}
+    first = run_benchmark("FirstFit", output=tmp_path / "a", **options)
+    assert round(first.frame["speedup"][0], 3) == shipped_scores()["policies"]["FirstFit"]["shared-gpus"]
+    second = run_benchmark(RefuseLarge, output=tmp_path / "b", **options)
+    assert set(second.frame["verdict"]) == {"less work"}
+    assert len(list(second.directory.glob("*/timing/*"))) == 6  # only simulated runs are timed
