@@ -15,8 +15,8 @@ trace:
   name: philly:pollux
   edit: {where: "run <= 12h and gpus <= 8", nodes: nodes.csv}
   replicates:
-    # The first eight days from day 52 on with fewer than 520 pods.
-    starts: [1296h, 1320h, 1344h, 1368h, 1440h, 1464h, 1488h, 1512h]
+    # Eight days with fewer than 520 pods each.
+    starts: [1296h, 1320h, 1344h, 1368h, 1464h, 1488h, 1512h, 1680h]
     length: 24h
     warm_up: 6h
   replay: {mode: timestamp, expand: pods}

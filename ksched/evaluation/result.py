@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
     from ksched.experiments.sweep import Sweep
-    from ksched.framework.explain import Explanation
+    from ksched.framework.explain.explanation import Explanation
     from ksched.inspection.diff import RunDiff
     from ksched.inspection.life import Life
     from ksched.report.metrics.registry import Function, Metric

@@ -219,7 +219,8 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
 
 def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], float | None]:
     column, mean, peak, offered_s = RESOURCES[resource], 0, 0, 0
-    end_us = WINDOW_S * US if run.scenario.windowed and "horizon" not in run.scenario.replay else run.end_us
+    cut_off = any(row["state"] == "still_running" for row in run.replicas.values())
+    end_us = WINDOW_S * US if run.scenario.windowed and not cut_off else run.end_us
     for time, following in zip(run.instants, [*run.instants[1:], end_us], strict=True):
         nodes = [n for n in run.tables["nodes"] if n["t_add_us"] <= time < (n["t_remove_us"] or math.inf)]
         names = {node["node"] for node in nodes}

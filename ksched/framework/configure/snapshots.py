@@ -83,7 +83,11 @@ def _load(path: Path) -> type:
         raise ValueError(f"it needs Python {python}")
     plugin = pickle.loads(payload)
     cls = plugin if isinstance(plugin, type) else type(plugin)
-    members = {"__snapshot__": Identity(digest, modules), "__doc__": cls.__doc__, "__module__": cls.__module__}
+    members: dict[str, Any] = {
+        "__snapshot__": Identity(digest, modules),
+        "__doc__": cls.__doc__,
+        "__module__": cls.__module__,
+    }
     if plugin is cls:
         members["__new__"] = lambda _, *args, **kwargs: cls(*args, **kwargs)
         members["__signature__"] = inspect.signature(cls)
