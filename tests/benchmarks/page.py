@@ -1,17 +1,31 @@
-"""docs/performance.md and its plot, from the figures measure.py wrote; text between the page's markers is replaced."""
+"""docs/performance.md and its plots, filled in between its markers from the figures of measure.py and replays.py."""
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).resolve().parent
-FIGURES = HERE / "figures.json"
+FIGURES, REPLAYS = HERE / "figures.json", HERE / "replays.json"
 DOCS = HERE.parents[1] / "docs"
 PAGE, PLOT = DOCS / "performance.md", DOCS / "images" / "decision-cost.svg"
+BACKLOG_PLOT = DOCS / "images" / "backlog-cost.svg"
 SIZES = ("500", "1000", "5000")
+
+REPLAY_ROWS = {
+    "burst-1000": "burst of 1,000 jobs, every attempt recorded",
+    "burst-1000-own-policy": "the same with the README's policy",
+    "burst-1000-full-model": "the same with `full_model: true`",
+    "burst-1000-counted": "burst of 1,000 jobs, repeats counted",
+    "burst-10000-counted": "burst of 10,000 jobs, repeats counted",
+    "philly": "Philly, 82,247 jobs on 552 nodes",
+    "philly-contended": "Philly with a median wait of {median_wait_s:,} s, repeats counted",
+    "million": "Alibaba 2018, 1,000,805 pods on 4,034 nodes",
+    "quickstart": "the baseline's quickstart, nine runs and the report",
+}
 
 KUBE_SCHEDULER: dict[str, tuple[int, int | None]] = {
     "SchedulingBasic": (137, 1001),
@@ -29,6 +43,7 @@ def write() -> None:
     text, drawing = filled(PAGE.read_text(encoding="utf-8"), figures), plot(figures)
     PLOT.parent.mkdir(parents=True, exist_ok=True)
     PLOT.write_text(drawing, encoding="utf-8")
+    BACKLOG_PLOT.write_text(backlog_plot(read(REPLAYS)), encoding="utf-8")
     PAGE.write_text(text, encoding="utf-8")
 
 
@@ -56,6 +71,7 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
     rates = figures["decisions_per_second"]
     return {
         "machine": "{cpu}, one core; Python {python}, numpy {numpy}.\n".format(**figures["machine"]),
+        "replays": _replays(read(REPLAYS)),
         "scenarios": _table(
             ["scenario", "500 nodes", "1,000 nodes", "5,000 nodes", "kube-scheduler, 5,000", "sampling"],
             ([name, *(f"{by_size[size]:,}" for size in SIZES), *_upstream(name)] for name, by_size in rates.items()),
@@ -67,6 +83,25 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
         )
         + ".\n",
     }
+
+
+def _replays(figures: dict[str, Any]) -> str:
+    def cost(run: dict[str, float] | None) -> str:
+        return f"{run['cpu_s']:,.1f} s, {run['memory_mib']:,} MiB" if run else ""
+
+    def row(name: str) -> list[str]:
+        before, now = figures[name].get("baseline"), figures[name]["current"]
+        ratio = f"{before['cpu_s'] / now['cpu_s']:.1f}" if before else ""
+        return [
+            REPLAY_ROWS[name].format(**figures[name]),
+            f"{figures[name]['attempts']:,}",
+            cost(before),
+            cost(now),
+            ratio,
+        ]
+
+    names = [name for name in REPLAY_ROWS if name in figures]
+    return _table(["workload", "attempts", figures["baseline"], "this version", "speed-up"], map(row, names))
 
 
 def _upstream(name: str) -> list[str]:
@@ -83,29 +118,49 @@ def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def plot(figures: dict[str, Any]) -> str:
-    """Cost of a decision against the number of nodes, as SVG; the same figures give the same bytes."""
-    import altair as alt
+    """Draw the cost of a decision against the number of nodes."""
+    points = [
+        (case, int(n), cost) for case, by_nodes in figures["microseconds"].items() for n, cost in by_nodes.items()
+    ]
+    return _log_log(PLOT.stem, points, "pods", "nodes", "CPU time of a decision, µs")
 
+
+def backlog_plot(figures: dict[str, Any]) -> str:
+    """Draw the cost of a burst against its number of jobs."""
+    points = []
+    for name, runs in figures.items():
+        if burst := re.fullmatch(r"burst-(\d+)(-counted)?", name):
+            labels = {"baseline": figures["baseline"], "current": "repeats counted" if burst[2] else "every attempt"}
+            points += [(label, int(burst[1]), runs[key]["cpu_s"]) for key, label in labels.items() if key in runs]
+    return _log_log(BACKLOG_PLOT.stem, points, "run", "jobs in the burst", "CPU time of the command, s")
+
+
+def _log_log(name: str, points: list[tuple[str, int, float]], legend: str, x: str, y: str) -> str:
+    """Draw one line per label as SVG; the same points give the same bytes."""
     from ksched.report.charts import Figure
 
-    rows = [
-        {"pods": case, "nodes": int(nodes), "cost": cost}
-        for case, by_nodes in figures["microseconds"].items()
-        for nodes, cost in by_nodes.items()
-    ]
-    counts, costs = sorted({row["nodes"] for row in rows}), [row["cost"] for row in rows]
-    lines = (
-        alt.Chart(alt.Data(values=rows), width=460, height=300)
-        .mark_line(point=True)
-        .encode(
-            x=alt.X("nodes:Q", title="nodes")
-            .scale(type="log", domain=[counts[0], counts[-1]])
-            .axis(values=counts, format=",d"),
-            y=alt.Y("cost:Q", title="CPU time of a decision, µs")
-            .scale(type="log", nice=False, domain=[min(costs) / 2, 2 * max(costs)])
-            .axis(format=",d"),
-            color=alt.Color("pods:N", title="pods", sort=list(figures["microseconds"])),
-        )
-    )
-    caption = "Cost of a decision against the number of nodes, both axes logarithmic"
-    return Figure(PLOT.stem, caption, caption, lines.to_dict()).svg()
+    labels, xs, ys = zip(*points, strict=True)
+
+    def axis(field: str, title: str, low: float, high: float, **ticks: Any) -> dict[str, Any]:
+        scale = {"type": "log", "nice": False, "domain": [low, high]}
+        return {
+            "field": field,
+            "type": "quantitative",
+            "title": title,
+            "scale": scale,
+            "axis": {"format": ",d", **ticks},
+        }
+
+    chart = {
+        "data": {"values": [dict(zip(("label", "x", "y"), point, strict=True)) for point in points]},
+        "width": 460,
+        "height": 300,
+        "mark": {"type": "line", "point": True},
+        "encoding": {
+            "x": axis("x", x, min(xs), max(xs), values=sorted(set(xs))),
+            "y": axis("y", y, max(min(ys) / 2, 1), 2 * max(ys)),
+            "color": {"field": "label", "type": "nominal", "title": legend, "sort": list(dict.fromkeys(labels))},
+        },
+    }
+    caption = f"{y} against {x}, both axes logarithmic"
+    return Figure(name, caption, caption, chart).svg()
