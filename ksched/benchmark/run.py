@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from ksched.benchmark.scorecard import Measurements, Scorecard, measure
 from ksched.benchmark.suite import load_suite
+from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
 from ksched.evaluation.run import label_of
 from ksched.experiments.expand import merge
@@ -20,7 +20,6 @@ from ksched.framework.configure.plugin_modules import check_no_plugin_import
 
 CANDIDATE = "candidate"
 """The value of the axis ``policy`` for the policy under test."""
-CACHE_VARIABLE = "KSCHED_CACHE"
 
 
 def run_benchmark(
@@ -90,9 +89,8 @@ def plan_scenario(name: str, policies: Mapping[str, Any], inputs: Inputs, data: 
 
 
 def cache_folder() -> Path:
-    """Return ``runs`` in $KSCHED_CACHE, by default in ``~/.cache/ksched``. It can be deleted at any time."""
-    default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "ksched"
-    return Path(os.environ.get(CACHE_VARIABLE) or default) / "runs"
+    """Return the folder of cached benchmark runs."""
+    return cache_directory() / "runs"
 
 
 def _with_gpu_devices(fragment: dict[str, Any]) -> dict[str, Any]:

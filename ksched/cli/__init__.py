@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
 import sys
@@ -11,6 +12,7 @@ def main() -> None:
     """Entry point of the console script ``ksched``: exit code 2 and one message for everything a user can mend."""
     # Imports allocate many long-lived objects, which the default threshold would scan over and over.
     gc.set_threshold(100_000)
+    atexit.register(gc.freeze)  # the same for the collections at shutdown
     # Idle BLAS threads otherwise spin for 2**28 cycles on every core, here and in each worker.
     os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "20")
     from ksched.cli.app import app

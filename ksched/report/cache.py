@@ -9,13 +9,12 @@ from __future__ import annotations
 import hashlib
 import importlib.metadata
 import json
-import os
 from collections.abc import Mapping
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched import accounting, features
+from ksched.common.user_cache import cached_text
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
 from ksched.result_directory.layout import POLICIES_FILE, read_json
 
@@ -66,22 +65,11 @@ def _digest(directory: Path) -> str:
 
 
 def chart_library() -> str:
-    """Return Vega, Vega-Lite and Vega-Embed as one script.
+    """Return Vega, Vega-Lite and Vega-Embed as one script. It is cached because bundling takes seconds."""
 
-    Bundling takes seconds, so the script is kept in the user's cache directory if that is writable. The first line
-    is a checksum, so that a partly written file is replaced.
-    """
-    home = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
-    path = Path(home, "ksched", f"vega-{importlib.metadata.version('vl-convert-python')}.txt")
-    with suppress(OSError):
-        checksum, _, script = path.read_bytes().partition(b"\n")
-        if checksum == hashlib.sha256(script).hexdigest().encode():
-            return script.decode()
-    import vl_convert
+    def bundle() -> str:
+        import vl_convert
 
-    script = vl_convert.javascript_bundle().encode()  # type: ignore[call-arg]  # its stub has no default
-    if path.is_absolute():  # there may be no home directory
-        with suppress(OSError):
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(hashlib.sha256(script).hexdigest().encode() + b"\n" + script)
-    return script.decode()
+        return vl_convert.javascript_bundle()  # type: ignore[call-arg]  # its stub has no default
+
+    return cached_text("vega.txt", importlib.metadata.version("vl-convert-python"), bundle)

@@ -51,7 +51,8 @@ def imported_sources(
         if source is None:
             return
         key = path.relative_to(root)
-        imports = _imports(source, key.parts[:-1]) if path.suffix == ".py" else _NO_IMPORTS
+        is_needed = key.as_posix() not in without or b"__getattr__" in source
+        imports = _imports(source, key.parts[:-1]) if path.suffix == ".py" and is_needed else _NO_IMPORTS
         lazy.update(imports.late)
         if key.as_posix() not in without:
             found[key.as_posix()] = source

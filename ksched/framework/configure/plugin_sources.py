@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import ast
 import hashlib
+import os
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
+from zlib import crc32
 
+from ksched.common.user_cache import cached_text
 from ksched.framework.configure.imported import Read, imported_sources, read_source
 
 _OURS = ("ksched", "ksched_plugins")
@@ -33,7 +36,25 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
     assert root is not None
     patterns = ("runs/*.py", "features/*/__init__.py", "features/*/feature.py")
     entries = [file for pattern in patterns for file in (root / "ksched").glob(pattern)]
-    return imported_sources(entries, root, {"ksched": root}.get, read)
+
+    def discover() -> str:
+        return "\n".join(imported_sources(entries, root, {"ksched": root}.get, read))
+
+    # Following the imports takes a fifth of a short command, so the list of files is cached per installation.
+    name = f"run-sources-{crc32(os.fsencode(root)):08x}.txt"
+    listed = cached_text(name, _file_states(root / "ksched"), discover) if read is read_source else discover()
+    return {path: read(root / path) or b"" for path in listed.splitlines()}
+
+
+def _file_states(package: Path) -> str:
+    """List the name, size and change times of every file in a package."""
+    states = []
+    for folder, folders, files in os.walk(package):
+        folders[:] = [name for name in folders if name != "__pycache__"]
+        for name in files:
+            status = os.lstat(path := os.path.join(folder, name))
+            states.append((path, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+    return ascii(sorted(states))
 
 
 def source_digest(module: str, file: Path, read: Read = read_source) -> str:
