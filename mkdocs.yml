@@ -35,62 +35,52 @@ markdown_extensions:
 
 nav:
   - README.md
-  - tour.md
-  - tutorial.md
-  - How to:
-      - how-to/papers.md
-      - how-to/write-a-plugin.md
-      - how-to/evaluate-in-python.md
-      - how-to/benchmark.md
-      - how-to/replicates.md
-      - how-to/write-a-filter.md
-      - how-to/write-a-score.md
-      - how-to/write-a-stateful-plugin.md
-      - how-to/place-several-pods.md
-      - how-to/test-in-a-cluster.md
-      - how-to/write-a-metric.md
-      - how-to/write-a-trace-reader.md
-      - how-to/use-your-own-trace.md
-      - how-to/change-a-trace.md
-      - how-to/public-traces.md
-      - how-to/sweep-a-weight.md
-      - how-to/tune-a-policy.md
-      - how-to/train-a-policy.md
-      - how-to/queue-policies.md
-      - how-to/explain-a-decision.md
-      - how-to/follow-a-pod.md
-      - how-to/compare-decisions.md
-      - how-to/step-through-a-run.md
-      - how-to/read-a-report.md
-      - how-to/read-results.md
-      - how-to/run-on-a-cluster.md
-      - how-to/play-manifests.md
-      - how-to/serve.md
-      - how-to/real-cluster.md
-      - how-to/groups.md
-      - how-to/autoscaling.md
-      - how-to/share-a-cluster.md
-      - how-to/energy.md
-      - how-to/traffic.md
-      - how-to/containers.md
-      - how-to/container-runtime.md
-      - how-to/run-times-and-usage.md
-      - how-to/faults.md
-      - how-to/etcd-faults.md
-  - Notebooks:
-      - notebooks/step-a-run.ipynb
-      - notebooks/draw-your-own-figure.ipynb
-  - Background:
+  - Getting started:
+      - tutorial.md
+      - tour.md
+  - Policies:
+      - guides/plugins.md
+      - guides/stateful-plugins.md
+      - guides/queue-policies.md
+      - guides/batch-placement.md
+      - guides/gang-scheduling.md
+      - guides/quotas.md
+      - guides/reinforcement-learning.md
+      - guides/papers.md
+  - Workloads:
+      - guides/importing-traces.md
+      - guides/public-traces.md
+      - guides/editing-traces.md
+  - Experiments:
+      - guides/python.md
+      - guides/benchmark.md
+      - guides/sweeps.md
+      - guides/reports.md
+      - guides/results.md
+      - guides/explain.md
+      - guides/inspecting-runs.md
+  - Cluster model:
       - background/what-is-modelled.md
       - background/jobs.md
       - background/direct-path.md
-      - background/paired-designs.md
-      - background/censoring.md
+      - guides/faults.md
+      - guides/containers.md
+      - guides/run-time-models.md
+      - guides/traffic.md
+      - guides/autoscaling.md
+  - Interfaces:
+      - guides/scenarios.md
+      - guides/serve.md
+      - guides/real-cluster.md
+  - Validity:
+      - conformance.md
+      - background/statistics.md
       - background/fragmentation.md
       - background/determinism.md
-      - background/statistics.md
       - performance.md
-      - conformance.md
+  - Notebooks:
+      - notebooks/step-a-run.ipynb
+      - notebooks/draw-your-own-figure.ipynb
   - Reference:
       - reference/commands.md
       - reference/python.md

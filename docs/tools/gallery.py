@@ -68,7 +68,7 @@ def _scores() -> list[str]:
     rows = [(name, *(f"{row[key]:.2f}" if row[key] else "less work" for key in columns)) for name, row in ranked]
     return [
         "## Benchmark scores",
-        f"Speed-up over the default profile on [benchmark suite {stored['version']}](../how-to/benchmark.md); higher "
+        f"Speed-up over the default profile on [benchmark suite {stored['version']}](../guides/benchmark.md); higher "
         "is better. Each is a mean over six draws, so small differences are noise. `python -m ksched.benchmark` "
         "regenerates them, and `ksched benchmark NAME` scores any other policy.",
         markdown_table(["policy", *columns], rows),

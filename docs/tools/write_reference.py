@@ -175,7 +175,7 @@ def result_tables() -> str:
     parts = [
         "# Result tables",
         "A result directory holds Parquet tables. Times are whole microseconds of virtual time, which begins at 0. "
-        "[Read results in pandas](../how-to/read-results.md) shows how to get at them.",
+        "[Read results in pandas](../guides/results.md) shows how to get at them.",
         "## Tables of a run",
         "`DIR/runs/<run_id>/<table>.parquet`, and of all runs together `DIR/tables/<table>/`.",
         *(_columns(table) for table in RECORDED.values()),

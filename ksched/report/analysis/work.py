@@ -1,6 +1,6 @@
 """Decide whether one policy did less work than another. Such a policy is never named the winner.
 
-The rule is documented in docs/background/censoring.md. Reports and ``ksched tune`` both apply it through
+The rule is documented in docs/background/statistics.md. Reports and ``ksched tune`` both apply it through
 :func:`shortfall`.
 """
 
