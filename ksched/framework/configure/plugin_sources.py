@@ -80,10 +80,17 @@ def names_in_user_code(cls: type) -> set[str]:
 
     Only the class's own project is searched, and nothing for a class that ksched ships.
     """
-    file = getattr(sys.modules.get(cls.__module__), "__file__", None)
-    if file is None or cls.__module__.partition(".")[0] in _OURS:
+    snapshot = getattr(cls, "__snapshot__", None)
+    if snapshot is None:
+        return _names_in_module(cls.__module__)
+    return set(snapshot.names).union(*map(_names_in_module, snapshot.modules))
+
+
+def _names_in_module(module: str) -> set[str]:
+    file = getattr(sys.modules.get(module), "__file__", None)
+    if file is None or module.partition(".")[0] in _OURS:
         return set()
-    root, top = _project(cls.__module__, Path(file))
+    root, top = _project(module, Path(file))
 
     def folder_of(name: str) -> Path | None:
         return root if top in (name, None) and name not in _OURS else None

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.node.admission import Capacity, Needs, needs_of
@@ -22,7 +24,7 @@ class Nodes:
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
         self._kernel = cluster.kernel
         self._processes = cluster.processes
-        self._find_node = partial(cluster.api.lookup.find, "nodes", None)
+        self._find_node: Callable[[str], Any] = partial(cluster.api.lookup.find, "nodes", None)
         self._store = store
         self._capacities: dict[str, Capacity] = {}
         self._running: dict[StoredPod, _Process] = {}

@@ -9,6 +9,8 @@ import pytest
 
 import ksched
 from ksched.experiments import load_experiment, make_plan
+from ksched.framework.configure import snapshots
+from ksched.framework.configure.plugin_sources import names_in_user_code
 from ksched.objects.machinery.base import sparse
 from ksched.tables.factories import make_pod
 from tests.combinations.paths import compare_paths, run
@@ -22,6 +24,13 @@ class Own:
     def filter(self, cycle, pod, nodes):
         if not pod.pod.status.conditions:
             return {"first attempt": nodes.allocatable("cpu") >= 0}
+"""
+LOWEST_FIRST = """
+class Own:
+    name = "Own"
+
+    def queue_sort_key(self, pod, queued_at):
+        return pod.priority, queued_at
 """
 DELETES_POD = """
 class Own:
@@ -72,6 +81,13 @@ def test_a_plugin_that_needs_the_api_server_gets_it(tmp_path, source, reason, po
     assert columns(output, "pods", "attempts", "node") == [pod]
 
 
+def test_the_code_of_a_notebook_plugin_is_searched_too(tmp_path):
+    cell = {"__name__": "__main__"}
+    exec(READS_CONDITIONS, cell)
+    (tmp_path / "Own.pkl").write_bytes(snapshots.dump(cell["Own"])[1])
+    assert names_in_user_code(snapshots.load(tmp_path / "Own.pkl", None)) & {"conditions", "to_dict"} == {"conditions"}
+
+
 def test_a_rejection_restarts_the_run_and_its_streamed_tables(tmp_path, monkeypatch):
     monkeypatch.setattr("ksched.runs.recording.decision_log.ROWS", 2)
     make_trace(tmp_path, [{"t_submit": t * S} for t in (0, 10, 20, 30, 31)])
@@ -90,6 +106,15 @@ def test_a_workload_with_more_pods_than_one_sync_creates(tmp_path, service):
     urgent = {"t_submit": S // 4, "priority": 9, "cpu_milli": 100.0, "run_us": S}
     make_trace(tmp_path, [*pods, urgent], [{"cpu_milli": 1010.0, "memory_b": 200 * GIB}] * 5, service)
     assert list(compare_paths(experiment_file(tmp_path))) == []
+
+
+def test_victims_that_were_not_bound_yet_end_with_a_sync_or_with_garbage_collection(tmp_path):
+    make_trace(tmp_path, [{}, {"priority": 9, "run_us": S}, {"priority": 9, "run_us": S, "t_submit": 10 * S}])
+    (tmp_path / "own.py").write_text(LOWEST_FIRST)
+    output = run_one(tmp_path, TIMED, axes={"policy": {"own": {"filter": ["own.py:Own"]}}})
+    pods = columns(output, "pods", "node", "t_end_us", "t_deleted_us")
+    assert [pod[1:] for pod in pods if pod[0] is None] == [(S, S), (10 * S, 11 * S)]
+    assert list(compare_paths(tmp_path / "experiment.yaml")) == []
 
 
 def test_a_long_run_stores_its_pods_early_with_the_same_results(tmp_path, monkeypatch):
