@@ -212,8 +212,10 @@ class PodStore:
     def started(self, pending: PodStatus) -> PodStatus:
         """Return the status of a pod that starts now. Consecutive pods of one second share it."""
         now, last = self._clock.timestamp(), self._last_start
-        if last is None or last[0] is not pending or last[1] != now:
+        if last is None or last[0] is not pending:
             last = self._last_start = (pending, now, pending.replaced(phase=RUNNING, start_time=now))
+        elif last[1] != now:
+            last = self._last_start = (pending, now, last[2].replaced(start_time=now))
         return last[2]
 
     def set_status(self, stored: StoredPod, **changes: Any) -> None:
