@@ -36,8 +36,10 @@ markdown_extensions:
 nav:
   - README.md
   - Getting started:
+      - installation.md
       - tutorial.md
       - tour.md
+      - glossary.md
   - Policies:
       - guides/plugins.md
       - guides/stateful-plugins.md
@@ -73,6 +75,7 @@ nav:
       - guides/serve.md
       - guides/real-cluster.md
   - Validity:
+      - limitations.md
       - conformance.md
       - background/statistics.md
       - background/fragmentation.md

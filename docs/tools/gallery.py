@@ -17,46 +17,45 @@ from ksched.benchmark.suite import load_suite, shipped_scores
 from ksched.framework.configure.about import About, about
 from ksched.framework.configure.registry import points_of
 
-_INTRODUCTION = """# Gallery of policies
+_INTRODUCTION = """# Policy gallery
 
-What ships, one idea a file, by the folder of `plugins/ksched_plugins` it is in. The last column goes under a name of
-your choice below `policy` in an [experiment file](experiment-file.md). *Measured* was measured with ksched, in the
-experiment named; *claimed* is what the source says. Lines are lines of code. Arguments are in the
-[list of plugins](plugins.md).
+The built-in policies, grouped by their directory in `plugins/ksched_plugins`. Copy the last column into a `policy` of
+an [experiment file](experiment-file.md). *Measured* results come from the named ksched experiment, and *claimed*
+results from the cited source. *Lines* counts lines of code. The [plugin list](plugins.md) documents the arguments.
 
-Your own plugin says the same of itself in its docstring, and `ksched plugins list` shows it once it is installed."""
+Entries are generated from docstrings. `ksched plugins list` shows the same for your installed plugins."""
 
 _TITLES = {
     "backfilling": "Backfilling with reservations",
-    "batches": "Several pods at once",
+    "batches": "Batch placement",
     "examples": "Examples to start from",
     "gpu": "GPUs",
-    "groups": "Groups of pods",
+    "groups": "Gang scheduling",
     "packing": "Packing",
-    "usage": "What nodes really use",
+    "usage": "Load-aware placement",
 }
 """Headings of folders whose name does not say enough."""
 
 THE_SCHEDULER = "kubernetes"
-"""The folder of kube-scheduler's own plugins, which are no policies each."""
+"""The folder of kube-scheduler's own plugins, which are not standalone policies."""
 
 
 def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]]) -> str:
-    """The page."""
+    """Render the page."""
     folders: dict[str, dict[str, type[Any]]] = defaultdict(dict)
     for name, cls in plugins.items():
         folders[folder_of(cls)][name] = cls
     own = folders.pop(THE_SCHEDULER)
     parts = [_INTRODUCTION, *_scores()]
     for folder in sorted(folders, key=lambda folder: (folder != "examples", folder)):
-        header = ["policy", "idea", "when it wins", "from", "lines", "in an experiment"]
+        header = ["policy", "idea", "when it wins", "source", "lines", "configuration"]
         parts += [f"## {_TITLES.get(folder, folder.capitalize())}", markdown_table(header, _policies(folders[folder]))]
     parts += [
-        "## What kube-scheduler does by itself",
-        "Most of these are in the default profile; `disable: [NAME]` leaves one out.",
+        "## In-tree kube-scheduler plugins",
+        "Most of these are in the default profile; `disable: [NAME]` disables one.",
         markdown_table(["plugin", "idea", "lines"], _short(own)),
-        "## Strategies of the descheduler",
-        "From kubernetes-sigs/descheduler; [cluster options](cluster-options.md) say how it is switched on.",
+        "## Descheduler strategies",
+        "From kubernetes-sigs/descheduler; enable them in the [cluster options](cluster-options.md).",
         markdown_table(["strategy", "idea", "lines"], _short(strategies)),
     ]
     return "\n\n".join(parts)

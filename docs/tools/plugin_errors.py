@@ -1,4 +1,4 @@
-"""What ``ksched plugins check`` reports, one entry a message: each is had by checking a plugin that deserves it."""
+"""Document the messages of ``ksched plugins check`` by running it on faulty plugins."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ from ksched.testing import plugin_checks
 
 _INTRODUCTION = """# Plugin errors
 
-`ksched plugins check` and `check_plugin` ask a plugin about small made-up clusters and report each rule it breaks, with
-the first counterexample found. The rule's short name begins the message. Below is a plugin for each message, and what
-to do about it. `ksched run` and `ksched compare` check plugins that are in files of your own first, and go on."""
+`ksched plugins check` and `check_plugin` run a plugin on small synthetic clusters and report each violated rule by name,
+with the first counterexample. This page shows a faulty plugin and a fix for each message. `ksched run` and
+`ksched compare` also check your plugin files first, but continue after a violation."""
 
 _WITHOUT_CLAUSE = {
     "named": (
-        "Wherever the plugin is named",
-        "By every command, before anything runs: a check, an experiment, an explanation.",
+        "Load errors",
+        "Every command reports these when it loads the plugin.",
     ),
     "warning": (
         "Warnings",
-        "What breaks no rule and is most often a mistake. Besides these: names of resources and labels that no node "
-        "has, and a plugin that prints.",
+        "Likely mistakes that violate no rule. The check also warns about resources and labels that no node has, "
+        "and about plugins that print.",
     ),
 }
-"""What finds a mistake and is no clause -> heading, and what is said of it."""
+"""Headings and descriptions of the findings that are not contract clauses."""
 
 
 def plugin_errors() -> str:
-    """The page."""
+    """Render the page."""
     return "\n\n".join([_INTRODUCTION, *_entries()])
 
 
@@ -62,7 +62,7 @@ def _entries() -> Iterator[str]:
 
 
 def _found(plugin: type[Any], rule: str) -> tuple[str, str, str]:
-    """The heading of a rule, what it says, and what the plugin is told by it."""
+    """Return a rule's heading, its description and its message for the plugin."""
     try:
         checks = plugin_checks(plugin)
     except InputError as error:

@@ -1,7 +1,7 @@
 """Plugins that break the plugin contract, each in one way; docs/reference/plugin-errors.md is made of them.
 
-The first line of a docstring is what finds the mistake and a part of its message; the rest says what to do. What finds
-it is a clause, "named" (said wherever the plugin is named) or "warning".
+A docstring starts with the check that detects the mistake and an excerpt of its message, followed by the fix.
+The check is a contract clause, "named" (a load error) or "warning".
 """
 
 from typing import Any, ClassVar
@@ -13,7 +13,7 @@ from pydantic import BaseModel
 class Misspelt:
     """named: implements no extension point
 
-    Methods are called as [the contract](plugin-contract.md) writes them: `pre_filter`, not `prefilter` or `PreFilter`.
+    Use the method names of [the contract](plugin-contract.md): `pre_filter`, not `prefilter` or `PreFilter`.
     """
 
     name = "Misspelt"
@@ -25,7 +25,7 @@ class Misspelt:
 class WithoutCycle:
     """named: takes (self, pod, nodes), but is called with
 
-    A method is given everything the contract lists, in that order, whether or not it reads it.
+    Declare all parameters in the contract's order, including unused ones.
     """
 
     name = "WithoutCycle"
@@ -37,7 +37,7 @@ class WithoutCycle:
 class Typo:
     """answers: raised AttributeError
 
-    Any exception looks like this. The message ends with the line of your file that raised it.
+    The plugin raised an exception. The message ends with the line that raised it.
     """
 
     name = "Typo"
@@ -49,7 +49,7 @@ class Typo:
 class OneNumber:
     """answers: score returned int64
 
-    One number instead of one per node. Arithmetic on the arrays keeps their length; `max`, `sum` and `len` do not.
+    Return one score per node. `max`, `sum` and `len` reduce an array to a scalar.
     """
 
     name = "OneNumber"
@@ -61,7 +61,7 @@ class OneNumber:
 class ListOfScores:
     """answers: score returned list
 
-    Arrays in, arrays out. Of a DataFrame return one column, `frame["score"].to_numpy()`.
+    Return a NumPy array. For a DataFrame column, use `frame["score"].to_numpy()`.
     """
 
     name = "ListOfScores"
@@ -73,7 +73,7 @@ class ListOfScores:
 class Amounts:
     """answers: filter's mask for 'the keep mask' is int64
 
-    A mask is an array of true and false: compare, as in `nodes.free("cpu") >= pod.request("cpu")`.
+    Return a boolean array, such as `nodes.free("cpu") >= pod.request("cpu")`.
     """
 
     name = "Amounts"
@@ -85,7 +85,7 @@ class Amounts:
 class Writes:
     """answers: output array is read-only
 
-    The arrays are the cluster's own. `taken = taken + 1` makes a new one, `taken += 1` writes into it.
+    The arrays are shared with the scheduler. Write `taken = taken + 1`, because `taken += 1` modifies in place.
     """
 
     name = "Writes"
@@ -99,8 +99,8 @@ class Writes:
 class Clock:
     """answers: is node_local but reads cycle.now
 
-    Results of a node-local plugin are kept until the node changes, so they cannot follow the time, chance, the pod's
-    name or other nodes. Delete `node_local = True`: the plugin is then asked every time.
+    Node-local results are cached until the node changes, so they cannot depend on time, randomness, the pod's name or
+    other nodes. Remove `node_local = True`.
     """
 
     name = "Clock"
@@ -113,7 +113,7 @@ class Clock:
 class Bytes:
     """in_range: expected a finite number from 0 to 100
 
-    Return what you measured and let a normaliser scale it: `normalizer = MinMaxNormalizer()` in the class.
+    Add `normalizer = MinMaxNormalizer()` to the class to scale raw values.
     """
 
     name = "Bytes"
@@ -125,7 +125,7 @@ class Bytes:
 class Fractions:
     """in_range: scores go from 0 to 1
 
-    kube-scheduler's scores are whole numbers from 0 to 100. Multiply by 100.
+    Scores are integers from 0 to 100, as in kube-scheduler. Multiply by 100.
     """
 
     name = "Fractions"
@@ -137,7 +137,7 @@ class Fractions:
 class NothingByNothing:
     """in_range: is nan after normalisation
 
-    0/0, here on nodes without GPUs. Divide by `np.maximum(..., 1)`; a normaliser cannot mend it.
+    This computes 0/0 on nodes without GPUs. Divide by `np.maximum(..., 1)`; a normaliser cannot repair NaN.
     """
 
     name = "NothingByNothing"
@@ -149,8 +149,8 @@ class NothingByNothing:
 class NoSuchResource:
     """resource_names: did you mean "memory"?
 
-    An unknown resource reads as 0 everywhere, so the plugin would do nothing. Resources of your own have a domain, as
-    `example.com/fpga`; of these, and of labels, the check only warns, since other clusters may have them.
+    An unknown resource reads as 0 on every node. Unknown labels and extended resources, such as `example.com/fpga`,
+    only cause a warning, because other clusters may have them.
     """
 
     name = "NoSuchResource"
@@ -162,7 +162,7 @@ class NoSuchResource:
 class Largest:
     """zero_nodes: zero-size array
 
-    Filters may leave no node. Give the maximum of nothing a value: `max(initial=1)`.
+    The node table can be empty after filtering. Use `max(initial=1)`.
     """
 
     name = "Largest"
@@ -174,8 +174,8 @@ class Largest:
 class Dice:
     """same_twice: twice in a row it answers differently
 
-    With chance from elsewhere a run cannot be repeated. Draw from `cycle.random` or `cycle.rng`. The same message comes
-    from a plugin that counts its calls: `score` must change nothing.
+    Use `cycle.random` or `cycle.rng`, so that runs are reproducible. Side effects in `score`, such as counting calls,
+    cause the same error.
     """
 
     name = "Dice"
@@ -187,7 +187,7 @@ class Dice:
 class FirstRow:
     """permutation: when the nodes come in another order
 
-    The order of rows means nothing. Break ties by what a node is, for example by `nodes.name_ranks`.
+    Row order is arbitrary. Break ties by a node property, such as `nodes.name_ranks`.
     """
 
     name = "FirstRow"
@@ -199,8 +199,8 @@ class FirstRow:
 class Best:
     """subset: when only some of the nodes are shown
 
-    A node-local plugin is shown the nodes that changed, not all, so it cannot compare them. Return the amount itself
-    and let a normaliser compare, or delete `node_local = True`.
+    A node-local plugin receives only the changed nodes, so it cannot compare nodes. Return raw values and use a
+    normaliser, or remove `node_local = True`.
     """
 
     name = "Best"
@@ -214,7 +214,7 @@ class Best:
 class BackDoor:
     """cached: when results are kept over the event
 
-    ksched notes what you read through `nodes` and asks again when that changes. What is read past it is not noted.
+    Use the public accessors of `nodes`. The cache tracks only those reads for invalidation.
     """
 
     name = "BackDoor"
@@ -227,8 +227,8 @@ class BackDoor:
 class ForgetsMemory:
     """signature: let it return all that decides
 
-    Pods of equal signature share results. Return every part of the pod that the answer depends on, here
-    `(pod.request("cpu"), pod.request("memory"))`, or delete the method.
+    Pods with equal signatures share cached results. Return everything that the result depends on, here
+    `(pod.request("cpu"), pod.request("memory"))`, or remove the method.
     """
 
     name = "ForgetsMemory"
@@ -244,7 +244,7 @@ class ForgetsMemory:
 class Marks:
     """no_mutation: it changes the pod it is shown
 
-    The pod belongs to the cluster. What one method computes for the next goes into `cycle.state`.
+    Pods are shared and must not be modified. Pass data between methods in `cycle.state`.
     """
 
     name = "Marks"
@@ -256,7 +256,7 @@ class Marks:
 class Shared:
     """no_memory: that outlives a run and leaks into the next one
 
-    `seen` belongs to the class, so all runs of a process share it. Make it in `__init__`: there is one instance a run.
+    Class attributes are shared by all runs in a process. Create state in `__init__`: each run has its own instance.
     """
 
     name = "Shared"
@@ -269,8 +269,7 @@ class Shared:
 class Remembers:
     """no_memory: although it is node_local
 
-    A node-local plugin is not asked every time, so what it counts is wrong. Delete `node_local = True`, and count in
-    `reserve`.
+    Caching skips calls to a node-local plugin. Remove `node_local = True`, and update state in `reserve`.
     """
 
     name = "Remembers"
@@ -287,8 +286,8 @@ class Remembers:
 class ForgetsToAdd:
     """added_and_removed: after add_pod its filter differs
 
-    Preemption tries what would fit with other pods in place. `add_pod` and `remove_pod` must bring `cycle.state` up to
-    date; without both methods `pre_filter` is called again instead.
+    Preemption simulates adding and removing pods, so `add_pod` and `remove_pod` must update `cycle.state`. Without both
+    methods, `pre_filter` is called again instead.
     """
 
     name = "ForgetsToAdd"
@@ -329,7 +328,7 @@ class UnreservesOnce:
 class SaysYes:
     """queueing: pre_enqueue returned bool
 
-    Return None to let the pod into the queue, or a `Status` that says why not.
+    Return None to admit the pod to the queue, or a `Status` with the reason for holding it.
     """
 
     name = "SaysYes"
@@ -341,7 +340,7 @@ class SaysYes:
 class NodeNames:
     """plans: place returned
 
-    A plan is an array of rows of `nodes`, one a pod, -1 for a pod that gets none yet. It is not a list of names.
+    Return an array with one row index of `nodes` per pod, or -1 to leave the pod pending.
     """
 
     name = "NodeNames"
@@ -374,8 +373,8 @@ class TakesAnything:
 class KeepsAFunction:
     """pickling: it cannot be pickled
 
-    Runs happen in worker processes, and what-ifs ask a copy. Write a method instead of a `lambda`, and open files where
-    they are read.
+    Plugins are copied for worker processes and what-if queries. Use a method instead of a `lambda`, and do not keep
+    files open.
     """
 
     name = "KeepsAFunction"
@@ -390,8 +389,8 @@ class KeepsAFunction:
 class HalfMisspelt:
     """warning: is never used; did you mean
 
-    The same for one method of several, and for `normalizer`, `node_local` and `Args`. A method that the class calls
-    itself may have any name.
+    Check the spelling of methods and of `normalizer`, `node_local` and `Args`. Helper methods that the class calls may
+    have any name.
     """
 
     name = "HalfMisspelt"
@@ -406,7 +405,7 @@ class HalfMisspelt:
 class Opposite:
     """warning: rejects an empty node and lets a full one pass
 
-    An array alone names the nodes to keep. With a reason, `{"no cpu is left": ...}`, it names those to reject.
+    A bare mask selects the nodes to keep. A mask with a reason, `{"no cpu is left": ...}`, selects those to reject.
     """
 
     name = "Opposite"
@@ -418,7 +417,7 @@ class Opposite:
 class NeverForgets:
     """warning: reserve remembers something
 
-    A pod that was reserved may still not be bound. Then `unreserve` is called, and a later `reserve` for the same pod.
+    Implement `unreserve`. It is called when a reserved pod is not bound, and the pod may be reserved again later.
     """
 
     name = "NeverForgets"

@@ -1,4 +1,4 @@
-"""Writes docs/reference/ from the code: run it after changing a docstring, an option, a key or a column.
+"""Generate docs/reference/ from the code: run it after changing a docstring, an option, a key or a column.
 
 python docs/tools/write_reference.py
 """
@@ -48,13 +48,13 @@ COMMAND = "python docs/tools/write_reference.py"
 
 
 def pages() -> dict[str, str]:
-    """File name -> text of every page."""
+    """Return the text of every page by file name."""
     note = f"<!-- Made from the code by {COMMAND}; edits are lost. -->\n\n"
     return {f"{name}.md": f"{note}{make().strip()}\n" for name, make in PAGES.items()}
 
 
 def write() -> None:
-    """Write every page, and delete files that are no page."""
+    """Write every page, and delete obsolete ones."""
     FOLDER.mkdir(exist_ok=True)
     written = pages()
     for path in FOLDER.glob("*.md"):
@@ -74,8 +74,8 @@ def play_file() -> str:
     from ksched.play import file
 
     said = plain_docstring(file.__doc__ or "")
-    _, step = key_tables(StepKeys).split("\n\n")[:2]  # the nodes in it stand above
-    return f"{keys_page('File to play', said, PlayKeys)}\n## Between manifests\n\n{step}"
+    _, step = key_tables(StepKeys).split("\n\n")[:2]  # node keys are documented above
+    return f"{keys_page('Scenario file', said, PlayKeys)}\n## Between manifests\n\n{step}"
 
 
 def policy_fragment() -> str:
@@ -91,8 +91,8 @@ def replay_options() -> str:
 
 def trace_edits() -> str:
     said = (
-        "The keys of `edit` under a trace of an [experiment file](experiment-file.md), and what the options of `ksched "
-        "traces edit` mean."
+        "The keys of `edit` under a trace of an [experiment file](experiment-file.md), and the options of `ksched "
+        "traces edit`."
     )
     return f"{keys_page('Trace edits', said, TraceEdits)}\n## `replicates`\n\n{key_tables(ReplicateOptions)}"
 
@@ -101,7 +101,7 @@ def cluster_options() -> str:
     said = (
         "The keys of `cluster` in an [experiment file](experiment-file.md). A duration is a number with a unit "
         "(`ns`, `us`, `ms`, `s`, `m` or `min`, `h`, `d`, `w`), for "
-        "example `5ms`, `1.5s` or `1h30m`; a delay may also be [drawn](delays.md)."
+        "example `5ms`, `1.5s` or `1h30m`; a delay may also be a [distribution](delays.md)."
     )
     return keys_page("Cluster options", said, ClusterOptions)
 
@@ -138,12 +138,12 @@ def trace_format() -> str:
 
 
 def job_tables() -> str:
-    """Which columns an import knows, and what else they may be called."""
-    return f"""# Tables of jobs and machines
+    """Document the importable columns and their aliases."""
+    return f"""# Job and node tables
 
-Columns that `ksched traces import` and `ksched.traces.from_jobs` know, in any case and with spaces, `-` or `_`
-between words. A unit may stand behind a name, as in `mem_gb`, or in the cells. `--column cpu=NAME` names a column
-that the table calls otherwise, `--column nodes.cpu=NAME` one of the machines.
+`ksched traces import` and `ksched.traces.from_jobs` recognise these columns, in any letter case and with spaces, `-` or
+`_` between words. Units can follow the name, as in `mem_gb`, or the values. Map other names with `--column cpu=NAME`,
+or `--column nodes.cpu=NAME` for the node table.
 
 ## Jobs
 
@@ -156,7 +156,7 @@ that the table calls otherwise, `--column nodes.cpu=NAME` one of the machines.
 
 def _known_columns(meanings: Iterable[Meaning]) -> str:
     rows = [(f"`{m.name}`", m.doc, ", ".join(f"`{alias}`" for alias in m.aliases)) for m in meanings]
-    return markdown_table(["column", "what it holds", "also called"], rows)
+    return markdown_table(["column", "meaning", "aliases"], rows)
 
 
 def _meaning(column: schema.Column) -> str:
@@ -174,8 +174,8 @@ def trace_generator() -> str:
 def result_tables() -> str:
     parts = [
         "# Result tables",
-        "A result directory holds Parquet tables. Times are whole microseconds of virtual time, which begins at 0. "
-        "[Read results in pandas](../guides/results.md) shows how to get at them.",
+        "A result directory holds Parquet tables. Times are integer microseconds of virtual time, which begins at 0. "
+        "The [results guide](../guides/results.md) shows how to read them.",
         "## Tables of a run",
         "`DIR/runs/<run_id>/<table>.parquet`, and of all runs together `DIR/tables/<table>/`.",
         *(_columns(table) for table in RECORDED.values()),
@@ -214,14 +214,14 @@ def shipped_plugins(family: Family = PLUGINS) -> dict[str, type[Any]]:
 def plugin_list() -> str:
     parts = [
         "# Plugins",
-        "Every plugin that ksched ships, by the name profiles and experiments use. Those that take part in deschedule "
-        "or balance are strategies of the descheduler. The [gallery](gallery.md) says of each policy when it wins.",
+        "The built-in plugins, by the names used in profiles and experiments. Those that implement deschedule or "
+        "balance are descheduler strategies. The [gallery](gallery.md) compares the policies.",
     ]
     for name, cls in (shipped_plugins() | shipped_plugins(STRATEGIES)).items():
         points = ", ".join(points_of(cls))
-        kept = " Node-local: its results are kept." if getattr(cls, "node_local", False) else ""
+        kept = " Node-local: its results are cached." if getattr(cls, "node_local", False) else ""
         said = about(cls)
-        parts += [f"## {name}", said.idea, plain_docstring(said.more), f"Takes part in {points}.{kept}"]
+        parts += [f"## {name}", said.idea, plain_docstring(said.more), f"Extension points: {points}.{kept}"]
         arguments: type[BaseModel] | None = getattr(cls, "Args", None)
         if arguments is not None:
             parts += ["Arguments:", key_tables(arguments, level=3, owner=name)]
@@ -239,7 +239,7 @@ def python_api() -> str:
     return "\n\n".join(
         [
             "# Python",
-            "Everything the command line does. `import ksched` is cheap: a name is loaded when it is used.",
+            "The Python API covers everything the command line does. Names are imported on first use.",
             *(documented(getattr(ksched, name), f"ksched.{name}") for name in ksched.__all__ if name != "__version__"),
             "## Testing a plugin",
             *all_of(testing, [name for name in testing.__all__ if name not in ksched.__all__]),
@@ -255,7 +255,7 @@ def python_api() -> str:
 
 
 _OF_GROUPS = (PodGroupInfo, PlacementProgress, PodGroupAssignments)
-"""What plugins for pod groups are told."""
+"""The inputs of pod group plugins."""
 
 
 def plugin_contract() -> str:
@@ -266,16 +266,16 @@ def plugin_contract() -> str:
         [
             "# Plugin contract",
             plain_docstring(protocols.__doc__ or ""),
-            "## What a plugin reads",
+            "## Plugin inputs",
             *(documented(value, value.__name__, level=3) for value in (NodeView, DeviceView, PodView, Cycle, Status)),
             *(documented(value, value.__name__, level=3) for value in (PodColumns, QueuedPods, RunningPods, Batch)),
             *(documented(value, value.__name__, level=3) for value in _OF_GROUPS),
-            "## What a plugin may have",
+            "## Extension points and attributes",
             *(documented(v, v.__name__, level=3) for v in contract if v.__module__ == protocols.__name__),
-            "## Strategies of the descheduler",
+            "## Descheduler strategies",
             plain_docstring(descheduling.__doc__ or ""),
             *(documented(v, v.__name__, level=3) for v in strategies if v.__module__ == descheduling.__name__),
-            "## How scores become 0 to 100",
+            "## Score normalisation",
             *(documented(value, value.__name__, level=3) for value in (DefaultNormalizer, MinMaxNormalizer)),
         ]
     )
@@ -293,7 +293,7 @@ MODELS = (
     schema.Manifest,
     GeneratorConfig,
 )
-"""What the files of a user are read with."""
+"""The models that validate user files."""
 
 PAGES: dict[str, Callable[[], str]] = {
     "commands": command_line,
@@ -316,7 +316,7 @@ PAGES: dict[str, Callable[[], str]] = {
     "trace-generator": trace_generator,
     "result-tables": result_tables,
 }
-"""Page name -> what writes it."""
+"""Page name -> its generator."""
 
 if __name__ == "__main__":
     write()
