@@ -198,7 +198,7 @@ class BulkRetries:
         scheduler = self._scheduler
         table = scheduler.cache.table
         logs = (*table.logs.values(), table.renewed, scheduler.nominator.log)
-        self._known.expire((scheduler.progress.version, table.namespaces.version, [log.position for log in logs]))
+        self._known.expire((scheduler.progress.version, table.namespaces.version, *[log.position for log in logs]))
 
     def _leading_failures(self, cohort: Cohort, slots: Int64Array) -> Int64Array:
         """Return the rows in ``_known`` of the pods before the first that is not known to fail."""

@@ -256,7 +256,8 @@ class PodLog:
         numbers(self._reason.codes)[rows[waits]] = reasons[waits]
 
     def _have_not_ended(self, rows: Ints) -> npt.NDArray[np.bool_]:
-        return np.logical_and(rows >= 0, numbers(self._t_end)[rows] == NEVER)
+        exists: npt.NDArray[np.bool_] = (rows >= 0) & (numbers(self._t_end)[rows] == NEVER)
+        return exists
 
     def _incarnations(self) -> Ints:
         """Count, for each pod, the earlier pods of its workload and index."""
