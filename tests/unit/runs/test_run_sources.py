@@ -59,7 +59,7 @@ def test_what_only_plans_runs_or_reads_results_is_no_part_of_a_run(room: str) ->
     ("edited", "changes"),
     [
         ("experiments/progress.py", False),
-        ("traces/generate.py", False),
+        ("traces/generate.py", True),
         ("features/traffic/report.py", False),
         ("runs/drivers.py", True),
         ("features/traffic/flows.py", True),

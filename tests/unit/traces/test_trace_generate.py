@@ -31,7 +31,7 @@ def test_the_shipped_trace_is_what_its_recorded_settings_generate() -> None:
     again = generate(GeneratorConfig.model_validate(shipped.manifest.generator))
     assert again.content_hash == shipped.content_hash == shipped.manifest.content_hash
     assert GeneratorConfig(**again.manifest.generator) == GeneratorConfig(**shipped.manifest.generator)
-    assert GeneratorConfig(name="quickstart", seed=11).model_dump(mode="json") == shipped.manifest.generator
+    assert GeneratorConfig(name="quickstart", seed=11) == GeneratorConfig(**shipped.manifest.generator)
 
 
 def test_the_shipped_trace_is_small_mixed_loaded_and_sound() -> None:
