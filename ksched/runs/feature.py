@@ -98,8 +98,6 @@ class Feature(Generic[OptionsT]):
     description: ClassVar[str] = ""
     changes_nodes: ClassVar[bool] = False
     """Whether nodes may change between a decision and its binding, so that a kubelet can reject a well-placed pod."""
-    counts_load: ClassVar[bool] = False
-    """Whether the api-server has to count its requests."""
 
     def __init__(self, setup: Setup) -> None:
         self.setup = setup
@@ -109,6 +107,11 @@ class Feature(Generic[OptionsT]):
     def is_enabled(self) -> bool:
         """Whether the feature takes part. No hook is called otherwise."""
         return bool(self.options != self.default)
+
+    @property
+    def counts_load(self) -> bool:
+        """Whether the api-server has to count its requests."""
+        return False
 
     # -- planning an experiment -----------------------------------------------------------------------------
 

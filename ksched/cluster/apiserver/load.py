@@ -22,6 +22,7 @@ _COMPONENTS = {
 """How the users of a component begin, and what its requests are counted as."""
 _OTHERS = "other_requests"
 _EVENTS = "watch_events"
+COUNTS = (*_COMPONENTS.values(), _OTHERS, _EVENTS)
 
 
 class Load:
@@ -29,7 +30,7 @@ class Load:
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
-        self._counts = dict.fromkeys((*_COMPONENTS.values(), _OTHERS, _EVENTS), 0)
+        self._counts = dict.fromkeys(COUNTS, 0)
         self._write_ns = array("q")
 
     def take(self) -> tuple[dict[str, int], array[int]]:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 import numpy as np
 import pyarrow as pa
 
+from ksched.cluster.apiserver.load import COUNTS
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet import StartUp
 from ksched.cluster.scheduler.scheduler import Scheduler
@@ -22,17 +23,21 @@ _QUEUES = ("active_pods", "backoff_pods", "unschedulable_pods")
 
 
 class ControlPlaneFeature(Feature[None]):
-    """Measures the load in runs with latencies or faults, and start-up in runs with latencies."""
+    """Measures the load in runs with latencies or faults, and start-up in runs with latencies.
 
-    counts_load = True
+    With checkpoints alone, only the queue lengths are measured, which both replay paths have.
+    """
 
     @property
     def is_enabled(self) -> bool:
-        options = self.setup.options
-        return self.setup.replay is not None and (options.has_latencies or options.has_faults)
+        return self.setup.replay is not None and (self.counts_load or bool(self.setup.options.faults.checkpoints))
+
+    @property
+    def counts_load(self) -> bool:
+        return self.setup.options.has_latencies or self.setup.options.has_faults
 
     def needs_full_model(self) -> str | None:
-        return "the cluster has latencies or faults"
+        return "the cluster has latencies or faults" if self.counts_load else None
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         load = LoadLog(cluster)
@@ -52,21 +57,20 @@ class LoadLog:
     """One row per sample: counts since the previous one, and the scheduler's queue lengths."""
 
     def __init__(self, cluster: Cluster) -> None:
-        assert cluster.api.load is not None
         self._load = cluster.api.load
         self._schedulers = cluster.schedulers
         self._rows: list[dict[str, int | float | None]] = []
 
     def sample(self, t_us: int) -> None:
         """Close a row now."""
-        counts, write_ns = self._load.take()
+        counts, write_ns = (dict.fromkeys(COUNTS), ()) if self._load is None else self._load.take()
         lengths = np.sum([scheduler.queue.lengths() for scheduler in self._schedulers], axis=0).tolist()
         mean, p99 = (float(np.mean(write_ns)), float(np.percentile(write_ns, 99))) if write_ns else (None, None)
         self._rows.append(
             {
                 "t_us": t_us,
                 **counts,
-                "etcd_writes": len(write_ns),
+                "etcd_writes": None if self._load is None else len(write_ns),
                 "etcd_write_mean_us": mean and mean / 1000,
                 "etcd_write_p99_us": p99 and p99 / 1000,
                 **dict(zip(_QUEUES, lengths, strict=True)),

@@ -65,8 +65,8 @@ def _queue(name: str, meaning: str) -> Column:
 
 CONTROL_PLANE = Table(
     "control_plane",
-    "One row a sample, where the cluster has latencies or injected faults: what there was to do since the sample "
-    "before. Renewals of leases are not among it: they are not simulated one by one.",
+    "One row per sample in runs with latencies or `faults`: the load since the previous sample, without lease "
+    "renewals. With checkpoints alone, only the queue lengths are measured and the other counts are null.",
     (
         time_column("t_us", "When the sample was taken, as in `samples`."),
         _requests("scheduler", "the scheduler"),
@@ -143,7 +143,7 @@ QUEUES = tuple(name for name in CONTROL_PLANE.names if name.endswith("_pods"))
 def api_requests(run: RunTables) -> float:
     """Requests of all components and users together, over the run; renewals of leases are not counted."""
     load = run.optional(CONTROL_PLANE.name)
-    return math.nan if load is None else float(load[list(REQUESTS)].to_numpy().sum())
+    return math.nan if load is None else float(load[list(REQUESTS)].to_numpy(dtype="float64", na_value=math.nan).sum())
 
 
 @metric("etcd_write_mean", title="Write to etcd, mean", unit="s", better="lower")
@@ -188,10 +188,13 @@ def section(comparison: Comparison, workload: str) -> Section:
 
 def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Bin the load over time."""
-    return over_time(comparison, workload, CONTROL_PLANE.name, LOADS, _load)
+    series = over_time(comparison, workload, CONTROL_PLANE.name, LOADS, _load)
+    return series if series["value"].notna().any() else series[:0]
 
 
 def _load(load: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
+    if load["etcd_writes"].isna().all():
+        return (np.full(len(edges) - 1, math.nan),) * len(LOADS)
     times = load["t_us"].to_numpy(dtype="float64") / 1e6
     writes = load["etcd_writes"].to_numpy(dtype="float64")
     waited = load["etcd_write_mean_us"].to_numpy(dtype="float64", na_value=0) * writes

@@ -46,3 +46,12 @@ def test_the_load_of_the_control_plane_is_counted_from_sample_to_sample(tmp_path
 def test_without_latencies_there_are_no_such_tables(tmp_path):
     make_trace(tmp_path, [{}])
     assert not {"startup", "control_plane"} & run_one(tmp_path, {"mode": "timestamp"}).tables.keys()
+
+
+def test_checkpoints_alone_record_the_queue_but_no_requests(tmp_path):
+    make_trace(tmp_path, [{"t_submit": i * S, "run_us": 2 * S} for i in range(4)])
+    output = run_one(tmp_path, {"mode": "timestamp"}, faults={"checkpoints": [{"every": "1s"}]})
+    load = output.tables["control_plane"].to_pandas()
+    assert output.path == "direct"
+    assert load["unschedulable_pods"].max() == 2
+    assert load["scheduler_requests"].isna().all()
