@@ -6,8 +6,9 @@ from collections.abc import Iterable
 
 
 def print_table(title: str, rows: Iterable[tuple[str, int, int]], what: str) -> None:
-    from rich.console import Console
     from rich.table import Table
+
+    from ksched.common.terminal import Console
 
     table = Table(box=None, header_style="bold")
     table.add_column(title)

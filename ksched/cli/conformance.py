@@ -98,8 +98,9 @@ def _results(path: Path | None) -> Iterator[TextIO | None]:
 
 
 def _with_progress(result: Iterable[CaseResult], total: int) -> Iterator[CaseResult]:
-    from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
+
+    from ksched.common.terminal import Console
 
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=Console(stderr=True)) as progress:

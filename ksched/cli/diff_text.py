@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import pandas as pd
-from rich.console import Console
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from ksched.common.terminal import Console
 from ksched.objects.resources import CPU, MEMORY, shown
 
 if TYPE_CHECKING:

@@ -10,11 +10,12 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from rich.console import Console, RenderableType
+from rich.console import RenderableType
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from ksched.common.terminal import Console
 from ksched.framework.status import Code
 from ksched.inspection.manifests.missing import command
 from ksched.inspection.stored_explanation import StoredExplanation

@@ -23,8 +23,7 @@ def play(
     ] = None,
 ) -> None:
     """Play manifests in a small modelled cluster, and draw which pod was where, and when."""
-    from rich.console import Console
-
+    from ksched.common.terminal import Console
     from ksched.objects.manifests import written_whole
     from ksched.play.file import read_play
     from ksched.play.picture import draw

@@ -82,9 +82,10 @@ def _installed() -> list[dict[str, Any]]:
 
 
 def _print(plugins: list[dict[str, Any]]) -> None:
-    from rich.console import Console
     from rich.padding import Padding
     from rich.text import Text
+
+    from ksched.common.terminal import Console
 
     console = Console(highlight=False)
     package = None

@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from rich.console import Console
 from rich.text import Text
 
+from ksched.common.terminal import Console
 from ksched.errors import InputError, PluginError
 
 if TYPE_CHECKING:

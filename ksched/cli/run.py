@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
-from rich.console import Console
 
 from ksched.cli.timing_text import print_timing
 from ksched.cli.wide_table import print_table, same_in_all
+from ksched.common.terminal import Console
 from ksched.errors import short_path
 
 if TYPE_CHECKING:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from rich.console import Console
 from rich.table import Table
+
+from ksched.common.terminal import Console
 
 if TYPE_CHECKING:
     from ksched.experiments.sweep import Sweep

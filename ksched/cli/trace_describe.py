@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from rich.console import Console
 from rich.table import Table
 
+from ksched.common.terminal import Console
 from ksched.errors import InputError
 
 Source = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]

@@ -6,7 +6,9 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
+
+from ksched.cli.trace_import import contents
+from ksched.common.terminal import Console
 
 
 def edit(
@@ -56,5 +58,4 @@ def edit(
     console = Console(soft_wrap=True, highlight=False)
     for line in manifest.edits:
         console.print(line, markup=False)
-    rows = ", ".join(f"{count:,} {table}" for table, count in manifest.rows.items())
-    console.print(f"{output}: {rows}; content hash {manifest.content_hash}", markup=False)
+    console.print(f"{output}: {contents(made)}; content hash {manifest.content_hash}", markup=False)

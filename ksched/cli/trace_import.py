@@ -7,14 +7,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
-from rich.console import Console
-from rich.markup import escape
 from rich.table import Table
 
+from ksched.common.terminal import Console
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
     from ksched.traces.schema import Manifest
+    from ksched.traces.trace import Trace
 
 NODES = "nodes."
 
@@ -75,25 +75,31 @@ def import_trace(
     )
     folder = output or Path(trace.name)
     manifest = write_trace(trace, folder, force=force)
-    say_what_was_taken(manifest)
-    rows = ", ".join(f"{count:,} {table}" for table, count in manifest.rows.items())
-    Console(soft_wrap=True).print(f"{folder}: {rows}; look at it: ksched traces check {folder}", highlight=False)
+    print_import_notes(manifest)
+    Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched traces check {folder}", highlight=False)
 
 
-def say_what_was_taken(manifest: Manifest) -> None:
-    """Print which columns were taken for what, and every row that was guessed, changed or left out, by reason."""
+def contents(trace: Trace) -> str:
+    """List the size of each table. A row of ``nodes`` may stand for many nodes."""
+    counts = {name: len(table) for name, table in trace.tables().items()}
+    counts["nodes"] = int(trace.nodes["count"].to_numpy().sum())
+    return ", ".join(f"{count:,} {name.removesuffix('s') if count == 1 else name}" for name, count in counts.items())
+
+
+def print_import_notes(manifest: Manifest) -> None:
+    """Print how each column was read, and how many rows were changed or dropped for each reason."""
     console = Console(highlight=False)
     if manifest.columns:
-        table = Table("taken as", "column", box=None)
+        table = Table("read as", "column", box=None)
         for meaning, column in manifest.columns.items():
-            table.add_row(meaning, escape(column))
+            table.add_row(meaning, column)
         console.print(table)
     for reason, count in manifest.changes.items():
-        console.print(escape(f"{reason} ({count:,} rows)" if count > 1 else reason), soft_wrap=True)
+        console.print(f"{reason} ({count:,} rows)" if count > 1 else reason, soft_wrap=True)
     for reason, count in manifest.drops.items():
-        console.print(escape(f"left out: {count:,} rows of the source, {reason}"), soft_wrap=True)
+        console.print(f"left out: {count:,} rows of the source, {reason}", soft_wrap=True)
     for value, count in manifest.unknown_values.items():
-        console.print(escape(f"not understood: {value} in {count:,} rows"), soft_wrap=True)
+        console.print(f"not understood: {value} in {count:,} rows", soft_wrap=True)
 
 
 def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str]]:

@@ -5,14 +5,13 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
-from rich.markup import escape
 from rich.table import Table
 from rich.text import Text
 
 from ksched.cli.trace_describe import describe, fit
 from ksched.cli.trace_edit import edit
-from ksched.cli.trace_import import import_trace, say_what_was_taken
+from ksched.cli.trace_import import contents, import_trace, print_import_notes
+from ksched.common.terminal import Console
 from ksched.errors import InputError
 
 app = typer.Typer(help="Workload traces: look at, check, import, change and make them.", no_args_is_help=True)
@@ -94,6 +93,7 @@ def info(trace: TraceName, data: Data = None) -> None:
         "cite": manifest.citation,
         "content hash": loaded.content_hash,
         "rows": ", ".join(f"{name} {part.num_rows:,}" for name, part in loaded.tables().items()),
+        "nodes": f"{loaded.nodes['count'].to_numpy().sum():,}",
         "span": f"{(manifest.t_end_us - manifest.t_start_us) / 3_600e6:,.1f} h (times: {manifest.time_quality})",
         "replay mode": manifest.replay_mode,
     }
@@ -104,7 +104,7 @@ def info(trace: TraceName, data: Data = None) -> None:
         rows[resource] = f"capacity {have:,.0f} {unit}, all pods together ask for {asked:,.0f}"
     for name, value in rows.items():
         if value is not None:
-            table.add_row(name, escape(str(value)))
+            table.add_row(name, str(value))
     Console().print(table)
 
 
@@ -124,7 +124,7 @@ def check(
     table = Table("severity", "code", "finding", title=f"{loaded.name}: {len(findings)} findings", box=None)
     for finding in findings:
         style = SEVERITY_STYLE[finding.severity]
-        table.add_row(f"[{style}]{finding.severity}[/]", finding.code, escape(finding.message))
+        table.add_row(Text(finding.severity, style), finding.code, finding.message)
     Console().print(table)
     if strict and any(finding.severity != "info" for finding in findings):
         raise typer.Exit(1)
@@ -154,9 +154,10 @@ def convert(
     pod_list = pod_list or named
     variant = f"{pod_list or 'default'}@{nodes}" if source == "openb" and "@" not in pod_list else pod_list
     with _status(f"reading {source}"):
-        manifest = write_trace(read_format(source, variant, data), output, force=force)
-    say_what_was_taken(manifest)
-    _report(output, manifest.rows, manifest.content_hash)
+        trace = read_format(source, variant, data)
+        manifest = write_trace(trace, output, force=force)
+    print_import_notes(manifest)
+    _report(output, contents(trace), manifest.content_hash)
 
 
 @app.command()
@@ -183,14 +184,14 @@ def generate(
         given["load"] = {"cpu": load, "memory": load, "gpu": load}
     chosen = read_settings(config, given, name=output.resolve().name)
     with _status(f"generating {chosen.pods:,} pods"):
-        manifest = write_trace(make(chosen), output, force=force)
-    _report(output, manifest.rows, manifest.content_hash)
+        trace = make(chosen)
+        manifest = write_trace(trace, output, force=force)
+    _report(output, contents(trace), manifest.content_hash)
 
 
 def _status(text: str) -> Any:
     return Console(stderr=True).status(text)
 
 
-def _report(output: Path, rows: dict[str, int], content_hash: str | None) -> None:
-    listed = ", ".join(f"{count:,} {name}" for name, count in rows.items())
+def _report(output: Path, listed: str, content_hash: str | None) -> None:
     Console(soft_wrap=True).print(f"{output}: {listed}; content hash {content_hash}", highlight=False)

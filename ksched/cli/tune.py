@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Annotated
 
 import typer
-from rich.console import Console
 
 from ksched.cli.run import Data, ExecutorName, ExperimentFile, Jobs, Output
+from ksched.common.terminal import Console
 from ksched.errors import short_path
 
 console = Console(stderr=True)

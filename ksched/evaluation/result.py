@@ -9,10 +9,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from rich.console import Console
-
 import ksched
 from ksched import report
+from ksched.common.terminal import Console
 from ksched.experiments.store import writing
 
 if TYPE_CHECKING:

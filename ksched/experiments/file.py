@@ -32,6 +32,7 @@ from typing import Any, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
+from ksched.common import limits
 from ksched.common.options import Options
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.errors import InputError, nearest
@@ -295,6 +296,7 @@ def _replicate_count(axes: dict[str, Axis]) -> int:
                 counts.append(count)
             case {"replicates": {"starts": list(starts)}}:
                 counts.append(len(starts))
+    limits.AXIS_VALUES.check(max(counts), "trace.replicates")
     return max(counts)
 
 
@@ -392,6 +394,7 @@ def _range(document: Document, raw: Any, at: KeyPath) -> list[AxisValue]:
             hint="for example 'seed: {range: [42, 51]}' for ten seeds",
         )
     step = raw[2] if len(raw) == 3 else 1
+    limits.AXIS_VALUES.check((raw[1] - raw[0]) // step + 1, document.where(at))
     return [AxisValue(str(v), v, at) for v in range(raw[0], raw[1] + 1, step)]
 
 

@@ -8,9 +8,9 @@ import time
 from collections import deque
 from types import TracebackType
 
-from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
+from ksched.common.terminal import Console
 from ksched.runs.run_spec import Outcome
 
 _LOG_EVERY_S = 10.0
@@ -39,7 +39,7 @@ class ConsoleWatcher:
             TextColumn("runs"),
             BarColumn(),
             MofNCompleteColumn(),
-            TextColumn("{task.fields[status]}"),
+            TextColumn("{task.fields[status]}", markup=False),
             TimeElapsedColumn(),
             console=self.console,
             transient=True,

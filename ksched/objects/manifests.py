@@ -19,6 +19,7 @@ from typing import IO, Any, Final
 
 from pydantic import ValidationError
 
+from ksched.common import limits
 from ksched.documents import (
     Document,
     KeyPath,
@@ -82,6 +83,16 @@ def objects_in(
     for category, message in reading.summary():
         warnings.warn(f"{place}: {message}" if place else message, category, stacklevel=level)
     return reading.objects
+
+
+def check_replicas(objects: Iterable[KubeObject], place: str | None) -> None:
+    """Raise InputError for a workload that would create more pods than the replica limit allows."""
+    for obj in objects:
+        spec = getattr(obj, "spec", None)
+        spec = getattr(getattr(spec, "job_template", None), "spec", spec)
+        pods = getattr(spec, "completions", None) or getattr(spec, "parallelism", None)
+        replicas = getattr(spec, "replicas", None) or getattr(spec, "min_replicas", None)
+        limits.REPLICAS.check(pods or replicas or 0, f"{place}: {obj.KIND} {obj.name}")
 
 
 def parse(data: Mapping[str, Any], *, where: str | None = None) -> KubeObject:

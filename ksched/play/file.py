@@ -35,7 +35,7 @@ from ksched.experiments.expand import Cell, expand
 from ksched.experiments.file import Experiment, check_place, read_axes
 from ksched.objects import KubeObject, Node
 from ksched.objects.kinds import KINDS
-from ksched.objects.manifests import objects_in
+from ksched.objects.manifests import check_replicas, objects_in
 from ksched.objects.unsimulated import UNSIMULATED
 from ksched.play.keys import NodeKeys, PlayKeys, StepKeys
 from ksched.tables.factories import make_node
@@ -58,7 +58,9 @@ class Step:
     def applying(self, manifests: list[Document]) -> Step:
         """Return the step with these manifests added."""
         place = manifests[0].file if manifests else None
-        return replace(self, apply=(*self.apply, *objects_in(manifests, place, _OTHERS)))
+        objects = objects_in(manifests, place, _OTHERS)
+        check_replicas(objects, place)
+        return replace(self, apply=(*self.apply, *objects))
 
     def title(self) -> str:
         """Summarize the step."""

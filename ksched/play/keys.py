@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
+from ksched.common import limits
 from ksched.common.options import Options
 from ksched.experiments.file import ExperimentKeys, with_feature_keys
 from ksched.objects.machinery.quantity import Quantity
@@ -34,6 +35,7 @@ class NodeKeys(Options):
 def _named(nodes: Any) -> Any:
     """Expand a node count to named nodes, and null to a node with default keys."""
     if type(nodes) is int and nodes >= 0:
+        limits.NODES.check(nodes, "nodes")
         return {f"n{i}": {} for i in range(nodes)}
     return {name: keys or {} for name, keys in nodes.items()} if isinstance(nodes, dict) else nodes
 

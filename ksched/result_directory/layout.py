@@ -33,6 +33,7 @@ TABLES = (
     "replicas",
     "fragmentation",
     "submitters",
+    "recorded",
     *(table for feature in features.modules() for table in feature.TABLES),
 )
 """From ``fragmentation`` on they are there only where the experiment uses what they tell of."""

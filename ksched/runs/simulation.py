@@ -34,6 +34,7 @@ from ksched.tables import UnknownName, noting_unknown_names
 from ksched.traces import Trace
 from ksched.traces.load import missing_requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
+from ksched.traces.recorded_schedule import recorded_schedule
 from ksched.traces.remarks import remarks
 
 _MANY_PODS = 200_000
@@ -171,6 +172,8 @@ class Simulation:
             optional |= feature.tables(self._driver.end_ns)
         if self._mode == "timestamp" and (submitters := submitter_table(self._trace)) is not None:
             optional["submitters"] = submitters
+        if self._mode == "timestamp" and (recorded := recorded_schedule(self._trace)) is not None:
+            optional["recorded"] = recorded
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
         is_long = close and self._mode == "timestamp" and len(self.recorder.pods) > _MANY_PODS
         if close:

@@ -23,6 +23,7 @@ from ksched.framework import SchedulerConfiguration
 from ksched.inspection.specs import spec_of_fragments
 from ksched.objects import KubeObject, Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
+from ksched.objects.manifests import check_replicas
 from ksched.objects.unsimulated import UNSIMULATED
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
@@ -151,6 +152,7 @@ def _now() -> str:
 def load_snapshot(cluster: Cluster, path: Path) -> int:
     """Store a snapshot's objects unchanged, including status and UIDs, and return their number."""
     objects = read_manifests(path, also=[kind.model for kind in UNSIMULATED])
+    check_replicas(objects, str(path))
     _restore(cluster, objects)
     cluster.run(cluster.kernel.now)
     return len(objects)

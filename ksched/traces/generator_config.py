@@ -10,6 +10,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator
 
+from ksched.common import limits
 from ksched.common.options import Options
 from ksched.documents import Document, described, read_document, validated
 from ksched.errors import InputError
@@ -36,7 +37,7 @@ class Pool(Options):
     """
 
     name: str = Field(pattern=r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?$")
-    count: int = Field(ge=1)
+    count: int = Field(ge=1, le=limits.NODES.maximum)
     cpu: Positive = Field(description="Cores of a node.")
     memory_gib: Positive
     gpus: int = Field(default=0, ge=0)
@@ -75,7 +76,7 @@ class Shape(Options):
 class Replicas(Options):
     """A number of ``pods`` a workload may have, drawn with this ``weight`` relative to the others."""
 
-    pods: int = Field(ge=1)
+    pods: int = Field(ge=1, le=limits.REPLICAS.maximum)
     weight: Positive = 1.0
 
 
@@ -181,7 +182,9 @@ class GeneratorConfig(Options):
     name: str = "generated"
     seed: int = Field(default=0, ge=0)
     pods: int = Field(default=3000, ge=1, le=10_000_000)
-    nodes: int | None = Field(default=None, ge=1, le=1_000_000, description="All nodes; null: the pools' own counts.")
+    nodes: int | None = Field(
+        default=None, ge=1, le=limits.NODES.maximum, description="All nodes; null: the pools' own counts."
+    )
     load: dict[Literal["cpu", "memory", "gpu"], Annotated[float, Field(gt=0, le=10)]] = Field(
         default={"cpu": 0.92, "memory": 0.92, "gpu": 0.92},
         min_length=1,

@@ -18,6 +18,7 @@ from typing import Any, Literal, NamedTuple
 import numpy as np
 
 from ksched.accounting.arrays import Groups
+from ksched.common import limits
 from ksched.common.randomness import spawned_generator
 from ksched.errors import InputError
 from ksched.objects import Deployment, Job, KubeObject, ObjectMeta, Pod, PodSpec, PodTemplateSpec
@@ -227,6 +228,7 @@ def inflate(
         missing = "capacity" if not capacity else "demand"
         raise InputError(f"there is no {missing} of {resource} to inflate to", where=trace.where)
     nodes = int(column(trace.nodes, "count")[there_at_start(trace)].sum())
+    limits.PODS.check(ratio * capacity / demand.mean(), f"{trace.where}: inflated to ratio {ratio:g}")
     problem = InflateProblem([names[i] for i in by_name], demand, unit, ratio * capacity, nodes)
     chosen, node_ranks = (order or shuffle_then_sample)(problem, seed)
 

@@ -11,6 +11,7 @@ from typing import Annotated, Any, NamedTuple, Self
 import numpy as np
 from pydantic import AfterValidator, Field, PositiveInt, model_validator
 
+from ksched.common import limits
 from ksched.common.options import Options
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
@@ -48,9 +49,12 @@ _Duration = Annotated[str, AfterValidator(_checked_duration)]
 class ReplicateOptions(Options):
     """Seed *n* selects window or draw *n*, for every policy. Without a ``seed`` key, all of them are run."""
 
-    draws: PositiveInt | None = Field(None, description="how many workloads to draw from the trace's generator")
+    draws: PositiveInt | None = Field(
+        None, le=limits.AXIS_VALUES.maximum, description="how many workloads to draw from the trace's generator"
+    )
     windows: PositiveInt | None = Field(
         None,
+        le=limits.AXIS_VALUES.maximum,
         description="how many windows to cut from the edited trace: with equal numbers of jobs or, given a `length`, "
         "spread evenly over the periods in which jobs arrive",
     )

@@ -13,6 +13,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common import limits
 from ksched.errors import InputError, nearest
 from ksched.traces.schema import Column, TableSchema
 
@@ -51,6 +52,8 @@ def conform(table: pa.Table, schema: TableSchema, where: str) -> pa.Table:
 def check_references(tables: Mapping[str, pa.Table], where: str) -> None:
     """The rules between columns and tables; InputError naming table, column and row."""
     pods, workloads, nodes = tables["pods"], tables["workloads"], tables["nodes"]
+    limits.NODES.check(pc.sum(nodes["count"]).as_py() or 0, where)
+    limits.PODS.check(len(pods), where)
     _refer(pods, "workload_id", workloads, "workload_id", where, "pods", "workloads")
     _refer(pods, "node_id", nodes, "node_id", where, "pods", "nodes")
     for column, other in (("constraint_set", "constraints"), ("spec_ref", "templates")):

@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field, NonNegativeFloat, NonNegativeInt, model_validator
 
+from ksched.common import limits
 from ksched.common.options import Options
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
@@ -42,9 +43,11 @@ class NodeGroup(Options):
     resources: dict[str, str | int | float] = Field(
         default_factory=dict, description="what a node offers, over what `like` says: `{cpu: 8, memory: 32Gi}`"
     )
-    min: NonNegativeInt = Field(0, description="no autoscaler goes below so many nodes")
+    min: NonNegativeInt = Field(0, le=limits.NODES.maximum, description="no autoscaler goes below so many nodes")
     max: NonNegativeInt = Field(description="none goes beyond so many")
-    start: NonNegativeInt | None = Field(None, description="nodes there at the beginning; default: `min`")
+    start: NonNegativeInt | None = Field(
+        None, le=limits.NODES.maximum, description="nodes there at the beginning; default: `min`"
+    )
     price: NonNegativeFloat = Field(0.0, description="per node and hour, in any currency")
     start_up: Delay = Field(
         Constant(value=2 * MINUTE), description="from the order of a node until it takes pods: a delay"

@@ -8,6 +8,7 @@ from typing import Annotated
 from pydantic import BeforeValidator, ConfigDict, Field, model_validator
 
 from ksched.cluster.kubelet.execution.progress import Checkpoints
+from ksched.common import limits
 from ksched.common.options import Options
 from ksched.features.faults.kinds import (
     ApiserverRestart,
@@ -93,6 +94,12 @@ class Rate(FaultSpec):
     together: str | None = Field(
         None, description="label of nodes: all that share its value fail together, as `topology.kubernetes.io/zone`"
     )
+
+    @model_validator(mode="after")
+    def _is_within_limit(self) -> Rate:
+        if self.mtbf < limits.MIN_MTBF_NS:
+            raise ValueError("mtbf is below the limit of 1s: check its unit (m is minutes, d is days)")
+        return self
 
     @model_validator(mode="after")
     def _is_about_nodes(self) -> Rate:

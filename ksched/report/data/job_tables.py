@@ -73,6 +73,16 @@ JOBS = Table(
     ),
 )
 
+RECORDED_SCHEDULE = Table(
+    "recorded",
+    "One row per job whose real start time is in the trace, unless edits changed the load or the nodes.",
+    (
+        Column("job", "text", "As in `jobs`."),
+        Column("wait_s", "number", "Real wait of the replica that waited longest.", "s"),
+        Column("jct_s", "number", "Real job completion time; null: unknown.", "s"),
+    ),
+)
+
 SUBMITTERS = Table(
     "submitters",
     "One row a workload, in runs by the trace's own times, where the trace names submitters or deadlines.",

@@ -46,9 +46,10 @@ def offered(trace: Trace) -> Iterator[Finding]:
     found = room(trace)
     if found.always:
         factor = max(ENOUGH / max(peaks[scarce], 0.001), 1.5)
+        percent = float(f"{100 * peaks[scarce]:.2g}")
         who = "no pod" if feasible.all() else "no pod that fits a node"
         text += (
-            f": the load peaks at about {100 * peaks[scarce]:.2g} % of the cluster's {scarce}, {who} ever waits and "
+            f": the load peaks at about {percent:g} % of the cluster's {scarce}, {who} ever waits and "
             "every policy will tie in waiting times and in what runs; use mode inflate, or raise the load: "
             f"ksched traces edit --load {factor:.2g}"
         )

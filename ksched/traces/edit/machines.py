@@ -7,6 +7,7 @@ from pathlib import Path
 import numpy as np
 import pyarrow as pa
 
+from ksched.common import limits
 from ksched.errors import InputError
 from ksched.traces.edit.tables import Array, Change, Tables, keep_nodes, with_column
 from ksched.traces.trace import column
@@ -23,6 +24,7 @@ def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
         other = _listed(wanted, data)
         return Change(_on(tables, other), f"{int(column(other, 'count').sum()):,} instead of {there:,}")
     count = round(there * float(number) / 100) if wanted.strip().endswith("%") else int(float(number))
+    limits.NODES.check(count)
     if count < 1:
         raise InputError("leaves no node")
     return Change(_scaled(tables, count), f"{count:,} instead of {there:,}")

@@ -19,9 +19,9 @@ from ksched.framework.events import NODE, POD, TARGET_POD
 from ksched.objects import CPU, MEMORY, PODS, Node, Pod, amount, is_sidecar, shown
 from ksched.objects.core.pod import Container
 from ksched.objects.resources import is_extended
+from ksched.objects.wellknown import MIRROR_POD
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import Int64Array
-from ksched_plugins.kubernetes.pods_in_words import first
 from ksched_plugins.kubernetes.resource_allocation import (
     NATIVE_RESOURCES,
     PodShare,
@@ -232,10 +232,30 @@ def _shortage(resource: str, wanted: int, node: NodeView) -> str:
     if wanted > allocatable:
         return f"{wants}, more than the node's {of_all}: only a smaller request or a larger node helps"
     free = shown(resource, max(allocatable - requested, 0))
-    by = "pods on the node"
-    if is_extended(resource):
-        by = first(pod for pod in node.pods() if pod.requests.get(resource))
+    by = "pods on the node" if resource == PODS else _holders(resource, node)
     return f"{wants}, free are {free} of {of_all} ({shown(resource, requested)} requested by {by})"
+
+
+def _holders(resource: str, node: NodeView, limit: int = 3) -> str:
+    """Name the pods with the largest requests, and why they count."""
+    pods = sorted((pod for pod in node.pods() if pod.request(resource)), key=lambda p: (-p.request(resource), p.key))
+    named = [f"{pod.key} {shown(resource, pod.request(resource))}{_why_held(resource, pod)}" for pod in pods[:limit]]
+    more = f" and {len(pods) - limit} more" if len(pods) > limit else ""
+    return f"{', '.join(named) or 'pods on the node'}{more}; requests count, not usage"
+
+
+def _why_held(resource: str, pod: PodView) -> str:
+    """Explain a request that a reader may not expect to count, or that exceeds the containers' sum."""
+    owner = pod.pod.metadata.controller
+    reasons = {
+        "terminating, counts until it is gone": pod.terminating,
+        "bound, counts before it starts": pod.pod.status.phase == "Pending" and pod.pod.status.container_statuses,
+        "DaemonSet pod": owner is not None and owner.kind == "DaemonSet",
+        "static pod": MIRROR_POD in pod.annotations,
+    }
+    text = "".join(f"; {reason}" for reason, applies in reasons.items() if applies)
+    text += _parts(resource, pod.request(resource), pod)
+    return f" [{text[2:]}]" if text else ""
 
 
 def _parts(resource: str, wanted: int, pod: PodView) -> str:

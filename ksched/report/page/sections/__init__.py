@@ -42,7 +42,7 @@ from ksched import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.section import Section
 
-SECTIONS = ("classes", "times", "owners", "interruptions", "energy")
+SECTIONS = ("recorded", "classes", "times", "owners", "interruptions", "energy")
 """Modules of this package, in page order. The features' sections follow them."""
 
 

@@ -1,0 +1,49 @@
+"""The waits and completion times that a trace recorded in the real cluster."""
+
+from __future__ import annotations
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.traces.build import US_PER_S
+from ksched.traces.schema import Quality
+from ksched.traces.specs import object_name, workload_rows
+from ksched.traces.trace import Trace, column, valid
+
+_WINDOW_EDIT = "from "
+"""Every other edit changes the load or the nodes, so the recorded times describe a different system."""
+
+
+def recorded_schedule(trace: Trace) -> pa.Table | None:
+    """Build the result table ``recorded``; return None if the trace has no real start times.
+
+    Jobs with retries, dependencies or an unknown submission time are omitted: a replay counts their wait differently.
+    """
+    pods, workloads, manifest = trace.pods, trace.workloads, trace.manifest
+    name = min(("t_start", "t_sched"), key=lambda name: pods[name].null_count)
+    edited = not all(edit.startswith(_WINDOW_EDIT) for edit in manifest.edits)
+    if edited or manifest.generator or pods[name].null_count == len(pods):
+        return None
+    job, submit, start = workload_rows(trace), column(pods, "t_submit"), column(pods, name)
+    usable = valid(pods, name) & (start >= submit) & (column(pods, "attempt") == 0)
+    usable &= (column(pods, "quality") & Quality.NO_SUBMIT.value) == 0
+    usable &= ~column(pods, "censor_left")
+    kept = np.zeros(len(workloads), dtype=bool)
+    kept[job] = True
+    kept[job[~usable]] = False
+    rows = np.flatnonzero(kept & ~valid(workloads, "deps"))
+    wait, end = np.zeros((2, len(workloads)), dtype=np.int64)
+    np.maximum.at(wait, job, start - submit)
+    if not wait[rows].any():  # sources without start times repeat the submission time
+        return None
+    np.maximum.at(end, job, start + column(pods, "run_us"))
+    jct = (end - column(workloads, "t_submit")) / US_PER_S
+    jct[job[~valid(pods, "run_us")]] = np.nan
+    names = map(object_name, workloads["name"].take(rows).to_pylist(), column(workloads, "workload_id")[rows].tolist())
+    return pa.table(
+        {
+            "job": pa.array(names, pa.string()),
+            "wait_s": pa.array(wait[rows] / US_PER_S),
+            "jct_s": pa.array(jct[rows], mask=np.isnan(jct[rows])),
+        }
+    )
