@@ -1,4 +1,4 @@
-"""``ksched traces import``: a table of jobs as it is becomes a trace, and what was taken for what is said."""
+"""``ksched traces import``: convert a job table and report how it was read."""
 
 from __future__ import annotations
 
@@ -20,40 +20,41 @@ NODES = "nodes."
 
 
 def import_trace(
-    jobs: Annotated[Path, typer.Argument(metavar="JOBS", help="CSV or Parquet file with a row for each job.")],
+    jobs: Annotated[Path, typer.Argument(metavar="JOBS", help="Job table: CSV, Parquet, Excel or sacct output.")],
     nodes: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="The machines; without it equal ones are proposed.")
+        Path | None, typer.Option(metavar="FILE", help="Node table or sinfo output; default: proposed nodes.")
     ] = None,
     output: Annotated[
         Path | None, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace; default: its name.")
     ] = None,
     column: Annotated[
         list[str] | None,
-        typer.Option(metavar="cpu=COLUMN", help="Which column means what, where its name does not say; repeatable."),
+        typer.Option(metavar="cpu=COLUMN", help="Select a column that is not recognized by name; repeatable."),
     ] = None,
-    unit: Annotated[
-        list[str] | None, typer.Option(metavar="memory=GiB", help="What a column is counted in; repeatable.")
-    ] = None,
+    unit: Annotated[list[str] | None, typer.Option(metavar="memory=GiB", help="Unit of a column; repeatable.")] = None,
     time_format: Annotated[
         str | None, typer.Option(metavar="FORMAT", help="How dates are written, as '%d.%m.%Y %H:%M'.")
     ] = None,
     timezone: Annotated[
-        str | None, typer.Option(metavar="ZONE", help="Zone of times that name none, as Asia/Shanghai.")
+        str | None, typer.Option(metavar="ZONE", help="Zone of times without an offset, such as Asia/Shanghai.")
+    ] = None,
+    decimal: Annotated[
+        str | None, typer.Option(metavar="point|comma", help="Decimal mark; default: inferred per column.")
     ] = None,
     gangs: Annotated[bool, typer.Option("--gangs", help="The pods of a job start together or not at all.")] = False,
     total: Annotated[
         list[str] | None,
-        typer.Option(metavar="gpu", help="A request that is of all pods of a row together, not of one; repeatable."),
+        typer.Option(metavar="gpu", help="A request that is the total over the pods of a row; repeatable."),
     ] = None,
     drop_faulty: Annotated[
-        bool, typer.Option("--drop-faulty", help="Leave out rows that cannot be, as an end before the start.")
+        bool, typer.Option("--drop-faulty", help="Drop invalid rows, such as an end before the start.")
     ] = False,
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
     force: Annotated[bool, typer.Option("--force", help="Replace the trace in a directory that is not empty.")] = False,
 ) -> None:
-    """Make a trace of a table of jobs; its columns may have any names.
+    """Import a table of jobs, or Slurm accounting data, as a trace.
 
-    A column of the machines is named with "nodes." before it: --column nodes.cpu=COLUMN.
+    Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN.
     """
     from ksched.traces import from_jobs, write_trace
 
@@ -69,6 +70,7 @@ def import_trace(
         node_units=node_units,
         time_format=time_format,
         timezone=timezone,
+        decimal=decimal,
         gangs=gangs,
         totals=total or (),
         drop_faulty=drop_faulty,
@@ -94,6 +96,8 @@ def print_import_notes(manifest: Manifest) -> None:
         for meaning, column in manifest.columns.items():
             table.add_row(meaning, column)
         console.print(table)
+    for note in manifest.notes:
+        console.print(note, soft_wrap=True)
     for reason, count in manifest.changes.items():
         console.print(f"{reason} ({count:,} rows)" if count > 1 else reason, soft_wrap=True)
     for reason, count in manifest.drops.items():
@@ -103,7 +107,7 @@ def print_import_notes(manifest: Manifest) -> None:
 
 
 def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str]]:
-    """``MEANING=VALUE`` options of the jobs, and those of the nodes."""
+    """Split ``MEANING=VALUE`` options into those for jobs and those for nodes."""
     jobs: dict[str, str] = {}
     nodes: dict[str, str] = {}
     for text in given or ():

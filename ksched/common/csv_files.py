@@ -16,7 +16,8 @@ import zlib
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from itertools import chain, islice
+from functools import partial
+from itertools import chain, islice, pairwise
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, NamedTuple
 
@@ -81,7 +82,7 @@ def read_text(
                     raise InputError(f"is {kind}, not CSV text", where=str(path), hint="save the table as CSV UTF-8")
             file.seek(0)
             with io.TextIOWrapper(file, encoding=encoding or json.detect_encoding(start), newline="") as lines:
-                return _read(path, lines, required, usual)
+                return read_lines(path, lines, required, usual)
     except csv.Error as error:
         raise InputError(f"not CSV: {error}", where=str(path)) from None
     except UnicodeError as error:
@@ -102,9 +103,13 @@ def _not_text(path: Path, error: UnicodeError) -> InputError:
     return InputError(text, where=place, hint=hint)
 
 
-def _read(path: Path, lines: IO[str], required: Sequence[str], usual: Collection[str]) -> TextTable:
+def read_lines(path: Path, lines: Iterator[str], required: Sequence[str], usual: Collection[str]) -> TextTable:
+    """Read decoded lines like :func:`read_text`. Without ``required`` columns, they may be aligned with spaces."""
     head = list(islice(lines, HEADER_WITHIN))
     separator, above = _layout(head, [column_key(name) for name in required] or usual, exact=bool(required))
+    if not required and (aligned := _aligned_layout(head, usual)):
+        separator, (split, above) = "\t", aligned
+        head, lines = [], (_quoted(split(line)) for line in chain(head, lines))
     reader = _reader(chain(head, lines, [END]), separator)
     for _ in range(above):
         next(reader)
@@ -149,6 +154,35 @@ def _rows(reader: Any, width: int, path: Path) -> Iterator[tuple[int, Sequence[s
     except csv.Error:
         pass  # the cell is larger than csv allows, because it goes on to the end of the file
     raise InputError("a quote is opened and not closed", where=f"{path}:{line}")
+
+
+def _aligned_layout(head: Sequence[str], known: Collection[str]) -> tuple[Callable[[str], list[str]], int] | None:
+    """Detect columns under a ruler of dashes, or separated by spaces. Return a line splitter and the header's index."""
+    for above, (line, below) in enumerate(pairwise(head)):
+        if any(len(cells := line.split(mark)) > 1 and known_columns(cells, known) for mark in SEPARATORS):
+            return None
+        if re.fullmatch(r"\s*-+( +-+)+\s*", below):
+            spans = list(pairwise([*(dashes.start() for dashes in re.finditer("-+", below)), None]))
+            return partial(_slices, spans), above
+        words = line.split()
+        delimited = any(known_columns(row.split(mark), known) > 1 for row in head for mark in SEPARATORS)
+        if known_columns(words, known) > 1 and not delimited:
+            # sinfo's last column is free text.
+            return partial(str.split, maxsplit=len(words) - 1 if words[-1] == "REASON" else -1), above
+    return None
+
+
+def _slices(spans: Sequence[tuple[int | None, int | None]], line: str) -> list[str]:
+    return [line[start:end] for start, end in spans]
+
+
+def _quoted(cells: Iterable[str]) -> str:
+    return "\t".join('"' + cell.strip().replace('"', '""') + '"' for cell in cells)
+
+
+def known_columns(cells: Iterable[object], known: Collection[str]) -> int:
+    """Count the cells that are ``known`` column names."""
+    return sum(column_key(str(cell)) in known for cell in cells)
 
 
 def _reader(lines: Iterable[str], separator: str) -> Any:

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ksched.objects import Node, Pod, default, parse
+from ksched.objects.core.tolerations import parse_taint, parse_toleration
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
 from ksched.tables import NodeTable, PodView
 
@@ -44,7 +45,7 @@ def make_node(
         status["images"] = [{"names": [image], "sizeBytes": size} for image, size in images.items()]
     spec: dict[str, Any] = {}
     if taints:
-        spec["taints"] = [_taint(text) for text in taints]
+        spec["taints"] = [parse_taint(text) for text in taints]
     if unschedulable:
         spec["unschedulable"] = True
     metadata = {"name": name, "labels": all_labels}
@@ -84,7 +85,7 @@ def make_pod(
     if ports:
         containers[0]["ports"] = ports
     optional = {
-        "tolerations": [_toleration(text) for text in tolerations],
+        "tolerations": [parse_toleration(text) for text in tolerations],
         "nodeSelector": dict(node_selector or {}),
         "affinity": affinity,
         "priority": priority,
@@ -145,23 +146,6 @@ def _requirement(text: str) -> dict[str, Any]:
     if values:
         requirement["values"] = values[0].split(",")
     return requirement
-
-
-def _taint(text: str) -> dict[str, str]:
-    pair, _, effect = text.rpartition(":")
-    key, _, value = pair.partition("=")
-    return {"key": key, "effect": effect} | ({"value": value} if value else {})
-
-
-def _toleration(text: str) -> dict[str, str]:
-    if text == "*":
-        return {"operator": "Exists"}
-    pair, _, effect = text.partition(":")
-    key, equals, value = pair.partition("=")
-    toleration = {"key": key, "operator": "Equal" if equals else "Exists"}
-    if equals:
-        toleration["value"] = value
-    return toleration | ({"effect": effect} if effect else {})
 
 
 def _parse(manifest: Mapping[str, Any]) -> Any:

@@ -1,6 +1,6 @@
-"""The machines of a trace as Nodes: those there when its first pod comes, and what becomes of them.
+"""Build a trace's initial Nodes and their later changes.
 
-A trace says it twice: ``t_add`` and ``t_remove`` of a node, and the table ``node_events`` between the two.
+``t_add`` and ``t_remove`` bound a node's lifetime; the table ``node_events`` has the changes in between.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from ksched.objects import KubeObject, Node
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
 from ksched.objects.node_labels import NODE_LABELS
 from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.traces.pod_metadata import label_text
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace, column, valid
@@ -34,6 +35,7 @@ Row = Mapping[str, Any]
 
 
 Action = Literal["join", "change", "leave", "evict"]
+_TAINTING = (NodeEventKind.TAINT, NodeEventKind.UNTAINT)
 _READY_AGAIN = (NodeEventKind.READY, NodeEventKind.ADD, NodeEventKind.REMOVE)
 
 
@@ -50,7 +52,7 @@ class NodeChange(NamedTuple):
 
 
 def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Array | None = None) -> list[Node]:
-    """The nodes there when the first pod comes, in table order; a row with ``count`` above 1 becomes NAME-0, NAME-1 ...
+    """Build the initial nodes in table order; a row with ``count`` above 1 becomes NAME-0, NAME-1 ...
 
     ``max_pods`` is the number of pod slots where the trace does not say. GPUs appear as
     ``alibabacloud.com/gpu-milli`` (1000 a device), their model as a label. ``ranks`` has a number for every node,
@@ -81,7 +83,7 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
 
 
 def there_at_start(trace: Trace) -> Array:
-    """bool[rows of nodes]: which are there when the first pod comes."""
+    """Mark the rows of ``nodes`` that exist at the first submission."""
     there = np.ones(trace.nodes.num_rows, dtype=np.bool_)
     for number, machine in _at_start(trace).items():
         there[number] = machine.there
@@ -89,7 +91,7 @@ def there_at_start(trace: Trace) -> Array:
 
 
 def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[NodeChange]:
-    """What becomes of the nodes once the first pod has come, in order of time."""
+    """List the node changes after the first submission, in time order."""
     origin = first_submission(trace)
     changes = []
     for number, events in _histories(trace).items():
@@ -101,7 +103,7 @@ def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[Node
 
 
 def later_nodes(trace: Trace) -> list[Node]:
-    """Nodes as they join or change once the first pod has come."""
+    """List every node state that appears after the first submission."""
     changes = [change for change in node_changes(trace) if change.action in ("join", "change")]
     return [node for change in changes for node in change.objects if isinstance(node, Node)]
 
@@ -112,11 +114,11 @@ def _names(row: Row) -> list[str]:
 
 def _named(node: Node, name: str) -> Node:
     meta = node.metadata
-    return node.replaced(metadata=meta.replaced(name=name, labels=meta.labels | {HOSTNAME_LABEL: name}))
+    return node.replaced(metadata=meta.replaced(name=name, labels=meta.labels | {HOSTNAME_LABEL: label_text(name)}))
 
 
 def _node(row: Row, max_pods: int) -> dict[str, Any]:
-    """A node like those of ``row``, still without a name."""
+    """Build the manifest of an unnamed node."""
     labels = dict(row["labels"] or ())
     labels[HOSTNAME_LABEL] = ""
     labels.update({label: str(row[field]) for field, label in NODE_LABELS.items() if row[field] is not None})
@@ -149,7 +151,7 @@ def _node(row: Row, max_pods: int) -> dict[str, Any]:
 
 @lru_cache(maxsize=1)
 def _histories(trace: Trace) -> dict[int, list[Row]]:
-    """By row of ``nodes`` what happens to it, in order of time; only nodes to which anything does."""
+    """Group the events by row of ``nodes``, in time order."""
     nodes, table = trace.nodes, trace.table("node_events")
     if trace.manifest.time_quality == "none":
         return {}
@@ -186,7 +188,7 @@ class _Machine:
         self._taints = hardware["taints"] or []
 
     def apply(self, event: Row) -> None:
-        """The next event."""
+        """Apply the next event."""
         kind = NodeEventKind(event["kind"])
         changes: dict[str, Any] = {}
         if kind in (NodeEventKind.ADD, NodeEventKind.REMOVE):
@@ -200,8 +202,13 @@ class _Machine:
             if kind == NodeEventKind.ATTR_SET:
                 labels[event["key"]] = event["value"] or ""
             changes = {"labels": list(labels.items())}
-        if kind in (NodeEventKind.ADD, NodeEventKind.NOT_READY, NodeEventKind.READY):
-            self.ready = kind != NodeEventKind.NOT_READY
+        elif kind in _TAINTING:
+            key, _, effect = event["key"].rpartition(":")
+            self._taints = [taint for taint in self._taints if (taint["key"], taint["effect"]) != (key, effect)]
+            if kind == NodeEventKind.TAINT:
+                self._taints.append({"key": key, "value": event["value"], "effect": effect})
+        if kind in (NodeEventKind.ADD, NodeEventKind.NOT_READY, NodeEventKind.READY, *_TAINTING):
+            self.ready = self.ready if kind in _TAINTING else kind != NodeEventKind.NOT_READY
             effects = () if self.ready else ("NoSchedule", "NoExecute")
             taints = [{"key": NOT_READY_TAINT, "effect": effect} for effect in effects]
             changes["taints"] = [*self._taints, *taints]
@@ -210,7 +217,7 @@ class _Machine:
 
 @lru_cache(maxsize=1)
 def _at_start(trace: Trace) -> dict[int, _Machine]:
-    """By row of ``nodes`` how those are when the first pod comes to which anything ever happens."""
+    """Return the initial state of each node that has events, by row."""
     origin = first_submission(trace)
     found = {}
     for row, events in _histories(trace).items():
@@ -222,7 +229,7 @@ def _at_start(trace: Trace) -> dict[int, _Machine]:
 
 
 def _life(machine: _Machine, events: Sequence[Row], origin: int) -> Iterator[tuple[int, Action, Row]]:
-    """(time, action, hardware) of a node after ``origin``."""
+    """Yield (time, action, hardware) of a node after ``origin``."""
     for event in events:
         there, hardware = machine.there, machine.hardware
         machine.apply(event)

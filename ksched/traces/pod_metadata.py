@@ -1,4 +1,4 @@
-"""What a trace says of a workload beside its pods' specs, as labels and annotations of these pods.
+"""Convert a workload's columns to labels and annotations of its pods.
 
 A policy reads them as attributes of :class:`~ksched.tables.PodView`. What selectors may match is a label, the rest are
 annotations. Nothing here tells how long a pod really runs.
@@ -7,6 +7,7 @@ annotations. Nothing here tells how long a pod really runs.
 from __future__ import annotations
 
 import hashlib
+import json
 import re
 from collections.abc import Sequence
 from functools import lru_cache
@@ -32,6 +33,8 @@ from ksched.traces.trace import Trace, column, valid
 
 LABELS = {"app": APP_LABEL, "user": USER_LABEL, "tenant": TENANT_LABEL, "queue": QUEUE_LABEL}
 """Columns of ``workloads`` that become labels of the pods."""
+POD_LABELS = "pod_labels"
+"""The key of further labels in ``workloads.source_meta``."""
 _NO_LABEL_TEXT = re.compile(r"[^A-Za-z0-9_.-]+")
 
 
@@ -53,7 +56,10 @@ class PodMetadata:
         self._models = _Texts(models) if models.null_count < workloads.num_rows else None
         self._sets: dict[int, tuple[dict[str, str], dict[str, str]]] = {}
         self._set_of = np.zeros(workloads.num_rows, dtype=np.int64)
-        for _, texts in self._columns:
+        meta = workloads.column("source_meta")
+        labelled = any(pc.any(pc.match_substring(part.dictionary, f'"{POD_LABELS}"')).as_py() for part in meta.chunks)
+        self._meta = _Texts(meta) if labelled else None
+        for texts in filter(None, [*(texts for _, texts in self._columns), self._meta]):
             _, self._set_of = np.unique(self._set_of * len(texts.values) + texts.codes, return_inverse=True)
         due = np.maximum(column(workloads, "deadline") - first_submission(trace), 0)
         times = [(REQUESTED_RUN, column(workloads, "requested_runtime_us"), valid(workloads, "requested_runtime_us"))]
@@ -63,11 +69,11 @@ class PodMetadata:
         self._gang_min = least if mode != "inflate" and (least > 1).any() else None
 
     def labels(self, workload: int) -> dict[str, str]:
-        """The labels of a workload's pods; not to be changed."""
+        """Return the shared, read-only labels of a workload's pods."""
         return self._named(workload)[0]
 
     def annotations(self, workload: int, name: str) -> dict[str, str]:
-        """A new dict with the annotations of a workload's pods; ``name`` is the workload's."""
+        """Build the annotations of the pods of the workload called ``name``."""
         told = dict(self._named(workload)[1])
         if self._models is not None and (model := self._models.of(workload)):
             told[MODEL] = model
@@ -79,18 +85,20 @@ class PodMetadata:
         return told
 
     def _named(self, workload: int) -> tuple[dict[str, str], dict[str, str]]:
-        """Labels, and as annotations the texts that no label can hold."""
+        """Return the labels, and annotations for texts that are not valid label values."""
         number = self._set_of.item(workload)
         made = self._sets.get(number)
         if made is None:
             said = [(key, texts.of(workload)) for key, texts in self._columns]
             labels = {key: label_text(text) for key, text in said if text}
+            if self._meta is not None:
+                labels = json.loads(self._meta.of(workload) or "{}").get(POD_LABELS, {}) | labels
             made = self._sets[number] = (labels, {key: text for key, text in said if text and labels[key] != text})
         return made
 
 
 def gang_count(trace: Trace) -> int:
-    """How many workloads have pods that start together or not at all."""
+    """Count the gang-scheduled workloads."""
     return int((column(trace.workloads, "gang_min") > 1).sum())
 
 
@@ -103,13 +111,13 @@ class _Texts:
         self.codes = pc.fill_null(encoded.indices, len(self.values) - 1).to_numpy(zero_copy_only=False)
 
     def of(self, row: int) -> str | None:
-        """The text of a row."""
+        """Return the text of a row."""
         text: str | None = self.values[self.codes.item(row)]
         return text
 
 
 def label_text(text: str) -> str:
-    """``text`` if it may be the value of a label, else what is left of it with a hash that keeps it apart."""
+    """Return ``text`` if it is a valid label value, or else its valid characters and a hash."""
     if label_value(text) is None:
         return text
     digest = hashlib.sha256(text.encode()).hexdigest()[:8]
@@ -118,5 +126,5 @@ def label_text(text: str) -> str:
 
 @lru_cache(maxsize=4096)
 def seconds_text(us: int) -> str:
-    """Microseconds as seconds; the same text object for pods that agree."""
+    """Format microseconds as seconds."""
     return f"{us / 1e6:.6f}".rstrip("0").rstrip(".")

@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import column_key, read_text
+from ksched.common.csv_files import TextTable, column_key, read_text
 from ksched.errors import InputError
 from ksched.traces.schema import SourceFile
 
 Array = np.ndarray[Any, np.dtype[Any]]
+T = TypeVar("T")
 
-MISSING = ("", "-", "--", "na", "n/a", "#n/a", "<na>", "nan", "nat", "null", "none", "\\n")
+MISSING = ("", "-", "--", "na", "n/a", "#n/a", "<na>", "nan", "nat", "null", "none", "<none>", "(null)", "\\n")
 """Cells without a value, in lower case: what R, pandas, SQL tools, spreadsheets and people write there."""
 _DATE = re.compile(r"\d{4}-\d\d-\d\d|\d{1,2}[./]\d{1,2}[./]\d{4}")
+_SUFFIX = r"([eE][-+]?\d+)?\s*[a-zA-Z%]*$"
+_DECIMAL = {
+    "point": r"^[-+]?([1-9]\d{0,2}(,\d{3})+|\d*)(\.\d*)?" + _SUFFIX,
+    "comma": r"^[-+]?([1-9]\d{0,2}(\.\d{3})+|\d*)(,\d*)?" + _SUFFIX,
+}
 TOTALS = re.compile(
     r"(grand |sub)?(totals?|sum|average|mean)|(gesamt|zwischen)?summe|gesamt|mittelwert|somme|totale|suma|合计|总计"
 )
@@ -28,7 +34,7 @@ TOTALS = re.compile(
 
 @dataclass(frozen=True)
 class Rows:
-    """The rows of a table that hold anything. ``where`` is its file, or what a data frame is called in messages."""
+    """The non-blank rows of a table. ``where`` is its file, or the name of a data frame in messages."""
 
     where: str
     columns: dict[str, pa.Array]
@@ -40,7 +46,11 @@ class Rows:
     separator: str = ","
     source: SourceFile | None = None
     left_out: dict[str, int] = field(default_factory=dict)
-    """Rows that are no data, by reason."""
+    """Number of dropped rows, by reason."""
+    decimal: str | None = None
+    """``point`` or ``comma``; None: inferred per column."""
+    notes: dict[str, list[str]] = field(default_factory=dict)
+    """Each inference, with the columns it applies to. Shared with the tables derived from this one."""
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -49,24 +59,62 @@ class Rows:
         return column_key(name) in self.columns
 
     def place(self, row: int) -> str:
-        """``file:line`` of a row, or its number."""
+        """Return ``file:line`` of a row, or its number."""
         return f"{self.where}, row {row + 1}" if self.lines is None else f"{self.where}:{self.lines[row]}"
 
     def written(self, row: int, name: str) -> str:
-        """One cell as it is written."""
+        """Return the original text of a cell."""
         return str(self.columns[column_key(name)][row])
 
     def fault(self, row: int, name: str, text: str, hint: str | None = None) -> InputError:
-        """The error for one cell."""
+        """Build the error for one cell."""
         key = column_key(name)
         return InputError(f"column {self.names.get(key, name)}: {text}", where=self.place(row), hint=hint)
 
+    def refuse(self, wrong: Array, name: str, problem: str, hint: str | None = None) -> None:
+        """Raise InputError for the first cell that is ``wrong``, if any."""
+        if wrong.any():
+            row = int(wrong.argmax())
+            raise self.fault(row, name, f"{self.written(row, name)!r} {problem}", hint)
+
+    def note(self, name: str, text: str) -> None:
+        """Record an inference about a column."""
+        columns, name = self.notes.setdefault(text, []), self.names[column_key(name)]
+        if name not in columns:
+            columns.append(name)
+
+    def parse(
+        self, name: str, parse: Callable[[str], T], *, text: pa.Array | None = None, hint: str | None = None
+    ) -> tuple[list[T], Array]:
+        """Parse each distinct cell once, and report a ValueError with the cell's line.
+
+        Returns the values and each row's position among them. An empty cell has the position after the last value.
+        """
+        encoded = (self.text(name) if text is None else text).dictionary_encode()
+        codes = encoded.indices.fill_null(len(encoded.dictionary)).to_numpy().astype(np.int64)
+        values = []
+        for code, cell in enumerate(encoded.dictionary.to_pylist()):
+            try:
+                values.append(parse(cell))
+            except ValueError as error:
+                self.refuse(codes == code, name, str(error).removeprefix(f"{cell!r} "), hint)
+        return values, codes
+
+    def with_columns(self, columns: Mapping[str, pa.Array]) -> Rows:
+        """Return the table with these columns added or replaced."""
+        cells = self.columns | {column_key(name): column for name, column in columns.items()}
+        return replace(self, columns=cells, names=self.names | {column_key(name): name for name in columns})
+
+    def without(self, dropped: Array, reason: str) -> Rows:
+        """Drop the rows of a mask, and count them under ``reason``."""
+        return self.kept(np.flatnonzero(~dropped), reason) if dropped.any() else self
+
     def is_text(self, name: str) -> bool:
-        """Whether the cells are text, of which numbers and dates are still to be made."""
+        """Return whether the column holds unparsed text."""
         return column_key(name) in self.columns and pa.types.is_string(self.columns[column_key(name)].type)
 
     def text(self, name: str) -> pa.Array:
-        """A column of text, null where the cell is empty or says so (:data:`MISSING`) or the table lacks the column."""
+        """Read text; null for a :data:`MISSING` value, or if the table lacks the column."""
         column = self.columns.get(column_key(name))
         if column is None:
             return pa.nulls(len(self), pa.utf8())
@@ -76,18 +124,11 @@ class Rows:
         return pc.if_else(missing, pa.scalar(None, pa.utf8()), column)
 
     def numbers(self, name: str) -> Array:
-        """A column of numbers, float64[n], NaN where :meth:`text` is null; InputError for the first that is none.
-
-        With semicolons or tabs between cells a comma is a decimal comma. Thousands separators are refused: 12.000 is
-        12 to some programs and 12000 to others.
-        """
+        """Read float64[n], NaN for a missing value. Raise InputError for a cell that is not a number."""
         column = self.columns.get(column_key(name))
         if column is not None and not pa.types.is_string(column.type):
             return self._finite(self._typed_numbers(column, name), name)
-        text = self.text(name)
-        if self.separator != ",":
-            self._refuse_thousands(text, name)
-            text = pc.replace_substring(text, ",", ".")
+        text = self.numeric_text(name)
         try:
             values = np.asarray(pc.fill_null(text.cast(pa.float64()), np.nan).to_numpy(zero_copy_only=False))
         except pa.ArrowInvalid:
@@ -95,7 +136,7 @@ class Rows:
         return self._finite(values, name)
 
     def integers(self, name: str) -> tuple[Array, Array]:
-        """A column of whole numbers as (int64[n], present bool[n]); ``3.0`` and ``3E+00`` are 3, absent ones are 0."""
+        """Read (int64[n], present bool[n]); ``3.0`` and ``3E+00`` are 3, missing values are 0."""
         values = self.numbers(name)
         present = ~np.isnan(values)
         values = np.where(present, values, 0)
@@ -106,7 +147,7 @@ class Rows:
         return values.astype(np.int64), present
 
     def without_totals(self, name: str, amounts: Sequence[str]) -> Rows:
-        """The table without totals rows at its end: called so in column ``name``, or the sum of ``amounts`` above."""
+        """Drop trailing totals rows: labelled as such in column ``name``, or holding the sums of ``amounts``."""
         keep = len(self)
         names = self.columns[column_key(name)]
         while keep and TOTALS.fullmatch(str(names[keep - 1]).rstrip(" :").casefold()):
@@ -115,8 +156,12 @@ class Rows:
             keep -= 1
         return self if keep == len(self) else self.kept(np.arange(keep), "totals row")
 
+    def without_labelled_totals(self) -> Rows:
+        """Drop a file's trailing rows whose first cell is a word such as Total."""
+        return self if self.lines is None or not self.columns else self.without_totals(next(iter(self.columns)), ())
+
     def kept(self, rows: Array, reason: str) -> Rows:
-        """The table with ``rows`` (their numbers) alone; the others are counted as left out for ``reason``."""
+        """Keep the rows at these positions, and count the others under ``reason``."""
         columns = {key: column.take(pa.array(rows)) for key, column in self.columns.items()}
         left_out = self.left_out | {reason: self.left_out.get(reason, 0) + len(self) - len(rows)}
         lines = None if self.lines is None else self.lines[rows]
@@ -134,13 +179,30 @@ class Rows:
             raise InputError(f"column {name} holds {column.type}, expected numbers", where=self.where) from None
         return np.asarray(filled.to_numpy(zero_copy_only=False))
 
-    def _refuse_thousands(self, text: pa.Array, name: str) -> None:
-        """Points that only ever stand before three digits may be thousands points where commas are decimal."""
-        grouped = pc.fill_null(pc.match_substring_regex(text, r"^[-+]?[1-9]\d{0,2}(\.\d{3})+$"), False)
-        pointed = pc.fill_null(pc.match_substring(text, "."), False)
-        if pc.any(grouped).as_py() and pc.all(pc.equal(grouped, pointed)).as_py():
-            row = pc.index(grouped, True).as_py()
-            raise self._not_a_number(row, name, f"{self.written(row, name)!r} may have a thousands point")
+    def numeric_text(self, name: str) -> pa.Array:
+        """Return a column's text with decimal points and without thousands separators.
+
+        ``86,400`` is refused unless another cell of the column, or ``decimal``, shows which mark is the decimal one.
+        """
+        text = self.text(name)
+        marked = matches(text, r"^[-+]?\d*[.,][\d.,]*" + _SUFFIX)
+        if not marked.any() or not self.is_text(name):
+            return text
+        has_comma = (marked & matches(text, ",")).any()
+        if not has_comma and self.separator == "," and self.decimal is None:
+            return text
+        fits = {mark: matches(text, pattern) & marked for mark, pattern in _DECIMAL.items()}
+        possible = [mark for mark in fits if self.decimal in (None, mark) and fits[mark][marked].all()]
+        if self.decimal is not None:
+            self.refuse(marked & ~fits[self.decimal], name, f"is not a number with a decimal {self.decimal}")
+        if len(possible) != 1:
+            problem = f"may have a thousands {'comma' if has_comma else 'point'} or a decimal one"
+            hint = "remove thousands separators, or import with --decimal point or --decimal comma"
+            self.refuse(fits["point"] & fits["comma"], name, problem, hint)
+        plain = pc.replace_substring(text, "," if possible == ["point"] else ".", "") if possible else text
+        if has_comma or possible != ["point"]:
+            self.note(name, f"numbers read with a decimal {' or '.join(possible or fits)}")
+        return pc.if_else(marked, pc.replace_substring(plain, ",", "."), text)
 
     def _number(self, row: int, name: str, cell: str | None) -> float:
         try:
@@ -148,16 +210,21 @@ class Rows:
         except ValueError:
             raise self._not_a_number(row, name) from None
 
-    def _not_a_number(self, row: int, name: str, text: str | None = None) -> InputError:
+    def _not_a_number(self, row: int, name: str) -> InputError:
         written = self.written(row, name)
         hint = "write numbers without units and thousands separators, as 12000 or 0.5"
         if _DATE.match(written):
             hint = "write times as seconds since the start of the trace"
-        return self.fault(row, name, text or f"{written!r} is not a number", hint)
+        return self.fault(row, name, f"{written!r} is not a number", hint)
+
+
+def matches(text: pa.Array, pattern: str) -> Array:
+    """Return bool[n]: whether each cell contains the regular expression; False for null."""
+    return np.asarray(pc.match_substring_regex(text, pattern).fill_null(False))
 
 
 def _as_text(column: pa.Array) -> pa.Array:
-    """Values as text; whole numbers that pandas made fractions, because one is missing, are whole again."""
+    """Convert values to text, restoring integers that pandas turned into floats."""
     if pa.types.is_floating(column.type):
         whole = pc.all(pc.equal(pc.floor(column), column)).as_py() is not False
         if whole and (pc.max(pc.abs(column)).as_py() or 0) < 2**53:
@@ -172,7 +239,11 @@ def _ends_with_sum(values: Array) -> bool:
 
 def read_csv(path: Path, required: Sequence[str], *, usual: Collection[str] = (), encoding: str | None = None) -> Rows:
     """Read a non-empty CSV file with :func:`~ksched.common.csv_files.read_text` and record its checksum."""
-    table = read_text(path, required, usual=usual, encoding=encoding)
+    return file_rows(path, read_text(path, required, usual=usual, encoding=encoding))
+
+
+def file_rows(path: Path, table: TextTable) -> Rows:
+    """Wrap the text of a file, which must have rows."""
     if not len(table.lines):
         raise InputError("has no rows", where=str(path))
     left_out = {"blank line": table.blank_lines} if table.blank_lines else {}

@@ -74,6 +74,8 @@ class NodeEventKind(enum.IntEnum):
     READY = 6
     ATTR_SET = 7
     ATTR_DEL = 8
+    TAINT = 9
+    UNTAINT = 10
 
 
 class ConstraintOp(enum.IntEnum):
@@ -205,8 +207,8 @@ NODE_EVENTS = TableSchema(
         Column("cpu_milli", F64, "New CPU (UPDATE).", "millicores", minimum=0),
         Column("memory_b", I64, "New memory (UPDATE).", "bytes", minimum=0),
         Column("gpu_count", I16, "New number of GPUs (UPDATE).", "devices", minimum=0),
-        Column("key", DICTIONARY, "Attribute (ATTR_SET, ATTR_DEL)."),
-        Column("value", DICTIONARY, "Its new value (ATTR_SET)."),
+        Column("key", DICTIONARY, "Label (ATTR_SET, ATTR_DEL), or a taint's `key:effect` (TAINT, UNTAINT)."),
+        Column("value", DICTIONARY, "Its new value (ATTR_SET, TAINT)."),
         Column("synthetic", pa.bool_(), "Made up by the importer, not in the source.", nullable=False),
     ),
     sorted_by="t",
@@ -238,7 +240,9 @@ WORKLOADS = TableSchema(
         Column("requested_runtime_us", I64, "The user's own estimate or limit of the run time.", "us", minimum=0),
         Column("deps", pa.list_(I64), "Workloads that must end first."),
         Column("model", DICTIONARY, "Program or network that runs, key into `profiles`."),
-        Column("source_meta", DICTIONARY, "JSON object with what the source says and no column holds."),
+        Column(
+            "source_meta", DICTIONARY, "JSON object of other source fields. `pod_labels` maps to labels of its pods."
+        ),
     ),
     required=True,
     sorted_by="t_submit",
@@ -252,7 +256,7 @@ PODS = TableSchema(
         Column("workload_id", I64, "Row of `workloads`.", nullable=False, minimum=0),
         Column("index", I32, "Index within the workload.", nullable=False, minimum=0),
         Column("role", DICTIONARY, "Role within the workload (worker, ps ...)."),
-        Column("attempt", I16, "The how many-th try, from 0.", nullable=False, minimum=0),
+        Column("attempt", I16, "Attempt number, from 0.", nullable=False, minimum=0),
         _time("t_submit", "When the pod (this attempt) came to be.", nullable=False),
         _time("t_eligible", "When it might be scheduled, if later than t_submit."),
         _time("t_sched", "When the source's scheduler placed it."),
@@ -414,10 +418,13 @@ class Manifest(Options):
     mem_scale: float = Field(default=1.0, description="What memory of the source was multiplied by.")
     replay_mode: ReplayMode = Field(default="timestamp", description="The mode a replay should use.")
     columns: dict[str, str] = Field(
-        default_factory=dict, description="What an import took for what: the source's columns and their units."
+        default_factory=dict, description="The source column and unit of each imported field."
     )
     changes: dict[str, int] = Field(
         default_factory=dict, description="What an import guessed or changed, with the number of rows."
+    )
+    notes: tuple[str, ...] = Field(
+        default=(), description="Formats that an import inferred, columns it ignored, and implausible values."
     )
     drops: dict[str, int] = Field(default_factory=dict, description="Rows of the source left out, by reason.")
     unknown_values: dict[str, int] = Field(

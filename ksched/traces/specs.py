@@ -21,6 +21,7 @@ from pydantic import ValidationError
 from ksched.errors import InputError
 from ksched.objects import PodSpec, PriorityClass
 from ksched.objects.apis.devices import ResourceClaimTemplate
+from ksched.objects.apis.scheduling import SYSTEM_CLASSES
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.build import MAX_US
@@ -30,6 +31,7 @@ from ksched.traces.schema import ConstraintOp
 from ksched.traces.trace import Trace, column, valid
 
 IMAGE = "workload"
+_SYSTEM_CLASS_NAMES = {value: name for name, value in SYSTEM_CLASSES.items()}
 
 _NUMERIC = ("cpu_milli", "cpu_limit", "memory_b", "memory_limit", "disk_b", "gpu_count", "gpu_milli",
             "constraint_set", "spec_ref")  # fmt: skip
@@ -72,7 +74,7 @@ class Shapes:
         return len(self.first)
 
     def spec(self, shape: int, restart_policy: str = "Always", *, claims: bool = False) -> PodSpec:
-        """The spec of a shape; InputError for a row that no Kubernetes spec can express.
+        """Return a shape's spec. Raise InputError for a row that Kubernetes cannot express.
 
         With ``claims`` it claims its GPUs (:mod:`ksched.traces.gpu_claims`) and does not request them as a resource.
         """
@@ -83,7 +85,7 @@ class Shapes:
         return spec
 
     def gpu_templates(self) -> list[ResourceClaimTemplate]:
-        """The templates that specs with claims name."""
+        """List the claim templates that the specs refer to."""
         wanted = self._trace.pods.select(["gpu_count", "gpu_milli", "gpu_models"]).take(self.first).to_pylist()
         found = (_gpu_template(pod) for pod in wanted if pod["gpu_count"])
         return list({template.name: template for template in found}.values())
@@ -103,7 +105,7 @@ class Shapes:
         if resources:
             container["resources"] = resources
         data.update(containers=[container], restartPolicy=restart_policy)
-        affinity = self._affinity(pod)
+        affinity = self._affinity(pod, data.get("affinity") or {})
         if affinity:
             data["affinity"] = affinity
         if self._priority[1][row]:
@@ -117,9 +119,9 @@ class Shapes:
             text = f"row {row + 1} makes no valid pod spec: {place}: {fault['msg']}"
             raise InputError(text, where=f"{self._trace.where}: pods") from None
 
-    def _affinity(self, pod: Mapping[str, Any]) -> dict[str, Any]:
+    def _affinity(self, pod: Mapping[str, Any], of_template: dict[str, Any]) -> dict[str, Any]:
         where = f"{self._trace.where}: pods, column affinity, pod_id {pod['pod_id']}"
-        affinity = _json_object(pod["affinity"], where) if pod["affinity"] else {}
+        affinity = _json_object(pod["affinity"], where) if pod["affinity"] else of_template
         required, preferred = self._constraints.get(pod["constraint_set"], ([], []))
         if pod["gpu_models"]:
             required = [*required, {"key": MODEL_LABEL, "operator": "In", "values": list(pod["gpu_models"])}]
@@ -143,7 +145,7 @@ class Shapes:
 
 @lru_cache(maxsize=1)
 def shapes_of(trace: Trace) -> Shapes:
-    """The shapes of ``trace``, kept, so that all replays of a trace in memory share their specs."""
+    """Return the cached shapes of a trace, so that its replays share their specs."""
     return Shapes(trace)
 
 
@@ -263,7 +265,7 @@ def _json_object(text: str, where: str) -> dict[str, Any]:
 
 
 def priority_classes(trace: Trace) -> list[PriorityClass]:
-    """The PriorityClasses the trace's pods refer to, to be created before them; by value, ascending."""
+    """List the PriorityClasses of the trace's pods, by ascending value."""
     values, known = _priorities(trace)
     return [
         PriorityClass.model_validate(
@@ -279,15 +281,15 @@ def priority_classes(trace: Trace) -> list[PriorityClass]:
 
 
 def priority_class_name(value: int) -> str:
-    """The name of the PriorityClass for a trace's numeric priority."""
-    return f"trace-{value}" if value >= 0 else f"trace-minus-{-value}"
+    """Name the PriorityClass of a numeric priority."""
+    return _SYSTEM_CLASS_NAMES.get(value, f"trace-{value}" if value >= 0 else f"trace-minus-{-value}")
 
 
 # ----------------------------------------------------------------------------------------------------- names
 
 
 def object_name(name: str | None, workload_id: int) -> str:
-    """A workload's name as Kubernetes allows it (at most 50 characters, room for suffixes); unique per workload."""
+    """Return a valid, unique workload name of at most 50 characters."""
     if not name:
         return f"w-{workload_id}"
     clean = _INVALID_NAME.sub("-", name.lower()).strip("-")[:50].strip("-")
@@ -295,7 +297,7 @@ def object_name(name: str | None, workload_id: int) -> str:
 
 
 def us_to_ns(us: Array, where: str) -> Array:
-    """int64 nanoseconds; the one place that converts. InputError where that would overflow."""
+    """Convert to int64 nanoseconds. Raise InputError on overflow."""
     if us.size and int(us.max()) > MAX_US:
         raise InputError(f"time {int(us.max())} us is too large: at most {MAX_US} us", where=where)
     return np.asarray(us * 1000)

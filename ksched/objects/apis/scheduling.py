@@ -30,7 +30,7 @@ class PriorityClass(KubeObject):
     preemption_policy: Str | None = None
 
 
-_HIGHEST_USER_PRIORITY: Final = 1_000_000_000
+MAX_USER_PRIORITY: Final = 1_000_000_000
 
 
 def _class_defaults(priority_class: PriorityClass) -> PriorityClass:
@@ -43,8 +43,8 @@ def _class_rules(errors: FieldErrors, priority_class: PriorityClass) -> None:
     errors.within("value", value, -(2**31), 2**31 - 1)
     if priority_class.name.startswith("system-"):
         _check_system_class(errors, priority_class)
-    elif value > _HIGHEST_USER_PRIORITY:
-        errors.forbidden("value", f"maximum allowed value of a user defined priority is {_HIGHEST_USER_PRIORITY}")
+    elif value > MAX_USER_PRIORITY:
+        errors.forbidden("value", f"maximum allowed value of a user defined priority is {MAX_USER_PRIORITY}")
     errors.one_of("preemptionPolicy", priority_class.preemption_policy, ("PreemptLowerPriority", "Never"))
 
 

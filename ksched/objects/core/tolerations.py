@@ -39,3 +39,22 @@ def find_untolerated(
         if taint.effect in effects and not any(tolerates(t, taint) for t in tolerations):
             return taint
     return None
+
+
+def parse_taint(text: str) -> dict[str, str]:
+    """Split ``key[=value]:effect`` into the fields of a Taint."""
+    pair, _, effect = text.rpartition(":")
+    key, _, value = pair.partition("=")
+    return {"key": key, "effect": effect} | ({"value": value} if value else {})
+
+
+def parse_toleration(text: str) -> dict[str, str]:
+    """Split ``key[=value][:effect]``, or ``*`` for every taint, into the fields of a Toleration."""
+    if text == "*":
+        return {"operator": "Exists"}
+    pair, _, effect = text.partition(":")
+    key, equals, value = pair.partition("=")
+    toleration = {"key": key, "operator": "Equal" if equals else "Exists"}
+    if equals:
+        toleration["value"] = value
+    return toleration | ({"effect": effect} if effect else {})

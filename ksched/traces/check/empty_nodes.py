@@ -1,4 +1,4 @@
-"""Which kinds of nodes take which pods while they are empty, and what is in the way where none does."""
+"""Find the empty nodes that fit each pod, with the predicates that the scheduler's filter plugins use."""
 
 from __future__ import annotations
 
@@ -8,17 +8,19 @@ from typing import Any
 
 import numpy as np
 
-from ksched.objects import Node, PodSpec
+from ksched.objects import Node, PodSpec, Taint
 from ksched.objects.core.tolerations import find_untolerated
 from ksched.objects.gpu import MODEL_LABEL
 from ksched.objects.machinery.selectors import NodeSelector, node_selector_matches
 from ksched.objects.resources import allocatable_amounts, pod_requests, shown
+from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.specs import cluster_nodes, shapes_of
 from ksched.traces.trace import Trace
 
 Array = np.ndarray[Any, np.dtype[Any]]
 
 BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
+_CORDON = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 
 
 class EmptyCluster:
@@ -31,7 +33,7 @@ class EmptyCluster:
     def __init__(self, trace: Trace, nodes: Sequence[Node] | None = None) -> None:
         self.shapes = shapes_of(trace)
         specs = [self.shapes.spec(shape) for shape in range(len(self.shapes))]
-        self.kinds, self.kind = _kinds(cluster_nodes(trace) if nodes is None else nodes)
+        self.kinds, self.kind = _kinds(cluster_nodes(trace) if nodes is None else nodes, _named_nodes(specs))
         self.count = np.bincount(self.kind, minlength=len(self.kinds))
         asked = [{**pod_requests(spec), "pods": 1} for spec in specs]
         free = [allocatable_amounts(node.status) for node in self.kinds]
@@ -41,7 +43,7 @@ class EmptyCluster:
         self.takes = (self.asked[:, None] <= self.room).all(axis=2) & self._admitted(specs)
 
     def _admitted(self, specs: Sequence[PodSpec]) -> Array:
-        """bool[S, K]: where labels and taints let a pod go. Many shapes want the same of them."""
+        """Return bool[S, K]: whether labels and taints admit each shape."""
         rows: dict[str, list[bool]] = {}
         result = np.zeros((len(specs), len(self.kinds)), dtype=bool)
         for shape, spec in enumerate(specs):
@@ -54,19 +56,28 @@ class EmptyCluster:
 
 @lru_cache(maxsize=1)
 def empty_cluster(trace: Trace) -> EmptyCluster:
-    """The kinds of nodes of ``trace``, kept for the next question about it."""
+    """Return the cached node kinds of a trace."""
     return EmptyCluster(trace)
 
 
-def _kinds(nodes: Sequence[Node]) -> tuple[list[Node], Array]:
-    """One node of each kind, the name aside, and which kind each node is."""
+def _named_nodes(specs: Sequence[PodSpec]) -> set[str]:
+    """Collect the node names that pods select or avoid, as DaemonSet pods do."""
+    names = {spec.node_selector.get(HOSTNAME_LABEL, "") for spec in specs}
+    for required in filter(None, map(_required, specs)):
+        for term in required.node_selector_terms:
+            names.update(value for need in (*term.match_fields, *term.match_expressions) for value in need.values)
+    return names
+
+
+def _kinds(nodes: Sequence[Node], named: set[str]) -> tuple[list[Node], Array]:
+    """Return one node per kind, and each node's kind. A ``named`` node is a kind of its own."""
     kinds: dict[str, int] = {}
     kind = np.zeros(len(nodes), dtype=np.int64)
     first: list[Node] = []
     for i, node in enumerate(nodes):
-        labels = {k: v for k, v in node.metadata.labels.items() if v != node.name}
+        labels = {k: v for k, v in node.metadata.labels.items() if k != HOSTNAME_LABEL or node.name in named}
         taints = [taint.to_dict() for taint in node.spec.taints]
-        key = repr((sorted(labels.items()), allocatable_amounts(node.status), taints))
+        key = repr((sorted(labels.items()), allocatable_amounts(node.status), taints, bool(node.spec.unschedulable)))
         kind[i] = kinds.setdefault(key, len(kinds))
         if kind[i] == len(first):
             first.append(node)
@@ -84,7 +95,7 @@ def _choosy(spec: PodSpec) -> bool:
 
 
 def obstacle(spec: PodSpec, nodes: Sequence[Node]) -> str:
-    """Why the pod fits none of the nodes: the one thing that none offers, or what no node offers together."""
+    """Explain why the pod fits none of the nodes."""
     asked = pod_requests(spec)
     for name, value in asked.items():
         most = max((allocatable_amounts(node.status).get(name, 0) for node in nodes), default=0)
@@ -108,7 +119,8 @@ def _has_room(spec: PodSpec, node: Node) -> bool:
 
 
 def _tolerated(spec: PodSpec, node: Node) -> bool:
-    return find_untolerated(node.spec.taints, spec.tolerations, BLOCKING_EFFECTS) is None
+    taints = (*node.spec.taints, _CORDON) if node.spec.unschedulable else node.spec.taints
+    return find_untolerated(taints, spec.tolerations, BLOCKING_EFFECTS) is None
 
 
 def _selected(spec: PodSpec, node: Node) -> bool:
@@ -125,7 +137,7 @@ def _required(spec: PodSpec) -> NodeSelector | None:
 
 
 def wanted_labels(spec: PodSpec) -> str:
-    """The node labels that the spec asks for, in words; "" for none."""
+    """Describe the node labels that a spec requires; "" for none."""
     return " or ".join(_alternatives(spec))
 
 
@@ -133,7 +145,7 @@ def _alternatives(spec: PodSpec) -> Iterator[str]:
     selected = [f"label {key}={value}" for key, value in spec.node_selector.items()]
     required = _required(spec)
     for term in required.node_selector_terms if required else ():
-        parts = selected.copy()
+        parts = selected + [f"name {need.operator} {', '.join(need.values)}" for need in term.match_fields]
         for need in term.match_expressions:
             if need.key == MODEL_LABEL:
                 parts.append("GPU model " + " or ".join(need.values))

@@ -32,15 +32,13 @@ def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
 
 def _listed(name: str, data: Path | None) -> pa.Table:
     if Path(name).is_file():
-        from ksched.traces.jobs.cells import Clock
-        from ksched.traces.jobs.node_list import node_table
-        from ksched.traces.jobs.table_files import rows_of
-        from ksched.traces.jobs.usual_columns import NODE_COLUMNS, assign, usual_names
+        from ksched.traces.jobs.clock import Clock
+        from ksched.traces.jobs.node_list import node_table, read_nodes
         from ksched.traces.schema import NODES
         from ksched.traces.validate import conform
 
-        rows = rows_of(name, usual_names(NODE_COLUMNS), called="nodes")
-        return conform(node_table(rows, assign(rows, NODE_COLUMNS, {}, {}), Clock(), 0), NODES, name)
+        table, taken = read_nodes(name, {}, {})
+        return conform(node_table(table.rows, taken, Clock(), 0), NODES, name)
     from ksched.traces.sources import load_trace
 
     return load_trace(name, data=data).nodes

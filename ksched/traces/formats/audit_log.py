@@ -1,11 +1,11 @@
 """Reader of the api-server's audit log: JSON lines of ``audit.k8s.io/v1`` events, in one file or several.
 
-Pods come with ``create``, are placed by their binding, and end when their status says so or they are deleted. Facts:
+A pod arrives at its ``create``, starts at its binding, and ends at its final status, eviction or deletion.
 
-- the log needs level RequestResponse for pods and nodes: below it, there are names and no sizes;
-- each api-server writes a log of its own and batches events, so they are sorted, and what is there twice counts once;
-- what was there before the log began is known from its first status update: such pods come when the log begins;
-- a pod that is deleted while it runs holds its node until the kubelet has ended it: the last deletion counts.
+- The log needs level RequestResponse: lower levels have names but no requests.
+- Each api-server writes its own log in batches, so events are sorted and deduplicated.
+- A pod that is older than the log appears with its first update, and is submitted at the start of the log.
+- A deleted pod holds its node until the kubelet has stopped it, so the last deletion counts.
 """
 
 from __future__ import annotations
@@ -20,15 +20,16 @@ from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.manifests import parse
+from ksched.objects.wellknown import MIRROR_POD
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.kube_objects import PodTable, seconds, workload_of
+from ksched.traces.formats.kube_objects import PodTable, node_differences, pinned, seconds, workload_of
 from ksched.traces.formats.raw_files import stem
-from ksched.traces.schema import SourceFile
+from ksched.traces.schema import NodeEventKind, SourceFile
 from ksched.traces.trace import Trace
 
 ENDS = {"Succeeded": "finished", "Failed": "failed"}
-CHANGES = ("create", "update", "patch", "delete")
-LEVEL = "set level RequestResponse for pods and nodes in the audit policy"
+CHANGES = ("create", "update", "patch", "delete", "deletecollection")
+LEVEL = "audit pods, pods/binding, pods/status, pods/eviction, nodes and nodes/status at level RequestResponse"
 
 
 def _variants(data: Path) -> dict[str, Path]:
@@ -46,7 +47,9 @@ def _read(data: Path, variant: str) -> Trace:
     for event in sorted(_events(files, log.drops), key=lambda event: str(event["requestReceivedTimestamp"])):
         log.take(event)
     if not log.table.rows:
-        raise InputError("tells of no pod with its spec", where=str(found), hint=LEVEL)
+        raise InputError("contains no pod with its spec", where=str(found), hint=LEVEL)
+    if not any("start" in row for row in log.table.rows):
+        log.changes[f"no pod has a start time: {LEVEL}"] = 1
     manifest = {
         "source": "audit log of a Kubernetes api-server",
         "source_files": tuple(SourceFile.of(path) for path in files),
@@ -55,11 +58,11 @@ def _read(data: Path, variant: str) -> Trace:
         "importer": __name__,
     }
     nodes = [(node, log.lives.get(name, {})) for name, node in log.nodes.items()]
-    return log.table.trace(nodes, name=variant, manifest=manifest)
+    return log.table.trace(nodes, name=variant, manifest=manifest, node_events=log.node_events)
 
 
 def _events(files: list[Path], drops: Counter[str]) -> Iterator[dict[str, Any]]:
-    """Changes of pods and nodes that were answered well, each once."""
+    """Yield each successful change of a pod or node once."""
     seen: set[str] = set()
     for path in files:
         with opened(path) as file:
@@ -80,17 +83,35 @@ def _events(files: list[Path], drops: Counter[str]) -> Iterator[dict[str, Any]]:
                     raise InputError("is no audit event", where=f"{path}:{number}", hint=hint) from None
                 if wanted and event.get("auditID") in seen:
                     drops["events that are there twice"] += 1
+                elif wanted and _is_dry_run(event):
+                    drops["dry runs"] += 1
                 elif wanted:
                     seen.add(event.get("auditID"))
                     yield event
 
 
+def _is_dry_run(event: Mapping[str, Any]) -> bool:
+    """Look for ``dryRun`` in the query, and in the body of a deletion or eviction."""
+    body = event.get("requestObject")
+    options = body.get("deleteOptions") or body if isinstance(body, dict) else {}
+    return "dryRun=All" in event.get("requestURI", "") or bool(options.get("dryRun"))
+
+
+def _before_patch(node: Node, patch: Any) -> Node:
+    """Undo a cordon, for a node that first appears in the log when it is drained."""
+    cordons = isinstance(patch, dict) and (patch.get("spec") or {}).get("unschedulable")
+    return node.replaced(spec=node.spec.replaced(unschedulable=False)) if cordons else node
+
+
 class _Log:
-    """What the events say so far of pods and nodes, by name."""
+    """The pods and nodes reconstructed from the events so far."""
 
     def __init__(self) -> None:
         self.table = PodTable()
         self.nodes: dict[str, Node] = {}
+        """The first known state of each node."""
+        self.node_events: list[dict[str, Any]] = []
+        self._latest: dict[str, Node] = {}
         self.lives: dict[str, dict[str, float]] = {}
         self.drops: Counter[str] = Counter()
         self.changes: Counter[str] = Counter()
@@ -101,9 +122,12 @@ class _Log:
         reference, time = event["objectRef"], seconds(event["requestReceivedTimestamp"])
         self._begin = time if self._begin is None else self._begin
         answer = event.get("responseObject") or {}
+        if event["verb"] == "deletecollection":
+            self._delete_collection(event, answer)
+            return
         found = parse(answer) if answer.get("kind") in ("Pod", "Node") else None
         if reference["resource"] == "nodes":
-            self._node(event["verb"], reference, found, time)
+            self._node(event["verb"], reference, found, time, event.get("requestObject"))
             return
         key = (
             f"{reference.get('namespace', 'default')}/{reference.get('name') or answer.get('metadata', {}).get('name')}"
@@ -116,6 +140,8 @@ class _Log:
             else:
                 self.drops["bindings of pods whose creation is not in the log"] += 1
             return
+        if subresource == "eviction" and key in self._pods:
+            self._end(key, time, "killed")
         if subresource not in (None, "status"):
             return
         if isinstance(found, Pod):
@@ -125,14 +151,29 @@ class _Log:
         elif event["verb"] == "create":
             self.drops["pods without their spec: " + LEVEL] += 1
 
-    def _node(self, verb: str, reference: Mapping[str, Any], found: Any, time: float) -> None:
+    def _delete_collection(self, event: Mapping[str, Any], answer: Mapping[str, Any]) -> None:
+        if "items" not in answer:
+            self.drops[f"deletecollection without the deleted objects: {LEVEL}"] += 1
+        for item in answer.get("items") or ():
+            reference = {**event["objectRef"], "name": item["metadata"]["name"]}
+            deleted = {**item, "apiVersion": "v1", "kind": "Pod" if reference["resource"] == "pods" else "Node"}
+            self.take({**event, "verb": "delete", "objectRef": reference, "responseObject": deleted})
+
+    def _node(self, verb: str, reference: Mapping[str, Any], found: Any, time: float, request: Any) -> None:
         name = str(reference.get("name") or (found.name if isinstance(found, Node) else ""))
-        if verb == "create":
-            self.lives.setdefault(name, {})["join"] = time
+        life, event = self.lives.setdefault(name, {}), {"node": name, "time": time}
+        if verb == "create" and "leave" in life and name in self.nodes:
+            self.node_events.append({**event, "time": life.pop("leave"), "kind": NodeEventKind.REMOVE})
+            self.node_events.append({**event, "kind": NodeEventKind.ADD})
+        elif verb == "create":
+            self.lives[name] = {"join": time}
         elif verb == "delete":
-            self.lives.setdefault(name, {})["leave"] = time
+            life["leave"] = time
         if isinstance(found, Node) and (found.status.allocatable or found.status.capacity):
-            self.nodes[name] = found
+            if name not in self.nodes:
+                self.nodes[name] = self._latest[name] = _before_patch(found, request) if verb == "patch" else found
+            self.node_events += [event | change for change in node_differences(self._latest[name], found)]
+            self._latest[name] = found
 
     def _pod(self, verb: str, key: str, pod: Pod, time: float) -> None:
         if verb == "create" or key not in self._pods:
@@ -142,16 +183,22 @@ class _Log:
             if verb != "create":
                 self.changes["there before the log began: run times are what was left"] += 1
                 row["submit"] = self._begin
-                if pod.spec.node_name:
-                    row.update(start=self._begin, node=pod.spec.node_name)
-            self._pods[key] = self.table.add(pod.spec, **row)
+            spec = pod.spec
+            if spec.node_name:
+                row.update(start=row["submit"], node=spec.node_name)
+                if verb == "create" or MIRROR_POD in pod.metadata.annotations:
+                    spec = pinned(spec)
+            self._pods[key] = self.table.add(spec, **row)
+        elif pod.spec.node_name and "start" not in self._pods[key]:
+            self.changes["binding not in the log: started at the first update that names a node"] += 1
+            self._pods[key].update(start=time, node=pod.spec.node_name)
         if pod.status.phase in ENDS:
             self._end(key, time, ENDS[pod.status.phase])
         elif verb == "delete":
             self._end(key, time, "killed")
 
     def _end(self, key: str, time: float, state: str) -> None:
-        """The first word on how a pod ended counts, unless that was a deletion that took a while."""
+        """Record a pod's end. Only a deletion is superseded by a later event."""
         row = self._pods[key]
         if "start" not in row:
             row["state"] = "pending"
@@ -164,6 +211,5 @@ FORMAT = TraceFormat(
     "Audit log of a Kubernetes api-server",
     _variants,
     _read,
-    verified=False,
     files="*audit*.log, *audit*.jsonl",
 )

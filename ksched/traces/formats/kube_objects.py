@@ -1,10 +1,10 @@
-"""Pods and nodes of Kubernetes as rows of a trace, with what their specs say of where they may run."""
+"""Convert Kubernetes pods and nodes to trace rows, keeping their placement constraints."""
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -19,29 +19,66 @@ from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, amount, pod
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.build import table_of
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import EXTENDED, LABELS, TAINTS, TEMPLATES
+from ksched.traces.jobs.placement import required_affinity, valid_node_name
+from ksched.traces.schema import EXTENDED, LABELS, NODE_EVENTS, TAINTS, TEMPLATES, NodeEventKind
 from ksched.traces.trace import Trace
 
 PODS = "pods"
 UNSCHEDULABLE = {"key": "node.kubernetes.io/unschedulable", "value": None, "effect": "NoSchedule"}
 KEPT = ("nodeSelector", "tolerations")
 """What a template keeps of a pod's spec, beside its node affinity."""
-LEFT_OUT = "pod affinity and spread constraints are left out: they name labels of pods, which a trace does not have"
+LEFT_OUT = "pod affinity and spread constraints are left out: the labels of pods are not imported"
 
 
 def seconds(time: str | None) -> float:
-    """A time as Kubernetes writes it, in seconds since 1970; NaN for none."""
+    """Convert an RFC 3339 time to Unix seconds; NaN for None."""
     return datetime.fromisoformat(time).timestamp() if time else float("nan")
 
 
 def workload_of(pod: Pod) -> str:
-    """The pod's controller, or itself: ``namespace/name``."""
+    """Return ``namespace/name`` of the pod's controller, or of the pod itself."""
     owner = pod.metadata.controller
-    return f"{pod.namespace or 'default'}/{owner.name}" if owner and owner.name else pod.key
+    return f"{pod.namespace or 'default'}/{owner.name}" if owner and owner.name and owner.kind != "Node" else pod.key
+
+
+def pinned(spec: PodSpec) -> PodSpec:
+    """Restrict a pod that bypassed the scheduler, such as a static pod, to its node regardless of taints."""
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [spec.node_name]}]}
+    placement = {"affinity": required_affinity(term), "nodeSelector": {}, "tolerations": [{"operator": "Exists"}]}
+    return PodSpec.model_validate(spec.to_dict() | placement)
+
+
+def node_differences(old: Node, new: Node) -> Iterator[dict[str, Any]]:
+    """Yield the ``node_events`` that turn one state of a node into the next. A cordon is a taint."""
+    before, after = _node(old), _node(new)
+    if any(before[name] != after[name] for name in ("cpu", "memory", "gpu")):
+        sizes = {"cpu_milli": after["cpu"], "memory_b": after["memory"], "gpu_count": after["gpu"]}
+        yield {"kind": NodeEventKind.UPDATE, **sizes}
+    extras = _node_extras(old), _node_extras(new)
+    labels = [dict(extra["labels"] or ()) for extra in extras]
+    taints = [{f"{t['key']}:{t['effect']}": t["value"] or "" for t in extra["taints"] or ()} for extra in extras]
+    for (before, after), added, removed in (
+        (labels, NodeEventKind.ATTR_SET, NodeEventKind.ATTR_DEL),
+        (taints, NodeEventKind.TAINT, NodeEventKind.UNTAINT),
+    ):
+        yield from ({"kind": added, "key": k, "value": v} for k, v in after.items() if before.get(k) != v)
+        yield from ({"kind": removed, "key": key} for key in before if key not in after)
+
+
+def _event_table(events: Sequence[Mapping[str, Any]], trace: Trace) -> pa.Table:
+    """Convert events with a ``node`` name and a Unix ``time`` to the table ``node_events``."""
+    number = {name: row for row, name in enumerate(trace.nodes["name"].to_pylist())}
+    zero = trace.manifest.epoch_unix_us or 0
+    rows = [
+        {**event, "t": max(round(event["time"] * 1e6) - zero, 0), "node_id": number[event["node"]], "synthetic": False}
+        for event in events
+        if event["node"] in number
+    ]
+    return table_of(NODE_EVENTS, {field.name: [row.get(field.name) for row in rows] for field in NODE_EVENTS.columns})
 
 
 class PodTable:
-    """Pods one after the other, then the trace of them."""
+    """Collects pods and builds their trace."""
 
     def __init__(self) -> None:
         self.rows: list[dict[str, Any]] = []
@@ -52,7 +89,7 @@ class PodTable:
         self._known: dict[int, tuple[PodSpec, dict[str, Any], list[dict[str, Any]] | None, int | None]] = {}
 
     def add(self, spec: PodSpec, **row: Any) -> dict[str, Any]:
-        """A pod with what its spec asks for; ``row`` holds job, submit and what else is known of it."""
+        """Add a pod and return its row. ``row`` has further job columns, such as job and submit."""
         if id(spec) not in self._known:  # the spec is kept, so that no other gets its id
             self._known[id(spec)] = (spec, *self._read(spec))
         _, requests, extended, ref = self._known[id(spec)]
@@ -83,14 +120,21 @@ class PodTable:
         return self._templates.setdefault(json.dumps(kept, sort_keys=True), len(self._templates)) if kept else None
 
     def trace(
-        self, nodes: Iterable[tuple[Node, Mapping[str, Any]]], *, name: str, manifest: Mapping[str, Any]
+        self,
+        nodes: Iterable[tuple[Node, Mapping[str, Any]]],
+        *,
+        name: str,
+        manifest: Mapping[str, Any],
+        node_events: Sequence[Mapping[str, Any]] = (),
     ) -> Trace:
-        """The trace; ``nodes`` with what else is known of each. Without nodes, equal ones are proposed."""
+        """Build the trace from (node, further columns) pairs. Without nodes, identical ones are proposed."""
         if not self.rows:
             raise InputError("holds no pods to replay", where=name)
         jobs = pd.DataFrame(self.rows).dropna(axis="columns", how="all")
         jobs["task"] = jobs.groupby("job").cumcount()
         machines = list(nodes)
+        if self._templates and not machines:
+            self.changes["node selectors and affinity: left out, the nodes are proposed"] = 1
         changes = {**manifest.get("changes", {}), **self.changes}
         trace = from_jobs(
             jobs,
@@ -107,24 +151,26 @@ class PodTable:
         pods: dict[str, pa.Array] = {}
         if any(self._extended):
             pods["extended"] = pa.array(self._extended, EXTENDED)
-        if self._templates:
+        if self._templates and machines:
             pods["spec_ref"] = pa.array(self._refs, pa.int32())
             specs = {"spec_ref": range(len(self._templates)), "spec": list(self._templates)}
             tables["templates"] = table_of(TEMPLATES, specs)
         tables["pods"] = _with(tables["pods"], {name: column.take(pa.array(row)) for name, column in pods.items()})
         if machines:
-            row = tables["nodes"].column("node_id").to_numpy()
-            extras = [_node_extras(machines[number][0]) for number in row]
+            by_name = {valid_node_name(node.name): node for node, _ in machines}
+            extras = [_node_extras(by_name[node]) for node in tables["nodes"]["name"].to_pylist()]
             columns = {"extended": EXTENDED, "labels": LABELS, "taints": TAINTS}
             tables["nodes"] = _with(
                 tables["nodes"],
                 {key: pa.array([extra[key] for extra in extras], kind) for key, kind in columns.items()},
             )
+        if node_events:
+            tables["node_events"] = _event_table(node_events, trace)
         return Trace.from_tables(trace.manifest, tables, trace.where)
 
 
 def _others(amounts: Mapping[str, int]) -> list[dict[str, Any]] | None:
-    """Resources that have no column of their own."""
+    """List the resources that have no column of their own."""
     own = (CPU, MEMORY, EPHEMERAL_STORAGE, PODS, *GPU_RESOURCES)
     return [{"name": name, "qty": float(value)} for name, value in amounts.items() if name not in own and value] or None
 
@@ -156,7 +202,7 @@ def _node_extras(node: Node) -> dict[str, Any]:
 
 
 def _with(table: pa.Table, columns: Mapping[str, pa.Array]) -> pa.Table:
-    """The table with these columns added, or in place of those of the same name."""
+    """Add or replace columns."""
     for name, column in columns.items():
         if name in table.column_names:
             table = table.drop_columns([name])

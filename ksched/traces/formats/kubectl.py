@@ -12,8 +12,9 @@ from pathlib import Path
 
 from ksched.errors import InputError
 from ksched.objects import Node, Pod, read_manifests
+from ksched.objects.wellknown import MIRROR_POD
 from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.kube_objects import PodTable, seconds, workload_of
+from ksched.traces.formats.kube_objects import PodTable, pinned, seconds, workload_of
 from ksched.traces.formats.raw_files import named_files, variant_path
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
@@ -26,6 +27,13 @@ def _variants(data: Path) -> dict[str, Path]:
     return named_files(data, "kubectl/*.json", "kubectl/*.yaml", "cluster.json")
 
 
+def _belongs_to_node(pod: Pod) -> bool:
+    """Return whether this is a bound DaemonSet pod or a static pod."""
+    owner = pod.metadata.controller
+    local = MIRROR_POD in pod.metadata.annotations or (owner is not None and owner.kind in ("DaemonSet", "Node"))
+    return local and bool(pod.spec.node_name)
+
+
 def _read(data: Path, variant: str) -> Trace:
     path = variant_path(_variants(data), variant, data)
     objects = read_manifests(path, brief=True)
@@ -35,15 +43,17 @@ def _read(data: Path, variant: str) -> Trace:
         raise InputError("holds no pods", where=str(path), hint=hint)
     drops: Counter[str] = Counter()
     table = PodTable()
-    for pod in pods:
+    begin = min((seconds(time) for pod in pods if (time := pod.metadata.creation_timestamp)), default=0)
+    # Pods that belong to one node go first, or the others could take their place.
+    for pod in sorted(pods, key=lambda pod: not _belongs_to_node(pod)):
         if pod.status.phase in ENDED:
             drops["pods that had ended: they hold no resources"] += 1
             continue
         created = seconds(pod.metadata.creation_timestamp)
         table.add(
-            pod.spec,
+            pinned(pod.spec) if _belongs_to_node(pod) else pod.spec,
             job=workload_of(pod),
-            submit=created if created == created else 0,
+            submit=begin if _belongs_to_node(pod) or not pod.metadata.creation_timestamp else created,
             start=seconds(pod.status.start_time),
             node=pod.spec.node_name,
             tenant=pod.namespace or None,

@@ -1,17 +1,23 @@
-"""A table of jobs made into a trace: one row a job, or a part of one, under whatever names its columns have."""
+"""Import a table with one row per job, or per part of a job."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ksched.traces.jobs.cells import Clock
-from ksched.traces.jobs.job_rows import job_rows
-from ksched.traces.jobs.node_list import node_table, proposed_nodes
+import pyarrow as pa
+
+from ksched.errors import InputError
+from ksched.traces.jobs.clock import Clock
+from ksched.traces.jobs.job_rows import JobRows, job_rows
+from ksched.traces.jobs.node_list import node_table, proposed_nodes, read_nodes
+from ksched.traces.jobs.notes import column_notes, implausible
+from ksched.traces.jobs.slurm import SACCT_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
-from ksched.traces.jobs.usual_columns import JOB_COLUMNS, NODE_COLUMNS, Taken, assign, usual_names
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, usual_names
 from ksched.traces.schema import Manifest
 from ksched.traces.trace import Trace
 
@@ -27,47 +33,63 @@ def from_jobs(
     node_units: Mapping[str, str] | None = None,
     time_format: str | None = None,
     timezone: str | None = None,
+    decimal: str | None = None,
     gangs: bool = False,
     totals: Collection[str] = (),
     drop_faulty: bool = False,
     manifest: Mapping[str, Any] | None = None,
 ) -> Trace:
-    """A trace of a table of jobs on a list of nodes; without nodes, on equal ones that the jobs nearly fill.
+    """Build a trace from a table of jobs and a table of nodes. It begins at the first submission.
 
-    Tables are data frames, Arrow tables, lists of records, or paths of CSV and Parquet files. Which column means what
-    is told by its name; ``columns`` ({"cpu": "plan_cpu"}) says it where that fails, ``units`` ({"memory": "GiB"}) in
-    what it counts, and ``node_columns`` and ``node_units`` the same of the nodes. What was taken for what stands in the
-    trace's manifest under ``columns``, and every guess or change with its number of rows under ``changes``.
+    The manifest records how each column was read (``columns``, ``notes``) and which rows were changed or dropped.
 
-    Requests are those of one pod; those named in ``totals`` ("gpu", "cpu" ...) are shared out over the pods of the row.
-    A column of jobs or nodes with the name of a Kubernetes resource, as ``example.com/fpga``, counts that.
-    Times are dates (``time_format`` as for strptime, ``timezone`` of those without one), seconds since 1970 or seconds
-    of a clock of the table's own; the trace begins when its first job comes. With ``gangs`` the pods of a job start
-    together or not at all. ``manifest`` holds what else is known of the source: source, licence, citation, drops.
-    InputError names file, line and column of what cannot be, such as an end before the start; with ``drop_faulty`` such
-    rows are left out and counted under ``drops``.
+    Args:
+        jobs: A data frame, Arrow table, list of records, or the path of a CSV, Parquet, Excel or ``sacct`` file.
+            Requests are per pod. A column named like ``example.com/fpga`` is an extended resource.
+        nodes: The same, or ``sinfo`` output. By default, identical nodes that the jobs nearly fill.
+        name: The trace's name; by default the file's.
+        columns: Columns that are not recognized by name, such as ``{"cpu": "plan_cpu"}``; "" ignores a meaning.
+        units: Units of columns, such as ``{"memory": "GiB"}``.
+        node_columns: Like ``columns``, for the nodes.
+        node_units: Like ``units``, for the nodes.
+        time_format: The ``strptime`` format of dates.
+        timezone: The zone of dates without an offset.
+        decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
+        gangs: Start the pods of a job together. Always true for ``sacct``.
+        totals: Requests ("gpu", "cpu" ...) that are divided among the pods of a row.
+        drop_faulty: Drop and count invalid rows, such as an end before the start.
+        manifest: Further manifest fields: source, licence, citation, drops.
+
+    Raises:
+        InputError: A value is invalid or ambiguous. The message has its file, line and column.
     """
-    rows = rows_of(jobs, usual_names(JOB_COLUMNS), called="jobs")
-    del jobs  # rows have their own copy of large tables
-    taken = assign(rows, JOB_COLUMNS, columns or {}, units or {})
+    if decimal not in (None, "point", "comma"):
+        raise InputError(f"unknown decimal mark {decimal!r}", hint="use point or comma")
+    infer = "importer" not in (manifest or {})  # the reader of a published format knows its columns
+    rows = rows_of(jobs, usual_names(JOB_COLUMNS) | SACCT_FIELDS, called="jobs")
+    table = InputTable(replace(rows, decimal=decimal).without_labelled_totals(), dict(columns or {}), dict(units or {}))
+    del jobs, rows  # free the source of large tables
+    if slurm := infer and is_sacct(table.rows):
+        table.rows.notes["read as Slurm sacct output; a job is a gang of one pod per node, sharing its resources"] = []
+        translate_sacct(table)
+    rows = table.rows
+    taken = assign(rows, JOB_COLUMNS, table.columns, table.units)
     if "job" in taken and rows.lines is not None:
         rows = rows.without_totals(taken["job"].column, ())
-    work = job_rows(rows, taken, Clock(time_format, timezone), gangs=gangs, totals=totals, drop_faulty=drop_faulty)
+    if not len(rows):
+        raise InputError("has no jobs", where=rows.where)
+    clock = Clock(time_format, timezone, strict=infer)
+    work = job_rows(rows, taken, clock, gangs=gangs or slurm, totals={*totals, *table.totals}, drop_faulty=drop_faulty)
     taken = work.taken
     if nodes is None:
-        models = work.texts("gpu_model")
-        asked = {"cpu": work.cpu, "memory": work.memory, "gpu": work.gpu}
-        per_pod = {key: values[work.row] for key, values in asked.items()}
-        machines, said = proposed_nodes(work.submit[work.row], work.known_run()[work.row], per_pod, models)
-        if machines.column("gpu_model").null_count and models.null_count < len(models):
-            work.changes["GPU models: left out, the nodes are proposed"] = len(models) - models.null_count
-            del taken["gpu_model"]
-        node_rows, node_taken = None, {}
-        work.changes[f"nodes: none given, proposed {said}"] = 1
+        machines = _propose_nodes(work, at_least=int(work.pods.max()) if slurm else 1)
+        node_rows, node_taken, notes = None, {}, []
     else:
-        node_rows = rows_of(nodes, usual_names(NODE_COLUMNS), called="nodes")
-        node_taken = assign(node_rows, NODE_COLUMNS, node_columns or {}, node_units or {})
-        machines = node_table(node_rows, node_taken, work.clock, work.zero)
+        listed, node_taken = read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
+        node_rows = listed.rows
+        machines = node_table(node_rows, node_taken, clock, work.zero)
+        notes = list(column_notes("nodes", listed, node_taken))
+        notes += [f"nodes, left out: {reason} ({count:,})" for reason, count in node_rows.left_out.items()]
     tables = {"nodes": machines, **tables_of(work, machines)}
     sources = tuple(table.source for table in (rows, node_rows) if table is not None and table.source is not None)
     facts = {
@@ -77,6 +99,7 @@ def from_jobs(
         "epoch_unix_us": work.zero if work.clock.dates and work.zero > 0 else None,
         "tz": timezone,
         "columns": {meaning: str(column) for meaning, column in (*taken.items(), *_prefixed(node_taken))},
+        "notes": (*column_notes("jobs", table, taken), *notes, *implausible(work, machines)) if infer else (),
         "unknown_values": work.unknown,
         "importer": "ksched.traces.from_jobs",
         **(manifest or {}),
@@ -85,8 +108,22 @@ def from_jobs(
     facts["drops"] = {**work.rows.left_out, **facts.get("drops", {})}
     facts["changes"] = {**work.changes, **(manifest or {}).get("changes", {})}
     where = rows.where
-    del rows, work  # half a gigabyte for three million jobs, while the tables are checked
+    del rows, table, work  # half a gigabyte for three million jobs, while the tables are checked
     return Trace.from_tables(Manifest.model_validate(facts), tables, where)
+
+
+def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:
+    """Propose nodes, and drop the job constraints that identical nodes cannot satisfy."""
+    models = work.texts("gpu_model")
+    requests = {"cpu": work.cpu[work.row], "memory": work.memory[work.row], "gpu": work.gpu[work.row]}
+    nodes, summary = proposed_nodes(work.submit[work.row], work.known_run()[work.row], requests, models, at_least)
+    if nodes.column("gpu_model").null_count and models.null_count < len(models):
+        work.changes["GPU models: left out, the nodes are proposed"] = len(models) - models.null_count
+        del work.taken["gpu_model"]
+    if work.taken.pop("node_selector", None):
+        work.changes["node selectors: left out, the nodes are proposed"] = 1
+    work.changes[f"nodes: none given, proposed {summary}"] = 1
+    return nodes
 
 
 def _prefixed(taken: Mapping[str, Taken]) -> list[tuple[str, Taken]]:

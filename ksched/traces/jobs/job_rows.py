@@ -1,4 +1,4 @@
-"""The rows of a table of jobs as columns of numbers: times, requests, and which job and pods each stands for."""
+"""Convert a job table to numeric columns: times, requests, and the job and pods of each row."""
 
 from __future__ import annotations
 
@@ -10,9 +10,11 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common import limits
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
-from ksched.traces.jobs.cells import Clock, amounts
+from ksched.traces.jobs.cells import amounts
+from ksched.traces.jobs.clock import UNIX_S, Clock
 from ksched.traces.jobs.usual_columns import UNITS, YES, Taken
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import Quality
@@ -22,7 +24,7 @@ UNKNOWN_RUN = "run time unknown: runs until the trace ends"
 
 
 class _Faulty(Exception):
-    """Rows that cannot be, and the error for the first of them."""
+    """Invalid rows, and the error for the first of them."""
 
     def __init__(self, rows: Array, reason: str, error: InputError) -> None:
         super().__init__(reason)
@@ -48,7 +50,7 @@ class JobRows:
         self.rows, self.taken, self.clock, self.gangs, self.totals = rows, taken, clock, gangs, totals
         for name in totals:
             if name not in REQUESTS:
-                raise InputError(f"{name!r} is no request", hint=f"known: {', '.join(REQUESTS)}")
+                raise InputError(f"{name!r} is not a request", hint=f"known: {', '.join(REQUESTS)}")
         self.changes: Counter[str] = Counter()
         self.unknown: dict[str, int] = {}
         self.quality = np.zeros(len(rows), dtype=np.uint16)
@@ -56,16 +58,20 @@ class JobRows:
         self._times()
         self.pods = self._number("pods", 1)
         self._refuse(self.pods < 1, "pods", "is less than 1")
-        self.cpu, self.memory, self.disk, self.gpu = (self._requests(name) for name in REQUESTS)
+        limits.REPLICAS.check(self.pods.max(), rows.place(int(self.pods.argmax())))
+        limits.PODS.check(self.pods.sum(), rows.where)
+        self.cpu = self._requests("cpu")
+        self.memory, self.disk, self.gpu = (self._requests(name) for name in REQUESTS[1:])
         self.cpu_used, self.memory_used = self._used("cpu"), self._used("memory")
         self.limit = self._requests("time_limit")
+        self._refuse(self.limit > MAX_US / US_PER_S, "time_limit", "is more than 290 years")
         self.gpus, self.gpu_milli = self._gpus()
         self._numbering()
 
     # ------------------------------------------------------------------------------------------------- cells
 
     def texts(self, name: str) -> pa.Array:
-        """A column of text, null where the table has none."""
+        """Read a text column; all null if the table lacks it."""
         return self.rows.text(self.taken[name].column) if name in self.taken else pa.nulls(len(self.rows), pa.utf8())
 
     def time(self, name: str) -> tuple[Array, Array]:
@@ -82,8 +88,8 @@ class JobRows:
     def _requests(self, name: str) -> Array:
         if name not in self.taken:
             return np.full(len(self.rows), np.nan)
-        values, unit = amounts(self.rows, self.taken[name])
-        self.taken[name] = Taken(self.taken[name].meaning, self.taken[name].column, unit)
+        cpu = self.cpu * (self.pods if name in self.totals else 1) if name == "memory" and self.clock.strict else None
+        values, self.taken[name] = amounts(self.rows, self.taken[name], cpu)
         self._refuse(values < 0, name, "is negative")
         if name not in self.totals:
             return values
@@ -95,17 +101,18 @@ class JobRows:
         return shares
 
     def _used(self, name: str) -> Array:
-        """What a pod used of a resource, in the unit of its request where the column names none."""
+        """Read a usage column, by default in the unit of the request."""
         used, asked = self.taken.get(f"{name}_used"), self.taken.get(name)
         if used is not None and used.unit is None and asked is not None and asked.unit in UNITS[name]:
             self.taken[f"{name}_used"] = Taken(used.meaning, used.column, asked.unit)
         return self._requests(f"{name}_used")
 
     def _gpus(self) -> tuple[Array, Array]:
-        """(GPUs, thousandths of each) a row."""
+        """Return the GPU count and the thousandths of each GPU, per row."""
         wanted = np.nan_to_num(self.gpu)
-        hint = "whole GPUs, or a share of one; in thousandths or percent of one say so: gpu=milli, gpu=percent"
+        hint = "whole GPUs, or a share of one; for other units give --unit gpu=milli or gpu=percent"
         self._refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "GPUs cannot be had", hint)
+        limits.GPUS.check(wanted.max(), self.rows.place(int(wanted.argmax())))
         share = (wanted > 0) & (wanted < 1)
         milli = np.where(share, np.maximum(np.rint(wanted * 1000), 1), 1000 * (wanted > 0))
         return np.ceil(wanted).astype(np.int64), milli.astype(np.int64)
@@ -123,8 +130,12 @@ class JobRows:
         start, started = self.time("start")
         end, ended = self.time("end")
         if self.taken.keys().isdisjoint(("submit", "start")):
-            hint = f"say which it is: submit=COLUMN; columns there: {', '.join(self.rows.names.values())}"
+            hint = f"add a header, or give --column submit=COLUMN; found: {', '.join(self.rows.names.values())}"
             raise InputError("no column says when jobs were submitted", where=self.rows.where, hint=hint)
+        unset = started & (start < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S)
+        if unset.any():
+            started = started & ~unset
+            self.changes["start 0 read as never started"] = int(unset.sum())
         late = ~known & started
         if late.any():
             submit = np.where(late, start, submit)
@@ -153,7 +164,7 @@ class JobRows:
         self._run_times(ended & (end > 0), np.where(ended, end - since, 0))
 
     def _before(self) -> Array:
-        """Which rows the source saw running when it began."""
+        """Mark the rows that were already running when the trace began."""
         said = pc.fill_null(pc.is_in(pc.utf8_lower(self.texts("before")), value_set=pa.array(YES)), False)
         before = np.asarray(said.to_numpy(zero_copy_only=False))
         if before.any():
@@ -162,18 +173,17 @@ class JobRows:
         return before
 
     def _in_order(self, name: str, times: Array, present: Array, before: Array) -> Array:
-        """Local times that lie before what came first, where clocks were put back an hour, are their second coming."""
+        """Resolve ambiguous local times at the end of daylight saving so that they follow ``before``."""
         early = present & (times < before)
         if self.clock.timezone is None or not early.any():
             return times
         return np.where(early, self.clock.read(self.rows, self.taken[name], second=True)[0], times)
 
     def _run_times(self, ended: Array, observed: Array) -> None:
-        """How long each runs: as its column says, else from start to end."""
+        """Take run times from their column, or else from start to end."""
         seconds: Array = np.full(len(self.rows), np.nan)
         if "run" in self.taken:
-            seconds, unit = amounts(self.rows, self.taken["run"])
-            self.taken["run"] = Taken(self.taken["run"].meaning, self.taken["run"].column, unit)
+            seconds, self.taken["run"] = amounts(self.rows, self.taken["run"])
             self._refuse(seconds < 0, "run", "is negative")
             self._refuse(seconds > MAX_US / US_PER_S, "run", "is more than 290 years")
         given = ~np.isnan(seconds)
@@ -188,13 +198,13 @@ class JobRows:
         self.last = int(max((self.submit + self.run).max(), self.end.max(initial=0)))
 
     def known_run(self) -> Array:
-        """Run times, those unknown until the trace ends."""
+        """Return run times, extending unknown ones to the end of the trace."""
         return np.where(self.has_run, self.run, self.last - self.submit)
 
     # -------------------------------------------------------------------------------------------- jobs and pods
 
     def _numbering(self) -> None:
-        """Which job each row belongs to, and the pods it stands for."""
+        """Assign rows to jobs, and expand them to pods."""
         n = len(self.rows)
         names = self.texts("job")
         if "job" in self.taken:
@@ -228,7 +238,7 @@ class JobRows:
         self.index = offset[logical][self.row] + inside
 
     def _parts(self) -> Array:
-        """A code for each row's part of its job; equal only in several attempts of one."""
+        """Number the parts of all jobs. Only attempts of the same part share a number."""
         if "task" in self.taken:
             task = _codes(self.texts("task"))
             part = self.job * (int(task.max()) + 1) + task

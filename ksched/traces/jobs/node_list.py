@@ -1,17 +1,24 @@
-"""Nodes of a trace from a list of machines, or proposed from what the jobs ask for."""
+"""Build the nodes of a trace from a node table, or propose them from the demand."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common import limits
+from ksched.errors import InputError
 from ksched.traces.build import masked, table_of
-from ksched.traces.jobs.cells import Clock, amounts, extended
-from ksched.traces.jobs.usual_columns import Taken
+from ksched.traces.jobs.cells import amounts, extended
+from ksched.traces.jobs.clock import Clock
+from ksched.traces.jobs.placement import parsed, renamed, valid_label, valid_node_name
+from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
+from ksched.traces.jobs.table_files import Table, rows_of
+from ksched.traces.jobs.usual_columns import NODE_COLUMNS, Taken, assign, usual_names
 from ksched.traces.load import concurrency
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import NODES
@@ -24,23 +31,48 @@ FULL = 0.9
 TEXTS = ("gpu_model", "zone", "rack", "partition", "platform")
 
 
-def node_table(rows: Rows, taken: Mapping[str, Taken], clock: Clock, zero: int) -> pa.Table:
-    """Table ``nodes`` of a list of machines. ``zero`` is the trace's zero in the clock's microseconds."""
+def read_nodes(
+    nodes: Table, columns: Mapping[str, str], units: Mapping[str, str], decimal: str | None = None
+) -> tuple[InputTable, dict[str, Taken]]:
+    """Read a node table or sinfo output, and match its columns."""
+    rows = rows_of(nodes, {*usual_names(NODE_COLUMNS), *SINFO_FIELDS}, called="nodes")
+    table = InputTable(replace(rows, decimal=decimal).without_labelled_totals(), dict(columns), dict(units))
+    if table.first(*SINFO_FIELDS):
+        table.rows.notes["read as Slurm sinfo output"] = []
+        translate_sinfo(table)
+    if "realmemory" in rows and "memory" not in columns:
+        table.units.setdefault("memory", "mib")
+    taken = assign(table.rows, NODE_COLUMNS, table.columns, table.units)
+    if "name" in taken and rows.lines is not None:
+        table.rows = table.rows.without_totals(taken["name"].column, ())
+    if not len(table.rows):
+        raise InputError("has no nodes", where=rows.where)
+    return table, taken
+
+
+def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> pa.Table:
+    """Build the table ``nodes``, and record the units in ``taken``. ``zero`` is the trace's origin (us)."""
     n = len(rows)
     sizes = ("cpu", "memory", "disk", "gpu", "gpu_memory")
-    wanted = {name: amounts(rows, taken[name])[0] for name in sizes if name in taken}
+    wanted: dict[str, Array] = {}
+    for name in filter(taken.__contains__, sizes):
+        cpu = wanted.get("cpu") if name == "memory" and clock.strict else None
+        wanted[name], taken[name] = amounts(rows, taken[name], cpu)
     for name, values in wanted.items():
         for row in np.flatnonzero(values < 0):
             raise rows.fault(int(row), taken[name].column, f"{rows.written(int(row), taken[name].column)} is negative")
     gpu = np.nan_to_num(wanted.get("gpu", np.zeros(n)))
     for row in np.flatnonzero(gpu != np.trunc(gpu)):
         raise rows.fault(int(row), taken["gpu"].column, "a node has whole GPUs")
+    count = _whole(rows, taken, "count", 1)
+    limits.NODES.check(count.sum(dtype=float), rows.where)
+    limits.GPUS.check(gpu.max(), rows.place(int(gpu.argmax())))
     columns: dict[str, Any] = {
         "node_id": np.arange(n),
-        "name": _names(rows, taken),
+        "name": _names(rows, taken, count),
         "cpu_milli": np.nan_to_num(wanted.get("cpu", np.zeros(n))),
         "gpu_count": gpu.astype(np.int16),
-        "count": _whole(rows, taken, "count", 1),
+        "count": count,
     }
     for column, name in (("memory_b", "memory"), ("disk_b", "disk"), ("gpu_mem_b", "gpu_memory")):
         if name in wanted:
@@ -50,7 +82,10 @@ def node_table(rows: Rows, taken: Mapping[str, Taken], clock: Clock, zero: int) 
         columns["max_pods"] = masked(values, present)
     for name in TEXTS:
         if name in taken:
-            columns[name] = rows.text(taken[name].column)
+            columns[name] = renamed(rows, taken[name].column, valid_label)
+    for name in filter(taken.__contains__, ("labels", "taints")):
+        distinct, codes = parsed(rows, taken[name])
+        columns[name] = [distinct[code] for code in codes]
     if "gpu_model" in columns:
         columns["gpu_model"] = pc.if_else(pa.array(gpu > 0), columns["gpu_model"], None)
     for column, name in (("t_add", "join"), ("t_remove", "leave")):
@@ -67,18 +102,25 @@ def node_table(rows: Rows, taken: Mapping[str, Taken], clock: Clock, zero: int) 
     return table.take(stayed).set_column(0, "node_id", pa.array(np.arange(len(stayed)), pa.int32()))
 
 
-def _names(rows: Rows, taken: Mapping[str, Taken]) -> pa.Array:
+def _names(rows: Rows, taken: Mapping[str, Taken], count: Array) -> pa.Array:
     if "name" not in taken:
         return pa.array([f"node-{row}" for row in range(len(rows))])
     column = taken["name"].column
-    names = pc.utf8_lower(rows.text(column))
-    first: dict[str | None, int] = {}
+    names = renamed(rows, column, valid_node_name)
+    first: dict[str, int] = {}
     for row, name in enumerate(names.to_pylist()):
         if name is None:
             raise rows.fault(row, column, "is empty")
         if first.setdefault(name, row) != row:
             text = f"{name!r} is there twice, first at {rows.place(first[name])}"
             raise rows.fault(row, column, text, "rows for what happened to a machine belong in join and leave")
+    for name, row in first.items():
+        group, _, number = name.rpartition("-")
+        size = count[first[group]] if group in first and count[row] == 1 else 1
+        if size > 1 and number.isdigit() and number == str(int(number)) and int(number) < size:
+            raise rows.fault(
+                row, column, f"{name!r} is also one of the {size} nodes of {group!r}", "rename one of them"
+            )
     return names
 
 
@@ -91,8 +133,10 @@ def _whole(rows: Rows, taken: Mapping[str, Taken], name: str, default: int) -> A
     return np.where(present, values, default)
 
 
-def proposed_nodes(start: Array, run: Array, asked: Mapping[str, Array], models: pa.Array) -> tuple[pa.Table, str]:
-    """Equal nodes that hold the largest pod and, nine tenths of the time, all there is to run; and them in words.
+def proposed_nodes(
+    start: Array, run: Array, asked: Mapping[str, Array], models: pa.Array, at_least: int = 1
+) -> tuple[pa.Table, str]:
+    """Propose identical nodes that fit the largest pod, and the whole demand 90% of the time; also describe them.
 
     ``asked`` has each pod's cpu (millicores), memory (bytes) and gpu; models are not told apart.
     """
@@ -103,12 +147,12 @@ def proposed_nodes(start: Array, run: Array, asked: Mapping[str, Array], models:
     cores = next((size for size in CORES if size * 1000 >= max(4 * _usual(asked["cpu"]), most["cpu"])), 0)
     cores = cores or int(np.ceil(most["cpu"] / 1000))
     ratio = total["memory"] / total["cpu"] if total["cpu"] else 4 * GIB / 1000
-    memory = max(2 ** int(np.ceil(np.log2(max(ratio * cores * 1000, GIB)))), int(most["memory"]))
+    memory = max(2 ** int(np.ceil(np.log2(max(ratio * cores * 1000, GIB)))), int(np.ceil(most["memory"])))
     shape = {"cpu": cores * 1000.0, "memory": float(memory), "gpu": float(gpus)}
     need = [level(start, run, np.nan_to_num(asked[name])) / shape[name] for name in shape if shape[name]]
-    count = max(int(np.ceil(max(need))), 1)
+    count = max(int(np.ceil(max(need))), at_least)
     kinds = models.drop_null().unique().to_pylist()
-    model = kinds[0] if len(kinds) == 1 else None
+    model = valid_label(kinds[0].split("|")[0]) if len(kinds) == 1 else None
     table = table_of(
         NODES,
         {
@@ -121,17 +165,17 @@ def proposed_nodes(start: Array, run: Array, asked: Mapping[str, Array], models:
             "count": [count],
         },
     )
-    said = f"{count} nodes of {cores} cores, {memory / GIB:,.0f} GiB" + (f" and {gpus} GPUs" if gpus else "")
-    return table, said
+    summary = f"{count} nodes of {cores} cores, {memory / GIB:,.0f} GiB" + (f" and {gpus} GPUs" if gpus else "")
+    return table, summary
 
 
 def _usual(values: Array) -> float:
-    """What all but a hundredth of the pods ask for at most."""
+    """Return the 99th percentile."""
     return float(np.nanquantile(values, 0.99)) if np.isfinite(values).any() else 0.0
 
 
 def level(start: Array, run: Array, amount: Array) -> float:
-    """What is asked for at once during :data:`FULL` of the time in which anything runs."""
+    """Return the :data:`FULL` quantile of concurrent demand over the busy time."""
     curve = concurrency(start, start + run, np.rint(amount * 1000).astype(np.int64))
     widths, level = np.diff(curve.times), curve.level[:-1] / 1000
     busy = level > 0

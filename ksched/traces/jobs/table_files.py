@@ -1,8 +1,12 @@
-"""Tables in memory or in files as rows: data frames, Arrow tables, records, CSV and Parquet."""
+"""Read data frames, Arrow tables, records, and CSV, Parquet or Excel files as rows."""
 
 from __future__ import annotations
 
+import csv
+import io
+import re
 from collections.abc import Collection, Iterable, Mapping
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -11,24 +15,30 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import HEADER_WITHIN, column_key, known_columns, opened, read_lines
 from ksched.errors import InputError
-from ksched.traces.rows import Rows, read_csv
+from ksched.traces.rows import Rows, file_rows, read_csv
 from ksched.traces.schema import SourceFile
 
 Table: TypeAlias = pd.DataFrame | pa.Table | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str
-"""What :func:`ksched.traces.from_jobs` takes for a table; a text is the path of a CSV or Parquet file."""
+"""What :func:`ksched.traces.from_jobs` takes for a table; a text is the path of a file."""
+_OTHER_LOGS = {
+    "a PBS or Torque accounting log": rb"^\d\d/\d\d/\d{4} [\d:]{8};[A-Za-z];[^;]*;[^;]*=",
+    "the output of PBS qstat": rb"^Job Id: \d|^Job [iI][dD] +(Name +User +Time Use|Username +Queue)",
+    "an LSF log (lsb.acct or lsb.events)": rb'^"(JOB_[A-Z_2]+|MBD_START)" +"\d',
+    "the output of LSF bjobs or bacct": rb"^JOBID +USER +STAT +QUEUE|^Job <\d[^>]*>,",
+}
 
 
 def rows_of(table: Table, usual: Collection[str], *, called: str) -> Rows:
-    """The rows of ``table``; ``called`` names one in memory, ``usual`` column names tell a header from a title."""
+    """Read a table. ``called`` names one in memory; the ``usual`` column names identify the header row."""
     if isinstance(table, Rows):
         return table
     if isinstance(table, str | Path):
         path = Path(table)
         if not path.exists():
             raise InputError("there is no such file", where=str(path))
-        return _parquet(path) if _is_parquet(path) else read_csv(path, (), usual=usual)
+        return _file(path, usual)
     if isinstance(table, Mapping):
         table = pd.DataFrame(dict(table))
     elif not isinstance(table, pd.DataFrame | pa.Table):
@@ -36,11 +46,48 @@ def rows_of(table: Table, usual: Collection[str], *, called: str) -> Rows:
     return _rows(_arrow(table) if isinstance(table, pd.DataFrame) else table, called, None)
 
 
-def _is_parquet(path: Path) -> bool:
+def _file(path: Path, usual: Collection[str]) -> Rows:
     if path.is_dir():
         raise InputError("is a folder, expected a file with a table", where=str(path))
-    with path.open("rb") as file:
-        return file.read(4) == b"PAR1"
+    with opened(path) as file:
+        start = file.read(1 << 14)
+    if start.startswith(b"PAR1"):
+        return _parquet(path)
+    if start.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
+        return _workbook(path, usual)
+    for kind, pattern in _OTHER_LOGS.items():
+        if re.search(pattern, start, re.MULTILINE):
+            hint = "convert it to CSV with the columns job, submit, start, end, pods, cpu, memory and gpu"
+            raise InputError(f"is {kind}, which ksched does not read", where=str(path), hint=hint)
+    return read_csv(path, (), usual=usual)
+
+
+def _workbook(path: Path, usual: Collection[str]) -> Rows:
+    """Read the sheet with the most known columns, so that one workbook can hold both jobs and nodes."""
+    from python_calamine import CalamineError, CalamineWorkbook
+
+    try:
+        with path.open("rb") as file:
+            book = CalamineWorkbook.from_filelike(file)
+        sheets = {name: book.get_sheet_by_name(name).to_python(skip_empty_area=False) for name in book.sheet_names}
+        best = max(sheets, key=lambda name: max([0, *(known_columns(r, usual) for r in sheets[name][:HEADER_WITHIN])]))
+    except (CalamineError, ValueError) as error:
+        raise InputError(f"is not a readable Excel workbook: {error}", where=str(path), hint="save it as CSV") from None
+    text = io.StringIO(newline="")
+    csv.writer(text).writerows(map(_cell_text, row) for row in sheets[best])
+    text.seek(0)
+    rows = file_rows(path, read_lines(path, text, (), usual))
+    if len(sheets) > 1:
+        rows.notes[f"read sheet {best!r} of {', '.join(sheets)}"] = []
+    return rows
+
+
+def _cell_text(value: object) -> str:
+    if isinstance(value, timedelta):
+        return f"{value.total_seconds()}s"
+    if isinstance(value, datetime):
+        return value.isoformat()
+    return str(value).removesuffix(".0") if isinstance(value, float) else str(value)
 
 
 def _parquet(path: Path) -> Rows:
@@ -53,7 +100,7 @@ def _parquet(path: Path) -> Rows:
 
 
 def _arrow(frame: pd.DataFrame) -> pa.Table:
-    """The frame's columns; of several types in one, all are text. Named index levels are columns."""
+    """Convert a frame to Arrow. Mixed columns become text, and named index levels become columns."""
     if any(name is not None for name in frame.index.names):
         frame = frame.reset_index()
     columns = {}
@@ -66,7 +113,7 @@ def _arrow(frame: pd.DataFrame) -> pa.Table:
 
 
 def _values(series: pd.Series[Any]) -> Any:
-    """What is in a series, so that Arrow can read it where it has not found pandas: in processes that compute runs."""
+    """Unwrap a series, because Arrow does not detect pandas in worker processes."""
     if isinstance(series.dtype, np.dtype):
         return series.to_numpy()
     return series.array if hasattr(series.array, "__arrow_array__") else series
@@ -84,7 +131,7 @@ def _rows(table: pa.Table, where: str, source: SourceFile | None) -> Rows:
 
 
 def _plain(chunked: pa.ChunkedArray) -> pa.Array:
-    """One array of a plain type: text is utf8, codes are what they stand for."""
+    """Combine chunks, decode dictionaries and cast text to utf8."""
     array = pa.concat_arrays(chunked.chunks) if chunked.num_chunks != 1 else chunked.chunk(0)
     if pa.types.is_dictionary(array.type):
         array = array.cast(array.type.value_type)

@@ -1,46 +1,69 @@
-"""A trace's tables of workloads, pods and constraints from the rows of a table of jobs."""
+"""Build a trace's workloads, pods, templates and constraints from a job table."""
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, table_of
 from ksched.traces.jobs.cells import extended
 from ksched.traces.jobs.job_rows import JobRows
+from ksched.traces.jobs.placement import (
+    label_keys,
+    parsed,
+    partition_label,
+    pod_templates,
+    renamed,
+    valid_label,
+    valid_node_name,
+)
 from ksched.traces.jobs.usual_columns import YES
+from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.rows import Array
 from ksched.traces.schema import CONSTRAINTS, PODS, USAGE, WORKLOADS, ConstraintOp, EndState, WorkloadKind
 from ksched.traces.specs import PARTITION_LABEL
 
 STATES = {
     EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated",
-    EndState.FAIL: "fail failed failure error",
+    EndState.FAIL: "fail failed failure error out_of_memory out_of_me oom",
     EndState.KILL: "kill killed cancelled canceled aborted deleted",
-    EndState.EVICT: "evict evicted preempted interrupted",
+    EndState.EVICT: "evict evicted preempted interrupted requeued resizing",
     EndState.LOST: "lost",
-    EndState.TIMEOUT: "timeout timed_out",
-    EndState.NODE_FAIL: "node_fail",
-    EndState.RUNNING: "running",
+    EndState.TIMEOUT: "timeout timed_out deadline",
+    EndState.NODE_FAIL: "node_fail boot_fail",
+    EndState.RUNNING: "running suspended completing",
     EndState.PENDING: "pending waiting queued ready",
 }
 """Words for how a job ended, in any case."""
 
 
 def tables_of(jobs: JobRows, nodes: pa.Table) -> dict[str, pa.Table]:
-    """Tables ``workloads`` and ``pods``; ``usage`` where it is known, ``constraints`` where queues have own nodes."""
+    """Build ``workloads`` and ``pods``, and the optional tables for which the jobs have data."""
     states = _states(jobs)
     queues = jobs.texts("queue")
     partitions = nodes.column("partition").drop_null().unique() if "partition" in nodes.column_names else pa.array([])
-    owned = [queue for queue in queues.drop_null().unique().to_pylist() if queue in partitions.to_pylist()]
+    exclusive, shared = set(partitions.to_pylist()), label_keys(nodes)
+    required = {
+        queue: (PARTITION_LABEL, valid_label(queue))
+        if valid_label(queue) in exclusive
+        else (partition_label(queue), "true")
+        for queue in queues.drop_null().unique().to_pylist()
+        if valid_label(queue) in exclusive or partition_label(queue) in shared
+    }
+    owned = list(required)
     if owned:
         homeless = pc.sum(pc.invert(pc.is_in(queues, value_set=pa.array(owned, pa.utf8())))).as_py()
         if homeless:
             jobs.changes["queues without nodes of their own: may run on any"] = homeless
     tables = {"workloads": _workloads(jobs, states), "pods": _pods(jobs, nodes, states, queues, owned)}
+    if templates := pod_templates(jobs.rows, jobs.taken, nodes):
+        tables["templates"], references = templates
+        tables["pods"] = tables["pods"].append_column("spec_ref", references.take(jobs.row))
     if not (np.isnan(jobs.cpu_used).all() and np.isnan(jobs.memory_used).all()):
         tables["usage"] = _usage(jobs)
     if owned:
@@ -48,9 +71,9 @@ def tables_of(jobs: JobRows, nodes: pa.Table) -> dict[str, pa.Table]:
             CONSTRAINTS,
             {
                 "constraint_set": range(len(owned)),
-                "key": [PARTITION_LABEL] * len(owned),
+                "key": [key for key, _ in required.values()],
                 "op": [ConstraintOp.EQ.value] * len(owned),
-                "values": [[queue] for queue in owned],
+                "values": [[value] for _, value in required.values()],
                 "hard": [True] * len(owned),
             },
         )
@@ -73,6 +96,10 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
     columns |= {column: jobs.texts(name).take(first) for column, name in texts.items() if name in jobs.taken}
     if "priority" in jobs.taken:
         values, present = jobs.rows.integers(jobs.taken["priority"].column)
+        reserved = (values > MAX_USER_PRIORITY) & ~np.isin(values, list(SYSTEM_CLASSES.values()))
+        problem = f"exceeds Kubernetes' highest user priority, {MAX_USER_PRIORITY:,}"
+        hint = "rescale the column, or ignore it: --column priority="
+        jobs.rows.refuse(reserved, jobs.taken["priority"].column, problem, hint)
         columns["priority"] = masked(values[jobs.first], present[jobs.first])
     if "preemptible" in jobs.taken:
         words = pc.utf8_lower(jobs.texts("preemptible").take(first))
@@ -88,13 +115,17 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
         columns["requested_runtime_us"] = masked(
             np.rint(np.nan_to_num(limit) * US_PER_S).astype(np.int64), ~np.isnan(limit)
         )
+    if "labels" in jobs.taken:
+        labels, codes = parsed(jobs.rows, jobs.taken["labels"])
+        encoded = [json.dumps({POD_LABELS: dict(pairs)}) if pairs else None for pairs in labels]
+        columns["source_meta"] = pa.array(encoded, pa.utf8()).take(codes[jobs.first])
     if "after" in jobs.taken:
         columns["deps"] = _dependencies(jobs)
     return table_of(WORKLOADS, columns)
 
 
 def _dependencies(jobs: JobRows) -> pa.Array:
-    """The jobs that each waits for, those named by any of its rows."""
+    """Collect the dependencies of each job from all its rows."""
     number = dict(zip(jobs.texts("job").take(pa.array(jobs.first)).to_pylist(), range(len(jobs.first)), strict=True))
     waits: dict[int, dict[int, None]] = {}
     missing = 0
@@ -151,7 +182,7 @@ def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, ow
 
 
 def _usage(jobs: JobRows) -> pa.Table:
-    """What each pod used on average while it ran: one window of it."""
+    """Build one window of mean usage per pod."""
     known = ~(np.isnan(jobs.cpu_used) & np.isnan(jobs.memory_used))[jobs.row]
     begin = np.where(jobs.started, jobs.start, jobs.submit)
     order = np.flatnonzero(known)[np.argsort(begin[jobs.row[known]], kind="stable")]
@@ -171,8 +202,8 @@ def _usage(jobs: JobRows) -> pa.Table:
 
 
 def _placed(jobs: JobRows, nodes: pa.Table) -> pa.Array:
-    """The node that the source placed each row on."""
-    names = pc.utf8_lower(jobs.texts("node"))
+    """Look up the recorded node of each row."""
+    names = renamed(jobs.rows, jobs.taken["node"].column, valid_node_name)
     placed = pc.index_in(names, value_set=pc.utf8_lower(nodes.column("name")))
     there = placed.is_valid().to_numpy(zero_copy_only=False)
     gpus = nodes.column("gpu_count").to_numpy()[pc.fill_null(placed, 0).to_numpy(zero_copy_only=False)]
@@ -186,9 +217,10 @@ def _placed(jobs: JobRows, nodes: pa.Table) -> pa.Array:
 
 
 def _states(jobs: JobRows) -> pa.Array:
-    """How each row ended; words that ksched does not know are counted."""
+    """Parse the final states, and count unknown ones."""
     known = {word: state.value for state, words in STATES.items() for word in words.split()}
-    encoded = pc.replace_substring(pc.utf8_lower(jobs.texts("state")), " ", "_").dictionary_encode()
+    states = pc.replace_substring_regex(pc.utf8_lower(jobs.texts("state")), r" by \S+$| ?\+$", "")
+    encoded = pc.replace_substring(states, " ", "_").dictionary_encode()
     words = encoded.dictionary.to_pylist()
     codes = pa.array([known.get(word) for word in words], pa.uint8())
     for entry in encoded.drop_null().value_counts().to_pylist():
@@ -203,12 +235,12 @@ def _bytes(values: Array, row: Array) -> pa.Array:
 
 
 def _models(texts: pa.Array, nodes: pa.Table) -> pa.Array:
-    """Lists of models, spelled as the nodes spell them."""
+    """Parse lists of GPU models, using the nodes' spelling."""
     known = nodes.column("gpu_model").cast(pa.utf8()).unique().drop_null().to_pylist()
     spelled = {model.casefold(): model for model in known}
     encoded = texts.dictionary_encode()
     lists = [
-        [spelled.get(part.strip().casefold(), part.strip()) for part in text.split("|") if part.strip()] or None
+        [spelled.get(model.casefold(), model) for model in map(valid_label, text.split("|")) if model] or None
         for text in encoded.dictionary.to_pylist()
     ]
     return pa.array(lists, pa.list_(pa.utf8())).take(encoded.indices)

@@ -1,10 +1,11 @@
-"""What the columns of job and node lists are usually called, and which column of a table means what."""
+"""The known columns of job and node tables, and their matching to a header."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import product
 from typing import Literal
 
 from ksched.common.csv_files import column_key
@@ -17,13 +18,16 @@ UNITS: dict[str, dict[str, float]] = {
     "cpu": {"cores": 1000, "core": 1000, "cpus": 1000, "vcpus": 1000, "millicores": 1, "milli": 1, "m": 1, "%": 10,
             "percent": 10},
     "memory": {"b": 1, "bytes": 1, "kb": 2**10, "kib": 2**10, "ki": 2**10, "mb": 2**20, "mib": 2**20, "mi": 2**20,
-               "gb": 2**30, "gib": 2**30, "gi": 2**30, "tb": 2**40, "tib": 2**40, "ti": 2**40},
+               "gb": 2**30, "gib": 2**30, "gi": 2**30, "tb": 2**40, "tib": 2**40, "ti": 2**40,
+               "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40},
     "gpu": {"gpus": 1, "devices": 1, "milli": 0.001, "%": 0.01, "percent": 0.01},
     "time": {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "sec": 1, "secs": 1, "seconds": 1, "min": 60, "mins": 60,
-             "minutes": 60, "h": 3600, "hours": 3600, "days": 86400},
+             "minutes": 60, "h": 3600, "hours": 3600, "days": 86400, "second": 1, "minute": 60, "hour": 3600,
+             "hr": 3600, "hrs": 3600, "day": 86400},
 }  # fmt: skip
-"""What one of each unit is: millicores, bytes, GPUs, seconds. GB is counted as memory is, in steps of 1024."""
-UNITS["duration"] = UNITS["time"]
+"""Each unit in millicores, bytes, GPUs or seconds. All memory units are powers of 1024."""
+UNITS["duration"] = dict(UNITS["time"])
+UNITS["time"]["excel"] = 86400
 
 YES = ("yes", "true", "1", "spot", "low", "preemptible")
 """Words for yes, in any case."""
@@ -33,7 +37,7 @@ _WRITTEN = {"us": "µs", "cpus": "cores"}
 
 @dataclass(frozen=True)
 class Meaning:
-    """A column that :func:`ksched.traces.from_jobs` knows: its name, what it holds and what else it is called."""
+    """A column that :func:`ksched.traces.from_jobs` knows, with its aliases."""
 
     name: str
     kind: Kind
@@ -95,15 +99,19 @@ JOB_COLUMNS = (
     _meaning("node", "text", "node the source placed it on", "node_name machine machine_id host hostname"),
     _meaning("before", "text", "whether it ran already when the trace began, and the run time is the rest: yes or no",
              "censor_left"),
-    _meaning("attempt", "number", "the how many-th try of the same pod, from 0", "retry try"),
+    _meaning("attempt", "number", "attempt number of the same pod, from 0", "retry try"),
+    _meaning("labels", "text", "labels of the job's pods: `team=a,tier=batch`", "pod_labels"),
+    _meaning("node_selector", "text", "node labels needed: `disk=ssd,zone in (a,b),!spot`", "node_selectors selector"),
+    _meaning("tolerations", "text", "tolerated taints: `team=a:NoSchedule,spot`, or `*` for all", "toleration"),
 )  # fmt: skip
 
 NODE_COLUMNS = (
     _meaning("name", "text", "the node's name", "node node_name node_id machine machine_id machineid machine_name host "
              "hostname sn id server"),
     _meaning("count", "number", "how many such nodes there are", "number num quantity num_nodes nodes machines"),
-    _meaning("cpu", "cpu", "CPU that pods may request", CPU + " cap_cpu cpu_capacity"),
-    _meaning("memory", "memory", "memory that pods may request", MEMORY + " cap_mem memory_capacity mem_capacity"),
+    _meaning("cpu", "cpu", "CPU that pods may request", CPU + " cap_cpu cpu_capacity cpu_tot"),
+    _meaning("memory", "memory", "memory that pods may request", MEMORY + " cap_mem memory_capacity mem_capacity "
+             "real_memory"),
     _meaning("disk", "memory", "local disk that pods may request", "storage disk_size"),
     _meaning("gpu", "gpu", "whole GPUs", GPU + " cap_gpu gpu_capacity gpu_capacity_num"),
     _meaning("gpu_model", "text", "their model", GPU_MODEL + " model"),
@@ -115,6 +123,8 @@ NODE_COLUMNS = (
     _meaning("platform", "text", "hardware platform", "platform_id"),
     _meaning("join", "time", "when it joined; empty: there from the start", "joined t_add add_time"),
     _meaning("leave", "time", "when it left; empty: never", "left t_remove remove_time"),
+    _meaning("labels", "text", "node labels: `disk=ssd,team=a`", "node_labels"),
+    _meaning("taints", "text", "taints: `team=a:NoSchedule,spot:NoExecute`", "taint node_taints"),
 )  # fmt: skip
 
 _UNIT_NAMES = {
@@ -127,11 +137,25 @@ _UNIT_NAMES = {
 
 @dataclass(frozen=True)
 class Taken:
-    """The column of a table that has a meaning, and the unit that its name or the caller gives it."""
+    """The source column selected for a meaning, and its unit if known."""
 
     meaning: Meaning
     column: str
     unit: str | None = None
+
+    @property
+    def of_nodes(self) -> bool:
+        """Whether the column belongs to the node table."""
+        return self.meaning in NODE_COLUMNS
+
+    @property
+    def option(self) -> str:
+        """The name of the meaning in ``--column`` and ``--unit``."""
+        return f"nodes.{self.meaning.name}" if self.of_nodes else self.meaning.name
+
+    def unit_hint(self, *units: str) -> str:
+        """Name the option that sets this column's unit."""
+        return f"give --unit {self.option}={' or '.join(units)}"
 
     def __str__(self) -> str:
         unit = f" in {_WRITTEN.get(self.unit, self.unit)}" if self.unit else ""
@@ -139,21 +163,21 @@ class Taken:
 
 
 def usual_names(meanings: Iterable[Meaning]) -> set[str]:
-    """Everything a column of one of these meanings may be called, apart from units behind it."""
+    """Return all names and aliases of these meanings, without unit suffixes."""
     return {name for meaning in meanings for name in _names(meaning)}
 
 
 def assign(
     rows: Rows, meanings: Iterable[Meaning], columns: Mapping[str, str], units: Mapping[str, str]
 ) -> dict[str, Taken]:
-    """Which column means what. ``columns`` (meaning -> column) goes before what names tell; "" leaves a meaning out."""
+    """Match columns to meanings. ``columns`` (meaning -> column) overrides the header; "" disables a meaning."""
     known = {meaning.name: meaning for meaning in meanings}
     for given in (columns, units):
         for name in given:
             if name not in known:
                 guess = nearest(name, known)
                 hint = f"did you mean {guess!r}?" if guess else f"known: {', '.join(known)}"
-                raise InputError(f"{name!r} is no column that ksched knows", hint=hint)
+                raise InputError(f"{name!r} is not a column that ksched knows", hint=hint)
     free = dict.fromkeys(rows.columns)
     taken: dict[str, Taken] = {}
     for name, column in columns.items():
@@ -164,8 +188,8 @@ def assign(
                 raise InputError(f"there is no column {column!r}", where=rows.where, hint=hint)
             free.pop(column_key(column), None)
             taken[name] = Taken(known[name], column, _unit_behind(column_key(column), known[name].kind)[1])
-    for name, meaning in known.items():
-        found = None if name in columns else _find(meaning, free)
+    for spelling, (name, meaning) in product((str, _letters), known.items()):
+        found = None if name in columns or name in taken else _find(meaning, free, spelling)
         if found:
             free.pop(found[0])
             taken[name] = Taken(meaning, rows.names[found[0]], found[1])
@@ -180,20 +204,25 @@ def _names(meaning: Meaning) -> tuple[str, ...]:
     return (meaning.name, *meaning.aliases, *_UNIT_NAMES.get(meaning.name, ()))
 
 
-def _find(meaning: Meaning, free: Iterable[str]) -> tuple[str, str | None] | None:
-    """The first free column with one of the meaning's names, its own name before the others; and its unit."""
+def _letters(key: str) -> str:
+    """Drop word separators and count signs, so that ``SubmitTime`` and ``# GPUs`` match."""
+    return re.sub(r"[_#.]", "", key)
+
+
+def _find(meaning: Meaning, free: Iterable[str], spelling: Callable[[str], str]) -> tuple[str, str | None] | None:
+    """Return the unassigned column that best matches a meaning, and its unit."""
     split = {key: _unit_behind(key, meaning.kind) for key in free}
     for name in _names(meaning):
         for key, (base, unit) in split.items():
-            if name == key:
+            if spelling(name) == spelling(key):
                 return key, name if name in _UNIT_NAMES.get(meaning.name, ()) else None
-            if name == base:
+            if spelling(name) == spelling(base):
                 return key, unit
     return None
 
 
 def _unit_behind(key: str, kind: Kind) -> tuple[str, str | None]:
-    """``mem_gb`` and ``mem (gb)`` as ("mem", "gb")."""
+    """Split ``mem_gb`` or ``mem (gb)`` into ("mem", "gb")."""
     found = re.fullmatch(r"(.+?)[_ ]?[_ (\[/]([a-z%]+)[)\]]?", key)
     if found and found[2] in UNITS.get(kind, ()):
         return found[1].strip("_ "), found[2]
@@ -205,5 +234,5 @@ def _known_unit(meaning: Meaning, unit: str) -> str:
     if unit.casefold() not in known:
         guess = nearest(unit.casefold(), known)
         hint = f"did you mean {guess}?" if guess else f"known: {', '.join(known)}" if known else "it has none"
-        raise InputError(f"{unit!r} is no unit of {meaning.name!r}", hint=hint)
+        raise InputError(f"{unit!r} is not a unit of {meaning.name!r}", hint=hint)
     return unit.casefold()

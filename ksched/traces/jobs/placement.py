@@ -1,0 +1,142 @@
+"""Labels, taints, node selectors and tolerations in kubectl's syntax, and names that Kubernetes accepts."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.objects.core.tolerations import TAINT_EFFECTS, parse_taint, parse_toleration
+from ksched.objects.node_labels import resolve_label
+from ksched.objects.selector_syntax import parse_selector
+from ksched.objects.validation.names import dns_subdomain, label_value, qualified_name
+from ksched.traces.build import masked, table_of
+from ksched.traces.jobs.usual_columns import Taken
+from ksched.traces.pod_metadata import label_text
+from ksched.traces.rows import Array, Rows
+from ksched.traces.schema import TEMPLATES
+
+_EXAMPLES = {
+    "labels": "disk=ssd,team=a",
+    "taints": "team=a:NoSchedule,spot:NoExecute",
+    "tolerations": "team=a:NoSchedule,spot",
+    "node_selector": "disk=ssd,zone in (a,b),!spot",
+}
+
+
+def valid_label(text: str) -> str:
+    """Convert text to a label value: ``Tesla T4`` becomes ``Tesla-T4``."""
+    return label_text("-".join(text.split()))
+
+
+def valid_node_name(text: str) -> str:
+    """Convert text to a DNS subdomain: ``GPU_01`` becomes ``gpu-01``."""
+    name = text.lower()
+    return name if dns_subdomain(name) is None else re.sub(r"[_.]", "-", valid_label(name))
+
+
+def partition_label(partition: str) -> str:
+    """Return the label key of a partition's nodes, for clusters whose partitions overlap."""
+    return f"partition.ksched.dev/{valid_label(partition)}"
+
+
+def label_keys(nodes: pa.Table) -> set[str]:
+    """Collect the keys in the nodes' column ``labels``."""
+    return set(nodes["labels"].combine_chunks().keys.unique().to_pylist()) if "labels" in nodes.column_names else set()
+
+
+def renamed(rows: Rows, column: str, convert: Callable[[str], str]) -> pa.Array:
+    """Convert every cell of a column, and note the changes."""
+    values, codes = rows.parse(column, lambda cell: (cell, convert(cell)))
+    if changed := [f"{old!r} to {new!r}" for old, new in values if old != new]:
+        more = f" and {len(changed) - 1:,} more" if len(changed) > 1 else ""
+        rows.note(column, f"renamed {changed[0]}{more}, as Kubernetes requires")
+    return pa.array([*(new for _, new in values), None], pa.utf8()).take(codes)
+
+
+def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
+    """Parse one of the four columns; return its distinct values, the last being None, and each row's position."""
+    name = taken.meaning.name
+    hint = f"write for example '{_EXAMPLES[name]}', or ignore the column: --column {taken.option}="
+    values, codes = rows.parse(taken.column, _PARSERS[name], hint=hint)
+    return [*values, None], codes
+
+
+def pod_templates(rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table) -> tuple[pa.Table, pa.Array] | None:
+    """Build the table ``templates`` and each row's reference to it; None without selectors and tolerations."""
+    if taken.keys().isdisjoint(("node_selector", "tolerations")):
+        return None
+    absent: tuple[list[Any], Array] = ([None], np.zeros(len(rows), dtype=np.int64))
+    (selectors, selector), (tolerations, toleration) = (
+        parsed(rows, taken[name]) if name in taken else absent for name in ("node_selector", "tolerations")
+    )
+    _, first, code = np.unique(selector * len(tolerations) + toleration, return_index=True, return_inverse=True)
+    known, specs = label_keys(nodes), []
+    for row in first:
+        spec = {"tolerations": tolerations[toleration[row]]} if tolerations[toleration[row]] else {}
+        if requirements := selectors[selector[row]]:
+            terms = [{"key": resolve_label(k, known), "operator": op, "values": v} for k, op, v in requirements]
+            spec["affinity"] = required_affinity({"matchExpressions": terms})
+        specs.append(json.dumps(spec, sort_keys=True))
+    used = np.array([spec != "{}" for spec in specs])
+    return table_of(TEMPLATES, {"spec_ref": range(len(specs)), "spec": specs}), masked(code, used[code])
+
+
+def required_affinity(term: Mapping[str, Any]) -> dict[str, Any]:
+    """Build an affinity that requires one node selector term."""
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+
+
+def _items(cell: str) -> list[str]:
+    return re.findall(r"[^\s,;]+", re.sub(r"\s*([=:])", r"\1", cell))
+
+
+def _validated(entry: dict[str, str]) -> dict[str, str]:
+    if "effect" in entry and entry["effect"] not in TAINT_EFFECTS:
+        raise ValueError(f"needs one of the effects {', '.join(TAINT_EFFECTS)}")
+    for field, rule in (("key", qualified_name), ("value", label_value)):
+        if field in entry and rule(entry[field]) is not None:
+            raise ValueError(f"has the invalid {field} {entry[field]!r}: use up to 63 letters, digits, -, _ and .")
+    return entry
+
+
+def _labels(cell: str) -> list[tuple[str, str]]:
+    labels: dict[str, str] = {}
+    for item in _items(cell):
+        key, equals, value = item.partition("=")
+        if not equals or labels.setdefault(key, value) != value:
+            raise ValueError(f"needs exactly one value for {key!r}")
+        _validated({"key": key, "value": value})
+    return sorted(labels.items())
+
+
+def _taints(cell: str) -> list[dict[str, str]]:
+    taints = [_validated(parse_taint(item)) for item in _items(cell)]
+    if len({(taint["key"], taint["effect"]) for taint in taints}) < len(taints):
+        raise ValueError("repeats a key with the same effect")
+    return taints
+
+
+def _tolerations(cell: str) -> list[dict[str, str]]:
+    """Parse tolerations, including the suffixes ``op=Exists`` and ``for 300s`` of ``kubectl describe``."""
+    found: list[dict[str, Any]] = []
+    for item, seconds in re.findall(r"([^\s,;]+)(?: op=Exists)?(?: for (\d+)s)?", cell):
+        entry = parse_toleration("*" if item == "op=Exists" else item)
+        if not entry.get("key") and entry["operator"] == "Exists":
+            entry.pop("key", None)
+        if seconds and entry.get("effect") != "NoExecute":
+            raise ValueError("has a duration without the effect NoExecute")
+        found.append({**_validated(entry), **({"tolerationSeconds": int(seconds)} if seconds else {})})
+    return found
+
+
+_PARSERS: dict[str, Callable[[str], Any]] = {
+    "labels": _labels,
+    "taints": _taints,
+    "tolerations": _tolerations,
+    "node_selector": lambda cell: parse_selector(cell.replace(";", ",")),
+}

@@ -1,0 +1,273 @@
+"""Translate the output of Slurm's ``sacct`` and ``sinfo`` into job and node tables, following their manual pages."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import product
+from math import prod
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.common import limits
+from ksched.common.csv_files import column_key
+from ksched.errors import InputError
+from ksched.traces.jobs.placement import partition_label, valid_label
+from ksched.traces.jobs.usual_columns import UNITS
+from ksched.traces.nodes import DEFAULT_MAX_PODS
+from ksched.traces.rows import Array, Rows, matches
+
+SACCT_HINT = (
+    "export with: sacct -a -X -P -S START -o "
+    "JobID,User,Account,Partition,Submit,Start,End,Elapsed,Timelimit,State,ReqTRES,AllocTRES"
+)
+SINFO_HINT = "export with: sinfo -N -o '%N|%R|%c|%m|%G|%f'"
+SINFO_FIELDS = ("hostnames", "nodelist")
+_SOURCES = {
+    "pods": ("node", "alloctres", "nnodes", "allocnodes", "reqtres", "reqnodes"),
+    "cpu": ("cpu", "alloctres", "alloccpus", "ncpus", "reqtres", "reqcpus"),
+    "memory": ("mem", "alloctres", "reqtres", "reqmem"),
+    "gpu": ("gres/gpu", "alloctres", "reqtres", "allocgres", "reqgres"),
+}
+"""Each request's TRES name, then its fields in order of preference: an allocation may exceed the request."""
+SACCT_FIELDS = {key for _, *keys in _SOURCES.values() for key in keys} - {"ncpus"} | {"jobidraw", "elapsedraw"}
+"""Fields that identify sacct output."""
+_AMOUNT = re.compile(r"(\d+(?:\.\d+)?)([KMGTP]?)(?:i?B?)[cn?]?(?:-\d+)?")
+
+
+@dataclass
+class InputTable:
+    """Rows with their column and unit options. ``consumed`` are the columns from which others were derived."""
+
+    rows: Rows
+    columns: dict[str, str]
+    units: dict[str, str]
+    consumed: set[str] = field(default_factory=set)
+    totals: set[str] = field(default_factory=set)
+
+    def derive(self, meaning: str, sources: list[str], values: Array | pa.Array) -> None:
+        """Add a column computed from ``sources``, and select it for a meaning."""
+        name = f"{' or '.join(self.rows.names[key] for key in sources)} ({meaning})"
+        self.rows = self.rows.with_columns({name: pa.array(values, from_pandas=True)})
+        self.columns[meaning] = name
+        self.consumed.update(sources)
+
+    def first(self, *keys: str) -> str:
+        """Return the first of these columns that exists, or an empty string."""
+        return next((key for key in keys if key in self.rows), "")
+
+    def select(self, meaning: str, *keys: str) -> None:
+        """Select the first existing column for a meaning, unless the user chose one."""
+        if key := self.first(*keys):
+            self.columns.setdefault(meaning, self.rows.names[key])
+
+
+def is_sacct(rows: Rows) -> bool:
+    """Recognize sacct output by its field names or its job steps."""
+    if not SACCT_FIELDS.isdisjoint(rows.columns) or {"jobid", "ncpus", "submit"} <= rows.columns.keys():
+        return True
+    return "jobid" in rows and bool(matches(rows.text("jobid"), r"^\d[\d_+]*\.(ba|ex)").any())
+
+
+def translate_sacct(table: InputTable) -> None:
+    """Reduce sacct output to one row per job that ran, with one pod per allocated node."""
+    if not table.first("submit", "start") and not {"submit", "start"} & table.columns.keys():
+        raise InputError("this sacct output has neither Submit nor Start", where=table.rows.where, hint=SACCT_HINT)
+    identity = table.first("jobid", "jobidraw", "job_id")
+    table.rows = _allocations(table.rows, identity, table.first("elapsedraw", "elapsed"))
+    if identity and "job" not in table.columns:
+        _name_jobs(table, identity)
+    table.select("run", "elapsedraw", "elapsed")
+    table.select("time_limit", "timelimit", "timelimitraw")
+    table.select("tenant", "account")
+    table.select("app", "jobname")
+    for meaning in ("run", "time_limit"):
+        key = column_key(table.columns.get(meaning, ""))
+        if key in ("timelimit", "timelimitraw") or (key == "elapsed" and matches(table.rows.text(key), ":").any()):
+            table.units.setdefault(meaning, "min")
+    for meaning in ("job", "priority"):  # Slurm's priority grows with a job's age, and does not imply preemption
+        table.columns.setdefault(meaning, "")
+    _requests(table)
+    if (key := table.first("reqtres", "reqgres")) and "gpu_model" not in table.columns:
+        models = pc.extract_regex(table.rows.text(key), r"\bgpu:(?P<model>[^=:,]+)[=:]\d")
+        if models.null_count < len(models):
+            table.derive("gpu_model", [key], pc.struct_field(models, "model"))
+    for key in ("user", "account", "partition"):
+        if matches(table.rows.text(key), r"\+$").any():
+            table.rows.note(key, "names ending in + were truncated by sacct and may be merged; export with -P")
+
+
+def _allocations(rows: Rows, identity: str, elapsed: str) -> Rows:
+    """Drop job steps, the headers of concatenated exports, and jobs that never held resources."""
+    ids = rows.text(identity)
+    rows.refuse(matches(ids, r"^[^.\[]*\+$"), identity, "is truncated, so it may be a job or a step", SACCT_HINT)
+    steps = matches(ids, r"^[\d_+]+\.")
+    if not identity and "partition" in rows:
+        steps = np.asarray(rows.text("partition").is_null())
+    rows = rows.without(steps, "job steps, which run inside their job's allocation")
+    rows = rows.without(matches(rows.text("submit"), "^Submit$"), "repeated header")
+    state, start = rows.text("state"), rows.text("start")
+    instant = matches(rows.text(elapsed), "^[0:]+$") | np.asarray(pc.equal(start, rows.text("end")).fill_null(False))
+    never = matches(state, "(?i)^(PENDING|PD$)") | matches(state, "(?i)^(CA|DEADLINE|REVOKED)") & instant
+    if "start" in rows:
+        never |= ~matches(start, "[1-9]")
+    rows = rows.without(never, "jobs that never started")
+    if not len(rows):
+        raise InputError("this sacct output has no job that started", where=rows.where, hint=SACCT_HINT)
+    return rows
+
+
+def _name_jobs(table: InputTable, identity: str) -> None:
+    """Drop records repeated by overlapping exports, and give requeued or reused job IDs a suffix."""
+    ids = table.rows.text(identity)
+    if len(ids.unique()) == len(ids):
+        table.select("job", identity)
+        return
+    records = pd.DataFrame({key: table.rows.text(key).to_pandas() for key in (identity, "cluster", "submit", "start")})
+    repeated = records.duplicated(keep="last").to_numpy()
+    table.rows = table.rows.without(repeated, "repeated records of a job")
+    names = records[identity][~repeated]
+    run = names.groupby(names, dropna=False).cumcount()
+    if run.any():
+        table.rows.note(identity, f"{(run > 0).sum():,} requeued or reused IDs are separate jobs named ID-rN")
+    table.derive("job", [identity], names.where(run == 0, names + "-r" + run.astype(str)).to_numpy(object))
+
+
+def _requests(table: InputTable) -> None:
+    """Derive the node count, and the CPUs, memory and GPUs of all nodes together."""
+    rows = table.rows
+    found = {"pods": np.ones(len(rows)), "cpu": np.full(len(rows), np.nan)}
+    for meaning, (tres, *keys) in _SOURCES.items():
+        if meaning in table.columns:
+            keys = [key for key in keys if key == column_key(table.columns[meaning])]
+        bare = UNITS["memory"].get(table.units.get(meaning, "").casefold(), 2**20) if meaning == "memory" else 1
+        total, used = np.full(len(rows), np.nan), []
+        for key in filter(rows.__contains__, keys):
+            table.consumed.add(key)
+            if not np.isnan(total).any():
+                continue
+            values = _field(rows, key, tres, bare, found)
+            if (new := np.isnan(total) & (values > 0)).any():
+                total[new] = values[new]
+                used.append(key)
+        if not used:
+            continue
+        found[meaning] = np.nan_to_num(total, nan=1) if meaning == "pods" else total
+        table.derive(meaning, used, found[meaning])
+        if meaning == "memory":
+            table.units[meaning] = "bytes"
+        if meaning != "pods":
+            table.totals.add(meaning)
+        elif (total > 1).any() and "max_per_node" not in table.columns:
+            table.derive("max_per_node", used, np.where(total > 1, 1, np.nan))
+
+
+def _field(rows: Rows, key: str, tres: str, bare: float, found: Mapping[str, Array]) -> Array:
+    """Read one field as a total over the job's nodes. ``found`` has the job's nodes and CPUs."""
+    text = rows.text(key)
+    rows.refuse(matches(text, r"\+$"), key, "is truncated", SACCT_HINT)
+    if key.endswith("tres"):
+        return _numbers(rows, key, partial(_tres, name=tres, bare=bare))
+    if key.endswith("gres"):
+        return np.asarray(_numbers(rows, key, _gpu_count) * (found["pods"] if key == "reqgres" else 1))
+    per_cpu, per_node = matches(text, "c$"), matches(text, "n$")
+    rows.refuse(per_cpu & np.isnan(found["cpu"]), key, "is per CPU, but the CPU count is missing", SACCT_HINT)
+    factor = np.select([per_cpu, per_node], [found["cpu"], found["pods"]], 1)
+    return np.asarray(_numbers(rows, key, partial(_amount, bare=bare)) * factor)
+
+
+def _numbers(rows: Rows, key: str, parse: Callable[[str], float]) -> Array:
+    values, codes = rows.parse(key, parse, text=rows.numeric_text(key))
+    return np.asarray(np.array([*values, np.nan])[codes])
+
+
+def _amount(text: str, bare: float = 1) -> float:
+    """Parse a number with a binary suffix, or the minimum of a range. ``bare`` is the unit without a suffix."""
+    found = _AMOUNT.fullmatch(text)
+    if found is None:
+        raise ValueError("is not a Slurm amount such as 4, 16G or 4000Mc")
+    return float(float(found[1]) * (1024 ** " KMGTP".index(found[2]) if found[2] else bare))
+
+
+def _tres(text: str, name: str, bare: float) -> float:
+    """Read one resource of ``cpu=4,gres/gpu:a100=1,gres/gpu=1``. The untyped count includes the typed ones."""
+    entries = dict(entry.strip().partition("=")[::2] for entry in text.split(","))
+    if name in entries:
+        return _amount(entries[name], bare)
+    return sum(_amount(value) for key, value in entries.items() if key.startswith(f"{name}:"))
+
+
+def _gpus(gres: str) -> Iterator[tuple[str | None, int]]:
+    """Yield the type and count of each GPU entry of ``gpu:a100:4(S:0-1),mps:400``."""
+    for entry in re.sub(r"\([^)]*\)?", "", gres).split(","):
+        name, *parts = re.sub("^gres[:/]", "", entry.strip()).split(":")
+        if name in ("gpu", "7696487"):  # some versions print the plugin ID of "gpu"
+            count = int(parts.pop()) if parts and parts[-1].isdigit() else 1
+            yield (parts[0] or None if parts else None), count
+
+
+def _gpu_count(gres: str) -> int:
+    return sum(count for _, count in _gpus(gres))
+
+
+def translate_sinfo(table: InputTable) -> None:
+    """Reduce sinfo output to one row per node. Partitions and features become labels."""
+    rows, key = table.rows, table.first(*SINFO_FIELDS)
+    if "cpus(a/i/o/t)" in rows and "cpus" not in rows:
+        raise InputError("CPUS(A/I/O/T) is a sum over nodes", where=rows.where, hint=SINFO_HINT)
+    if "cpus" not in rows and "cpu" not in table.columns:
+        raise InputError("this sinfo output has no column CPUS", where=rows.where, hint=SINFO_HINT)
+    for size in ("cpus", "memory"):
+        rows.refuse(matches(rows.text(size), r"\+$"), size, "is only the minimum of unequal nodes", SINFO_HINT)
+    features = table.first("avail_features", "features", "active_features")
+    first, labels = _hosts(rows, key, features)
+    table.rows = rows = replace(rows.kept(np.array(list(first.values()), dtype=int), ""), left_out=rows.left_out)
+    chosen = dict(table.columns)
+    table.derive("name", [key], pa.array(list(first), pa.utf8()))
+    if sources := [name for name in ("partition", features, "labels") if name in rows]:
+        table.derive("labels", sources, pa.array([",".join(sorted(labels[host])) for host in first], pa.utf8()))
+    if "gres" in rows:
+        table.derive("gpu", ["gres"], _numbers(rows, "gres", _gpu_count))
+        types, codes = rows.parse("gres", lambda cell: [model for model, _ in _gpus(cell)] or [None])
+        table.derive("gpu_model", ["gres"], pa.array([*(models[0] for models in types), None], pa.utf8()).take(codes))
+        if any(len(set(models)) > 1 for models in types):
+            rows.note("gres", "the GPUs of a node with several types all count as its first type")
+    if "cpus" in rows:  # Slurm can run one job per CPU
+        table.derive("max_pods", ["cpus"], np.fmax(np.ceil(rows.numbers("cpus")), DEFAULT_MAX_PODS))
+    table.columns |= {"count": "", "partition": ""} | chosen
+    if "memory" in rows:
+        table.units.setdefault("memory", "mib")
+
+
+def _hosts(rows: Rows, key: str, features: str) -> tuple[dict[str, int], dict[str, set[str]]]:
+    """Return each node's first row and its labels. A node is listed once for each of its partitions."""
+    first: dict[str, int] = {}
+    labels: dict[str, set[str]] = {}
+    cells = (rows.text(name).fill_null("").to_pylist() for name in (key, "partition", features, "labels"))
+    for row, (hosts, partitions, offered, given) in enumerate(zip(*cells, strict=True)):
+        keys = [partition_label(name) for name in re.findall(r"[^,*]+", partitions)]
+        keys += [f"feature.ksched.dev/{valid_label(name)}" for name in re.findall(r"[^,\s]+", offered)]
+        for host in _expand_hosts(hosts, rows.place(row)):
+            first.setdefault(host, row)
+            labels.setdefault(host, set()).update([given, *(f"{label}=true" for label in keys)])
+            limits.NODES.check(len(first), rows.where)
+    return first, labels
+
+
+def _expand_hosts(text: str, where: str) -> Iterator[str]:
+    """Expand a host list such as ``login,r[1-2]n[01-04,07]``."""
+    if not re.fullmatch(r"(?:[^\[\]]|\[\d+(?:-\d+)?(?:,\d+(?:-\d+)?)*\])*", text):
+        raise InputError(f"the host list {text!r} is truncated or invalid", where=where, hint=SINFO_HINT)
+    for pattern in re.findall(r"(?:[^,\[]|\[.*?\])+", text):
+        parts = re.split(r"[\[\]]", pattern)
+        spans = [[(a, int(b or a) + 1) for a, b in re.findall(r"(\d+)(?:-(\d+))?", part)] for part in parts[1::2]]
+        limits.NODES.check(prod(sum(max(end - int(a), 1) for a, end in group) for group in spans), where)
+        numbers = ([str(n).zfill(len(a)) for a, end in group for n in range(int(a), end)] for group in spans)
+        for chosen in product(*numbers):
+            parts[1::2] = chosen
+            yield "".join(parts)

@@ -1,0 +1,134 @@
+"""Slurm exports, workbooks, a real audit log, and the recorded schedule."""
+
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from ksched.errors import InputError
+from ksched.report.analysis.comparison import compare
+from ksched.report.page.sections.recorded import section
+from ksched.traces import from_jobs
+from ksched.traces.edit import TraceEdits, edit_trace
+from ksched.traces.recorded_schedule import recorded_schedule
+from ksched.traces.replay import snapshot
+from ksched.traces.sources import read_format
+from tests.unit.traces.test_import_spellings import GIB, replay
+
+SACCT = """\
+JobID|Partition|Submit|Start|Elapsed|NNodes|NCPUS|ReqMem|AllocTRES|State
+7|gpu|@00|@10|1-00:00:00|2|16|1G|cpu=16,gres/gpu:a100=4,gres/gpu=4,gres/gpumem=9G,mem=64G,node=2|COMPLETED
+7.batch||@10|@10|1-00:00:00|1|8||cpu=8,mem=32G,node=1|COMPLETED
+8_1|all|@01|@01|05:30|2|4|1024Mc||CANCELLED by 1001
+8_2|all|@01|@01|00:01:00|2|4|3Gn||OUT_OF_MEMORY
+8_2|all|@01|@01|00:01:00|2|4|3Gn||OUT_OF_MEMORY
+8_2|all|@05|@06|00:02:00|1|4|0.50G||COMPLETED
+8_[3-9%2]|all|@01|Unknown|00:00:00|1|4|3Gn||PENDING
+9|all|@02|@03|00:00:00|1|4|3Gn||CANCELLED+
+""".replace("@", "2026-03-02T09:00:")
+SINFO = """\
+Mon Mar 02 09:00:00 2026
+NODELIST    PARTITION CPUS MEMORY GRES              REASON
+c[08-09,11] all*      128  512000 (null)            Not responding
+g[1-2]      all*      8    65536  gpu:a100:2(S:0,1) none
+g[1-2]      gpu       8    65536  gpu:a100:2(S:0,1) none
+"""
+
+
+def fixed_width(text, width=90):
+    header, *rows = (line.split("|") for line in text.splitlines())
+    lines = [header, ["-" * width] * len(header), *rows]
+    return "\n".join(" ".join(c.rjust(width) if len(c) <= width else c[: width - 1] + "+" for c in r) for r in lines)
+
+
+def imported(folder, jobs, nodes=SINFO):
+    (folder / "jobs").write_text(jobs)
+    (folder / "nodes").write_text(nodes)
+    return from_jobs(folder / "jobs", folder / "nodes")
+
+
+@pytest.mark.parametrize("text", [SACCT, SACCT.replace("\n", "|\n"), fixed_width(SACCT)], ids=["-P", "-p", "fixed"])
+def test_sacct_and_sinfo(tmp_path, text):
+    trace = imported(tmp_path, text)
+    pods = [(p["cpu_milli"], p["memory_b"] / GIB, p["gpu_count"], p["run_us"] / 1e6) for p in trace.pods.to_pylist()]
+    assert pods == [(8000, 32, 2, 86400)] * 2 + [(2000, 2, 0, 330)] * 2 + [(2000, 3, 0, 60)] * 2 + [(4000, 0.5, 0, 120)]
+    assert trace.workloads["gang_min"].to_pylist() == [2, 2, 2, 1]
+    assert not trace.manifest.unknown_values
+    nodes = trace.nodes.to_pylist()
+    assert [node["name"] for node in nodes] == ["c08", "c09", "c11", "g1", "g2"]
+    assert (nodes[4]["memory_b"], nodes[4]["gpu_count"], nodes[4]["gpu_model"]) == (64 * GIB, 2, "a100")
+    assert set(dict(nodes[4]["labels"])) == set(trace.table("constraints")["key"].to_pylist())
+
+
+@pytest.mark.parametrize(
+    ("jobs", "nodes", "named"),
+    [
+        (fixed_width(SACCT, 20), SINFO, "AllocTRES"),
+        (SACCT, SINFO.replace("128", "128+"), "sinfo -N"),
+        (SACCT, SINFO.replace("08-09", "1-999999999"), "1,000,000"),
+        ("03/02/2026 09:00:00;E;1.head;user=a queue=b\n", SINFO, "PBS"),
+        ('# log\n"JOB_FINISH" "10.1" 1772442000 1\n', SINFO, "LSF"),
+        (SACCT, "name,cpu,taints\na,1,team=x\n", "NoSchedule"),
+        ("submit,priority\n0,1500000000\n", SINFO, "--column priority="),
+    ],
+    ids=["truncated", "grouped", "hosts", "pbs", "lsf", "taint", "priority"],
+)
+def test_refusals(tmp_path, jobs, nodes, named):
+    with pytest.raises(InputError, match=named):
+        imported(tmp_path, jobs, nodes)
+
+
+def test_ignored_columns_and_implausible_values_are_named():
+    trace = from_jobs([{"submit": 0, "run": 1.77e9, "colour": "red"}], [{"name": "idle", "sockets": 2}])
+    notes = " ".join(trace.manifest.notes)
+    assert all(word in notes for word in ("colour", "sockets", "56.1", "idle"))
+
+
+def test_job_labels_reach_the_pods():
+    trace = from_jobs({"submit": [0, 1, 2], "labels": ["a=1,b=2", None, "a=2"]})
+    assert [one.objects[0].metadata.labels for one in snapshot(trace)] == [{"a": "1", "b": "2"}, {}, {"a": "2"}]
+
+
+def test_one_workbook_holds_jobs_and_nodes(tmp_path):
+    def sheet(header, *rows):
+        names = "".join(f'<c t="str"><v>{name}</v></c>' for name in header.split())
+        body = ["".join(f'<c s="{style}"><v>{value}</v></c>' for style, value in enumerate(row)) for row in rows]
+        return f"<worksheet><sheetData><row>{'</row><row>'.join([names, *body])}</row></sheetData></worksheet>"
+
+    kind = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
+    links = "".join(f'<Relationship Id="{n}" Type="{kind}/worksheet" Target="worksheets/{n}.xml"/>' for n in "ab")
+    root = f'<Relationship Id="r" Type="{kind}/officeDocument" Target="xl/workbook.xml"/>'
+    sheets = "".join(f'<sheet name="{n}" r:id="{n}"/>' for n in "ab")
+    formats = "".join(f'<xf numFmtId="{number}"/>' for number in (0, 0, 22, 46))  # 22: date, 46: duration
+    path = tmp_path / "cluster.xlsx"
+    with zipfile.ZipFile(path, "w") as book:
+        book.writestr("_rels/.rels", f"<Relationships>{root}</Relationships>")
+        book.writestr("xl/_rels/workbook.xml.rels", f"<Relationships>{links}</Relationships>")
+        book.writestr("xl/workbook.xml", f'<workbook xmlns:r="{kind}"><sheets>{sheets}</sheets></workbook>')
+        book.writestr("xl/styles.xml", f"<styleSheet><cellXfs>{formats}</cellXfs></styleSheet>")
+        book.writestr("xl/worksheets/a.xml", sheet("count cpu", (3, 8)))
+        book.writestr("xl/worksheets/b.xml", sheet("job cpu submit run", (1, 2, 46083, 1.5), (2, 2, 46084.125, 0.25)))
+    trace = from_jobs(path, path)
+    assert trace.pods.select(["t_submit", "run_us"]).to_pydict() == {"t_submit": [0, 972e8], "run_us": [1296e8, 216e8]}
+    assert trace.nodes["count"].to_pylist() == [3]
+
+
+def test_a_real_audit_log_replays(tmp_path):
+    trace = read_format("audit-log", "", Path(__file__).parent / "recorded" / "audit.log.gz")
+    names = [name.removeprefix("default/") for name in trace.workloads["name"].to_pylist()]
+    run_s = dict(zip(names, trace.pods["run_us"].to_numpy() // 1e6, strict=True))
+    assert run_s == pytest.approx({"static": 8, "agent": 8, "ssd": 4, "done": 2, "swept": 4, "evicted": 6}, abs=1)
+    pods = replay(trace, tmp_path).table("pods")
+    assert pods.node.tolist() == ["control", "b", "b", "a", "a", "a"]
+    assert pods.t_scheduled_us[2] // 1e6 == 4  # node b got its label at 2 s and lost its taint at 4 s
+    assert pods.priority[0] == 2_000_001_000
+
+
+def test_the_report_compares_with_the_recorded_schedule(tmp_path):
+    trace = from_jobs({"submit": [0, 10, 500], "start": [20, 150, None], "run": 100, "cpu": 4}, {"cpu": [4]})
+    replay(trace, tmp_path, "axes: {policy: {a: {}, b: {score: {BestFit: 1}}}}")
+    comparison = compare(tmp_path / "out")
+    row = section(comparison, comparison.workloads[0]).data["recorded"].iloc[0]
+    assert (row.jobs, row.wait_mean_s, row.recorded_wait_mean_s, row.wait_error_s) == (2, 45, 80, 35)
+    assert (row.jct_mean_s, row.recorded_jct_mean_s) == (145, 180)
+    assert recorded_schedule(edit_trace(trace, TraceEdits(load=2))) is None
