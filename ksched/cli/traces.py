@@ -115,12 +115,13 @@ def check(
     strict: Annotated[bool, typer.Option("--strict", help="Exit 1 when there are warnings or errors.")] = False,
 ) -> None:
     """What does not add up in a trace: load against capacity, pods that fit nowhere, times, duplicates, tails."""
+    from ksched.inspection.feasibility import schedulable
     from ksched.traces import load_trace
     from ksched.traces.check import check as find
 
     loaded = load_trace(trace, data=data)
     with _status(f"checking {loaded.name}"):
-        findings = find(loaded)
+        findings = find(loaded, schedulable)
     table = Table("severity", "code", "finding", title=f"{loaded.name}: {len(findings)} findings", box=None)
     for finding in findings:
         style = SEVERITY_STYLE[finding.severity]

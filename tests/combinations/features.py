@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
+from ksched.traces.jobs.placement import required_affinity
+
 from .scenario import QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario
 
 RACK = "ksched.dev/rack"
@@ -144,6 +146,26 @@ def gpu_sharing(s, rng):
     s.enable("GpuShare")
     for job in s.jobs:
         job.gpu_milli = job.gpu_milli and rng.choice([300, 500, 1000])
+
+
+@feature(0.2)
+def node_selectors(s, rng):
+    for node in s.nodes:
+        node.labels["disk"] = "hdd" if node.name == "n2" else "ssd"
+    affinity = required_affinity({"matchExpressions": [{"key": "disk", "operator": "NotIn", "values": ["hdd"]}]})
+    for job in rng.sample(s.jobs, 4):
+        job.placement |= rng.choice([{"nodeSelector": {"disk": "ssd"}}, {"affinity": affinity}])
+        job.forbidden_nodes = ("n2",)
+
+
+@feature(0.2)
+def taints(s, rng):
+    s.nodes[2].taints.append({"key": "team", "value": "red", "effect": "NoSchedule"})
+    for job in s.jobs:
+        team = rng.choice(["red", "blue"])
+        job.placement["tolerations"] = [{"key": "team", "value": team}]
+        if team != "red":
+            job.forbidden_nodes = ("n2",)
 
 
 @feature(0.12)

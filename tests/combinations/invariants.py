@@ -39,6 +39,12 @@ def _surely_holds(run: Observed, pod: dict, time: int) -> bool:
     return not run.scenario.has("schedulers") or (pod["t_running_us"] is not None and pod["t_running_us"] <= time)
 
 
+def placement(run: Observed):
+    """No pod is bound to a node that its selector or a taint excludes."""
+    for job in run.submitted:
+        yield from (f"{pod['pod']} is on {pod['node']}" for pod in run.pods(job) if pod["node"] in job.forbidden_nodes)
+
+
 def work(run: Observed):
     """A completed replica received its work once, and each pod's work matches its time on the node."""
     slowest, fastest = run.scenario.speeds
@@ -194,5 +200,5 @@ def _differences(prefix: str, actual: dict, expected: dict):
             yield f"{prefix}{key} is {value}, expected {wanted}"
 
 
-RUN_INVARIANTS = (node_capacity, work, quotas, gangs, submissions, completion, tables, metrics)
+RUN_INVARIANTS = (node_capacity, placement, work, quotas, gangs, submissions, completion, tables, metrics)
 COMPARISON_INVARIANTS = (paired_differences, verdicts)

@@ -29,6 +29,8 @@ class Node:
     gpus: int = 0
     joins: int | None = None
     leaves: int | None = None
+    labels: dict[str, str] = field(default_factory=dict)
+    taints: list[dict] = field(default_factory=list)
 
 
 @dataclass
@@ -50,6 +52,9 @@ class Job:
     """It has no run times and yet is a Job."""
     stagger: int = 0
     """Delay between the submissions of one pair of replicas and the next."""
+    placement: dict = field(default_factory=dict)
+    """The node selector and tolerations of its pods."""
+    forbidden_nodes: tuple[str, ...] = ()
 
     @property
     def size(self) -> int:
@@ -142,9 +147,10 @@ class Scenario:
             "workloads": [_workload_row(job, ids) for job in jobs],
             "pods": [pod | {"pod_id": number} for number, pod in enumerate(pods)],
         }
-        if self.template:
-            rows["templates"] = [{"spec_ref": 0, "spec": json.dumps(self.template)}]
-            rows["pods"] = [pod | {"spec_ref": 0} for pod in rows["pods"]]
+        specs = [json.dumps(merged(self.template, job.placement)) for job in jobs]
+        if set(specs) != {"{}"}:
+            rows["templates"] = [{"spec_ref": specs.index(spec), "spec": spec} for spec in dict.fromkeys(specs)]
+            rows["pods"] = [pod | {"spec_ref": specs.index(specs[pod["workload_id"]])} for pod in rows["pods"]]
         tables = {
             name: table_of(TABLES[name], {key: [row[key] for row in table] for key in table[0]})
             for name, table in rows.items()
@@ -191,6 +197,8 @@ def _node_row(node: Node) -> dict:
         "gpu_model": "T4" if node.gpus else None,
         "zone": f"zone-{node.rack}",
         "rack": node.rack,
+        "labels": list(node.labels.items()) or None,
+        "taints": node.taints or None,
         "count": 1,
     }
 

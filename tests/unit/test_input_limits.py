@@ -10,7 +10,8 @@ from ksched.common.terminal import Console
 
 EXPERIMENT = "name: e\ntrace: {name: quickstart}\n"
 DEPLOYMENT = """{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {replicas: 1000000000,
-  selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: c}]}}}}"""
+  selector: {matchLabels: {a: b}},
+  template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: c}]}}}}"""
 CASES = {
     "replicas": ("traces import in.yaml", "submit,replicas\n0,1000000000\n"),
     "pods": ("traces import in.yaml", "submit,replicas\n" + "0,1000000\n" * 101),
@@ -20,7 +21,10 @@ CASES = {
     "played replicas": ("play in.yaml", DEPLOYMENT),
     "seeds": ("run in.yaml -o out", EXPERIMENT + "axes: {seed: {range: [1, 1000000000]}}"),
     "draws": ("run in.yaml -o out", "name: e\ntrace: {name: quickstart, replicates: {draws: 1000000000}}"),
-    "faults": ("run in.yaml -o out", EXPERIMENT + "faults: {rates: [{crash: {}, mtbf: 1ms, repair: 1ms}]}"),
+    "faults": (
+        "run in.yaml -o out",
+        EXPERIMENT + "faults: {rates: [{node_crash: {share: 1}, mtbf: 1ms, repair: 1ms}]}",
+    ),
 }
 
 

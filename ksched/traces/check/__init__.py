@@ -16,7 +16,7 @@ PROBES: tuple[Callable[[Trace], Iterator[Finding]], ...] = (
     demand.offered,
     demand.in_all,
     demand.of_some_nodes,
-    demand.infeasible,
+    demand.invalid,
     amounts.missing,
     amounts.nothing,
     amounts.units,
@@ -36,9 +36,13 @@ PROBES: tuple[Callable[[Trace], Iterator[Finding]], ...] = (
 )
 
 
-def check(trace: Trace) -> list[Finding]:
-    """All findings on a trace that loads, worst first, then in a fixed order."""
-    found = [finding for probe in PROBES for finding in probe(trace)]
+def check(trace: Trace, scheduler: demand.Scheduler | None = None) -> list[Finding]:
+    """Return all findings, most severe first.
+
+    ``scheduler`` decides which pods are infeasible; the command passes ``ksched.inspection.feasibility.schedulable``.
+    Without it, only resources, node affinity and taints are considered.
+    """
+    found = [*demand.infeasible(trace, scheduler), *(finding for probe in PROBES for finding in probe(trace))]
     rank = {"error": 0, "warning": 1, "info": 2}
     return sorted(found, key=lambda finding: rank[finding.severity])
 

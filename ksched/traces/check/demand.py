@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import numpy as np
 
+from ksched.objects import Node, PodSpec
 from ksched.objects.gpu import GPU_MILLI
+from ksched.objects.kinds import default, violations
 from ksched.objects.resources import shown
 from ksched.traces.check.empty_nodes import EmptyCluster, empty_cluster, obstacle, wanted_labels
 from ksched.traces.check.finding import Finding, pod_row
 from ksched.traces.check.room import Room, room, stays
 from ksched.traces.load import RESOURCES, Curve, Intervals, capacities, offered_load, requests
-from ksched.traces.nodes import later_nodes, node_changes
+from ksched.traces.nodes import cluster_nodes, later_nodes, node_changes
+from ksched.traces.specs import priority_classes
 from ksched.traces.trace import Trace, column
 
 ENOUGH = 0.9
@@ -20,6 +23,8 @@ ENOUGH = 0.9
 UNEVEN = 1.2
 """How much more than of the whole cluster must be asked of some nodes to be said."""
 UNITS = {"cpu": (1000, "cores"), "memory": (1 << 30, "GiB"), "gpu": (1000, "GPUs"), "pods": (1, "pods")}
+Scheduler = Callable[[Sequence[PodSpec], Sequence[Node]], Sequence[bool]]
+"""Decides whether each pod fits any of the empty nodes."""
 
 
 def offered(trace: Trace) -> Iterator[Finding]:
@@ -158,8 +163,17 @@ def of_some_nodes(trace: Trace) -> Iterator[Finding]:
         yield Finding("scarce-nodes", "warning", text, {"peak": -peak, "overall": float(overall[r])})
 
 
-def infeasible(trace: Trace) -> Iterator[Finding]:
-    """Pods that no node takes even when it is empty."""
+def invalid(trace: Trace) -> Iterator[Finding]:
+    """Find nodes and priorities that the api-server would reject."""
+    for objects in (cluster_nodes(trace), later_nodes(trace), priority_classes(trace)):
+        for obj in objects:
+            if problem := violations(default(obj)):
+                yield Finding("invalid", "error", f"{obj.KIND} {obj.name!r} is invalid: {problem.text}", {})
+                break
+
+
+def infeasible(trace: Trace, scheduler: Scheduler | None = None) -> Iterator[Finding]:
+    """Find pods that fit no node even when it is empty."""
     cluster = empty_cluster(trace)
     if not cluster.kinds:
         joining = [change for change in node_changes(trace) if change.action == "join"]
@@ -169,7 +183,10 @@ def infeasible(trace: Trace) -> Iterator[Finding]:
         yield Finding("no-nodes", "error", text, {"first_s": first})
         return
     takes = cluster.takes.any(axis=1)
-    if not takes.all():
+    if scheduler is not None:
+        specs = [cluster.shapes.spec(shape) for shape in range(len(takes))]
+        takes = np.array(scheduler(specs, [*cluster.kinds, *EmptyCluster(trace, later_nodes(trace)).kinds]), dtype=bool)
+    elif not takes.all():
         takes = takes | EmptyCluster(trace, later_nodes(trace)).takes.any(axis=1)
     impossible = np.flatnonzero(~takes)
     if len(impossible):

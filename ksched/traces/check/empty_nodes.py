@@ -110,6 +110,8 @@ def obstacle(spec: PodSpec, nodes: Sequence[Node]) -> str:
         return f"needs {wanted}, which no node has{known}"
     if not any(_has_room(spec, node) for node in selected):
         return f"asks for {amounts}, which no node{f' with {wanted}' if wanted else ''} has together"
+    if any(_tolerated(spec, node) and _has_room(spec, node) for node in selected):
+        return "is rejected by another filter, such as topology spread; see `ksched explain` after a run"
     return "does not tolerate the taints of the nodes that have room for it"
 
 

@@ -108,11 +108,11 @@ def test_what_is_no_table_is_refused_with_its_cause(content: str | bytes, messag
 @pytest.mark.parametrize(
     ("separator", "cell", "message"),
     [
-        (",", '"12,000"', "'12,000' is not a number\n  write numbers without units and thousands"),
+        (",", '"12,000"', "'12,000' may have a thousands comma"),
         (",", "4 GB", "'4 GB' is not a number"),
         (",", "inf", "'inf' is not a number"),
         (";", "12.000", "'12.000' may have a thousands point"),
-        (";", "1.234,5", "'1.234,5' is not a number"),
+        (";", "1.23,5", "'1.23,5' is not a number"),
     ],
 )
 def test_a_number_that_can_be_read_in_two_ways_is_refused(

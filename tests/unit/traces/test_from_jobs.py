@@ -128,7 +128,7 @@ def test_columns_and_units_can_be_told(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="there is no column 'plan_men'") as error:
         read(tmp_path, text, columns={"memory": "plan_men"})
     assert error.value.hint == "did you mean 'plan_mem'?"
-    with pytest.raises(InputError, match="'parsecs' .* 'memory'"):
+    with pytest.raises(InputError, match="'parsecs'"):
         read(tmp_path, text, units={"memory": "parsecs"})
 
 

@@ -8,6 +8,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
+from ksched.inspection.feasibility import schedulable
 from ksched.traces import from_jobs, write_trace
 from ksched.traces.check import check
 
@@ -124,7 +125,8 @@ def accepted(seeds, folder):
 def replay(trace, folder, more=""):
     write_trace(trace, folder / "trace")
     (folder / "e.yaml").write_text(f"name: e\ntrace: {{path: trace}}\n{more}")
-    return ksched.run_experiment(folder / "e.yaml", folder / "out", jobs=1, progress=False).finished[0]
+    ksched.run_experiment(folder / "e.yaml", folder / "out", jobs=1, progress=False)
+    return ksched.open_results(folder / "out").finished[0]
 
 
 def test_spellings_give_the_clean_trace_or_name_an_option(tmp_path):
@@ -137,6 +139,7 @@ def test_accepted_traces_replay_and_the_check_agrees_with_the_scheduler(tmp_path
     assert len(traces) >= 12
     for number, trace in enumerate(traces):
         pods = replay(trace, tmp_path / str(number)).table("pods")
+        assert check(trace, schedulable) == check(trace)
         infeasible = sum(finding.numbers["pods"] for finding in check(trace) if finding.code == "infeasible")
         assert pods.t_scheduled_us.isna().sum() == infeasible
         assert pods.t_finished_us.notna().sum() == len(trace.pods) - infeasible

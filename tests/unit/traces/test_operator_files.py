@@ -8,7 +8,8 @@ import pytest
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import compare
 from ksched.report.page.sections.recorded import section
-from ksched.traces import from_jobs
+from ksched.traces import Trace, from_jobs
+from ksched.traces.check import check
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.recorded_schedule import recorded_schedule
 from ksched.traces.replay import snapshot
@@ -132,3 +133,10 @@ def test_the_report_compares_with_the_recorded_schedule(tmp_path):
     assert (row.jobs, row.wait_mean_s, row.recorded_wait_mean_s, row.wait_error_s) == (2, 45, 80, 35)
     assert (row.jct_mean_s, row.recorded_jct_mean_s) == (145, 180)
     assert recorded_schedule(edit_trace(trace, TraceEdits(load=2))) is None
+
+
+def test_the_check_finds_a_node_that_the_api_server_rejects():
+    valid = from_jobs({"submit": [0], "cpu": 1}, {"name": ["gpu_1"], "cpu": 4})
+    tables = valid.tables() | {"nodes": valid.nodes.set_column(1, "name", [["gpu_1"]])}
+    traces = (valid, Trace.from_tables(valid.manifest, tables, "edited"))
+    assert [any(finding.code == "invalid" for finding in check(trace)) for trace in traces] == [False, True]
