@@ -22,5 +22,5 @@ def shipped(relative: str) -> Path:
     """A shipped folder by its path in the repository, e.g. "traces/quickstart"."""
     path = shipped_root() / relative
     if not path.exists():
-        raise InputError(f"this installation of ksched does not carry {relative}", where=str(path))
+        raise InputError(f"this installation of ksched does not include {relative}", where=str(path))
     return path

@@ -9,7 +9,7 @@ import sys
 
 
 def main() -> None:
-    """Entry point of the console script ``ksched``: exit code 2 and one message for everything a user can mend."""
+    """Run the ``ksched`` command; report user errors as one message with exit code 2."""
     # Imports allocate many long-lived objects, which the default threshold would scan over and over.
     gc.set_threshold(100_000)
     atexit.register(gc.freeze)  # the same for the collections at shutdown

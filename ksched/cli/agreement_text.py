@@ -24,5 +24,5 @@ def print_table(title: str, rows: Iterable[tuple[str, int, int]], what: str) -> 
 
 
 def percent(agreeing: int, compared: int) -> str:
-    """Two decimals, never rounded up to 100."""
+    """Format a percentage with two decimals, never rounding up to 100."""
     return f"{agreeing * 10_000 // max(compared, 1) / 100:.2f}"

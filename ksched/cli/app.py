@@ -63,7 +63,7 @@ def _one_line_warning(
     file: object = None,
     line: object = None,
 ) -> None:
-    """Warnings about a user's file are for the user: no source line of ours with them."""
+    """Format a warning without its source line."""
     from ksched.objects import ManifestWarning  # here, because it takes longer to import than --help should
 
     if issubclass(category, ManifestWarning | PluginWarning):

@@ -1,4 +1,4 @@
-"""``ksched conformance``: does ksched decide as kube-scheduler did, on a file of recorded decisions?"""
+"""``ksched conformance``: compare ksched with recorded kube-scheduler decisions."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ _FIRST = 10
 
 
 def conformance(
-    file: Annotated[Path, typer.Argument(metavar="FILE.jsonl.gz", help="Recorded decisions, one case a line.")],
+    file: Annotated[Path, typer.Argument(metavar="FILE.jsonl.gz", help="Recorded decisions, one case per line.")],
     out: Annotated[
-        Path | None, typer.Option("--out", metavar="RESULTS", help="Write our answers, in the form of expect.")
+        Path | None, typer.Option("--out", metavar="RESULTS", help="Write ksched's results in the format of 'expect'.")
     ] = None,
     tag: Annotated[
         list[str] | None, typer.Option("--tag", metavar="TAG", help="Only cases with this tag; may be repeated.")
     ] = None,
     kubernetes: KubernetesOption = None,
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=0, help="Processes; 0: one per CPU.")] = 0,
-    first: Annotated[int, typer.Option("--show", min=0, help="How many disagreements to show.")] = _FIRST,
+    first: Annotated[int, typer.Option("--show", min=0, help="Maximum number of disagreements to show.")] = _FIRST,
 ) -> None:
     """Evaluate recorded decisions and compare. Exit code 1 on any disagreement, 2 if the file cannot be read.
 
@@ -78,7 +78,7 @@ def _first_line(file: Path) -> dict[str, object]:
 
 @contextmanager
 def _results(path: Path | None) -> Iterator[TextIO | None]:
-    """The results file, which appears when it is complete or not at all."""
+    """Write the results file atomically."""
     if path is None:
         yield None
         return
@@ -118,7 +118,7 @@ def _print_tags(totals: Agreement) -> None:
 
 
 def _print_parts(totals: Agreement) -> None:
-    """Per plugin what it decides alone; then what all plugins decide together."""
+    """Print agreement per plugin, then for the whole profile."""
     alone = sorted((plugin, part) for part, plugin in totals.values if plugin)
     together = sorted((plugin, part) for part, plugin in totals.values if not plugin)
     print_table("plugin", [(plugin, *counts) for plugin, counts in totals.by_plugin().items() if plugin], "values")

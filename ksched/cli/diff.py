@@ -22,18 +22,18 @@ def diff(
     ] = None,
     a: Annotated[
         list[str] | None,
-        typer.Option("--a", metavar="AXIS=VALUE", help="Of a result directory, the one run; repeatable."),
+        typer.Option("--a", metavar="AXIS=VALUE", help="Select run A from a result directory; repeatable."),
     ] = None,
     b: Annotated[
-        list[str] | None, typer.Option("--b", metavar="AXIS=VALUE", help="And the other; other axes agree.")
+        list[str] | None, typer.Option("--b", metavar="AXIS=VALUE", help="Select run B; all other axes match run A.")
     ] = None,
-    count: Annotated[int, typer.Option(min=0, help="Rebuild and show so many decisions that differ.")] = 1,
-    limit: Annotated[int, typer.Option(min=1, help="List at most so many pods.")] = 10,
+    count: Annotated[int, typer.Option(min=0, help="Number of differing decisions to explain.")] = 1,
+    limit: Annotated[int, typer.Option(min=1, help="Maximum number of pods to list.")] = 10,
     experiment: ExperimentFile = None,
     data: DataFolder = None,
     output: TableOrJson = "table",
 ) -> None:
-    """Say where two runs of one workload part, what both policies saw and scored there, and which pods it changed."""
+    """Show where two runs of a workload diverge, how each policy scored the nodes, and the affected pods."""
     from ksched.inspection.diff import diff as compare_runs
 
     if (run_b is None) == (not a or not b):

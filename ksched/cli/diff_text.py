@@ -1,4 +1,4 @@
-"""What differs between two runs as text for a terminal."""
+"""Terminal output of ``ksched diff``."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def print_diff(found: RunDiff, *, limit: int) -> None:
     if not found.differing:
         console.print(Text("\nno decision differs", style=_TITLE))
     for number, decision in enumerate(found.decisions, start=1):
-        console.print(Text(f"\nDecision that differs, {number} of {found.differing}", style=_TITLE))
+        console.print(Text(f"\nDiffering decision {number} of {found.differing}", style=_TITLE))
         _print_decision(console, decision)
     _print_outcomes(console, found, limit)
 
@@ -70,7 +70,7 @@ def _amount(name: str, value: int) -> str:
 
 
 def _scores(side: str, decision: DecisionDiff) -> Table:
-    """The points of one policy, a column a plugin."""
+    """Tabulate one policy's scores, one column per plugin."""
     said = [(row.node, _judged(row, side)) for row in decision.rows]
     plugins = list(dict.fromkeys(plugin for _, judged in said for plugin in judged.scores))
     choice = decision.a if side == "a" else decision.b
@@ -82,7 +82,7 @@ def _scores(side: str, decision: DecisionDiff) -> Table:
     for node, judged in said:
         points = [str(judged.scores[plugin].points) if plugin in judged.scores else "" for plugin in plugins]
         total = "" if judged.total is None else str(judged.total)
-        why = judged.reason or ("" if judged.looked_at else "not looked at")
+        why = judged.reason or ("" if judged.looked_at else "not evaluated")
         style = "green" if choice is not None and node == choice.node else None
         table.add_row(node, total, *points, why, style=style)
     return table
@@ -93,7 +93,7 @@ def _judged(row: Row, side: str) -> Judgement:
 
 
 def _print_outcomes(console: Console, found: RunDiff, limit: int) -> None:
-    console.print(Text(f"\nWhat followed: {len(found.pods)} of {found.counts['pods']} pods differ", style=_TITLE))
+    console.print(Text(f"\nConsequences: {len(found.pods)} of {found.counts['pods']} pods differ", style=_TITLE))
     for key, words in _OUTCOMES.items():
         if found.counts[key]:
             console.print(f"  {found.counts[key]} {words}")

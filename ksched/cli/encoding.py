@@ -23,7 +23,7 @@ PLAIN = {
     "\N{LEFT DOUBLE QUOTATION MARK}": '"',
     "\N{RIGHT DOUBLE QUOTATION MARK}": '"',
 }
-"""What stands for a character where the encoding lacks it, all ASCII."""
+"""ASCII replacements for characters that the encoding lacks."""
 
 
 def make_output_safe() -> None:

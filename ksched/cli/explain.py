@@ -33,7 +33,7 @@ def explain(
         typer.Option(
             "-f",
             "--filename",
-            help="Instead of results: manifests, as kubectl prints a cluster; - is standard input. Repeatable.",
+            help="Read a cluster from manifests instead of results; - is standard input. Repeatable.",
             show_default=False,
         ),
     ] = None,
@@ -41,7 +41,7 @@ def explain(
         str,
         typer.Option(
             metavar="NS/NAME",
-            help="The pod; without a namespace, default. With -f also deployment/web: the next pod of a workload.",
+            help="The pod, as [NAMESPACE/]NAME. With -f, a workload such as deployment/web selects its next pod.",
         ),
     ] = "",
     profile: Annotated[
@@ -58,19 +58,18 @@ def explain(
     node: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="NAME", help="Show only this node, and what keeps the pod from it; repeatable.", show_default=False
+            metavar="NAME", help="Show only this node and why it rejects the pod; repeatable.", show_default=False
         ),
     ] = None,
-    limit: Annotated[int, typer.Option(min=1, help="List at most this many nodes at a time.")] = _NODES_LISTED,
+    limit: Annotated[int, typer.Option(min=1, help="Maximum number of nodes per list.")] = _NODES_LISTED,
     output: TableOrJson = "table",
 ) -> None:
-    """Say which filter rejected which node and why, and what every plugin scored the others.
+    """Explain a pod's placement: the filter that rejected each node, and every plugin's scores.
 
-    About a pod of a recorded run (ksched explain RESULTS --pod ...) or in a cluster from manifests (ksched explain -f
-    FILE --pod ...).
+    Works on a recorded run (ksched explain RESULTS --pod ...) or on manifests (ksched explain -f FILE --pod ...).
     """
     if (results is None) == (not manifests):
-        raise InputError("give a result directory or manifests with -f, one of them", where="ksched explain")
+        raise InputError("give either a result directory or manifests with -f", where="ksched explain")
     if not pod:
         raise InputError("which pod?", where="--pod", hint="for example --pod default/web-0")
     if results is not None:
@@ -79,7 +78,7 @@ def explain(
         for option, given in (("profile", profile), ("kubernetes", kubernetes)):
             if given is not None:
                 raise InputError(
-                    f"a recorded run has its own {option}", where=f"--{option}", hint="it goes with -f only"
+                    f"a recorded run has its own {option}", where=f"--{option}", hint="this option requires -f"
                 )
         explanation = explain_run(
             results,

@@ -84,9 +84,9 @@ def _nodes(count: int) -> str:
 def _left_out(explanation: Explanation) -> Iterator[str]:
     count = int((~explanation.looked_at).sum())
     if explanation.via_nominated:
-        yield "the pod is nominated to a node that fits; no other was looked at"
+        yield "the pod is nominated to a node that fits; no other was evaluated"
     elif count:
-        yield f"{_nodes(count)} not looked at, because percentageOfNodesToScore found enough before; they have no score"
+        yield f"{_nodes(count)} not evaluated or scored, because the percentageOfNodesToScore limit was reached"
 
 
 def _print_missing(console: Console, explanation: Explanation) -> None:
@@ -115,8 +115,8 @@ def _another(here: Iterable[Obstacle], there: Iterable[Obstacle]) -> Text:
     known = {obstacle.plugin for obstacle in here}
     new = "; ".join(obstacle.remedies[0] for obstacle in there if obstacle.plugin not in known)
     if not there:
-        return Text("Or one more node like it: that would take the pod.")
-    return Text("One more node like it would not help" + (f": {new}" if new else "."))
+        return Text("Or add a node of the same type: the pod would fit there.")
+    return Text("Adding a node of the same type would not help" + (f": {new}" if new else "."))
 
 
 def _print_rejections(console: Console, explanation: Explanation, wanted: frozenset[str], limit: int) -> None:
@@ -145,7 +145,7 @@ def _print_scores(console: Console, explanation: Explanation, wanted: frozenset[
     if shown.empty or explanation.on_every_node:
         return
     if not explanation.scores:
-        console.print("\nNo plugin scores this pod; every feasible node is as good as another.")
+        console.print("\nNo plugin scores this pod; all feasible nodes tie.")
         return
     detailed = _detailed(explanation, shown, whole=len(shown) == len(ranking))
     if len(shown) > len(detailed):
@@ -158,7 +158,7 @@ def _print_scores(console: Console, explanation: Explanation, wanted: frozenset[
     _title(console, "Scores: points = normalised x weight")
     console.print(_detail_table(explanation, detailed))
     if explanation.skipped_scores:
-        console.print(Text(f"nothing to say about this pod: {', '.join(explanation.skipped_scores)}", style="dim"))
+        console.print(Text(f"skipped for this pod: {', '.join(explanation.skipped_scores)}", style="dim"))
 
 
 def _title(console: Console, text: str) -> None:
@@ -231,11 +231,11 @@ def _choice(explanation: Explanation, seed: int | None) -> Text:
     if explanation.on_every_node and decision.node is not None:
         return Text.assemble(("a pod each", "bold green"), f" on {_nodes(decision.feasible)}")
     if any(one.decisive for one in explanation.missing):
-        return Text.assemble(("no answer", "bold red"), " without what is missing")
+        return Text.assemble(("no answer", "bold red"), " without the missing objects")
     if explanation.bound_to is not None and decision.node != explanation.bound_to:
         now = decision.node or f"none: {decision.message()}"
         return Text.assemble(
-            ("bound", "bold green"), f" to {explanation.bound_to}; asked now, the scheduler would choose {now}"
+            ("bound", "bold green"), f" to {explanation.bound_to}; the scheduler would now choose {now}"
         )
     if decision.node is None:
         return Text.assemble(("no node", "bold red"), f": {decision.message()}")

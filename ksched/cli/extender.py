@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def extender(
     profile: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="A KubeSchedulerConfiguration; its first profile answers.")
+        Path | None, typer.Option(metavar="FILE", help="A KubeSchedulerConfiguration; its first profile is used.")
     ] = None,
     kubeconfig: Annotated[
         Path | None,
@@ -26,12 +26,12 @@ def extender(
             help="Watch this cluster. Without it the policy sees the nodes that kube-scheduler sends, and no pods.",
         ),
     ] = None,
-    port: Annotated[int, typer.Option(min=0, max=65535, help="0 takes any that is free.")] = 8888,
+    port: Annotated[int, typer.Option(min=0, max=65535, help="The port; 0 selects a free one.")] = 8888,
     host: Annotated[str, typer.Option(help="The address to listen on.")] = "127.0.0.1",
 ) -> None:
-    """Answer the extender calls of a running kube-scheduler: filter and prioritize.
+    """Serve a policy as a kube-scheduler extender (filter and prioritize).
 
-    Prints the configuration with which kube-scheduler asks.
+    Prints the matching kube-scheduler configuration.
     """
     import yaml
 

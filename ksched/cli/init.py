@@ -1,4 +1,4 @@
-"""``ksched init``: the quickstart and a policy to start from, as files of one's own."""
+"""``ksched init``: create a starter project."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from ksched.errors import InputError
 
 
 def init(
-    directory: Annotated[Path, typer.Argument(help="Where to write it; must be new or empty.")] = Path("quickstart"),
+    directory: Annotated[Path, typer.Argument(help="Output directory; must be new or empty.")] = Path("quickstart"),
 ) -> None:
-    """Write the quickstart experiment, a sample trace, and a policy file to edit with an experiment of its own."""
+    """Create a starter project: the quickstart, a sample trace, and a policy template with its experiment."""
     from ksched.shipped import shipped
 
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
-        raise InputError("is not an empty directory", where=str(directory), hint="name a new one")
+        raise InputError("is not an empty directory", where=str(directory), hint="choose a new directory")
     staging = directory.with_name(f".{directory.name}.part")
     try:
         shutil.copytree(shipped("experiments/quickstart"), staging, ignore=shutil.ignore_patterns("report", "results"))
@@ -46,22 +46,22 @@ def _point_at_copies(folder: Path) -> None:
 
 # The two files ``ksched init`` writes for a policy of one's own.
 POLICY = '''\
-"""A policy of your own. Check it: ksched plugins check my_policy.py:MyPolicy"""
+"""A policy template. Check it with: ksched plugins check my_policy.py:MyPolicy"""
 
 
 class MyPolicy:
-    """Leaves every node a tenth of its memory, and prefers nodes with an SSD."""
+    """Keeps 10% of each node's memory free and prefers nodes with an SSD."""
 
     name = "MyPolicy"
-    node_local = True  # what is returned for a node follows from that node and the pod's spec alone
+    node_local = True  # results depend only on the node and the pod's spec, so they can be cached
 
     def filter(self, cycle, pod, nodes):
-        """Why a node is rejected -> where; one entry per node."""
+        """Return {reason: boolean mask of the rejected nodes}."""
         left = nodes.free("memory") - pod.request("memory")
         return {"node keeps a tenth of its memory": left < nodes.allocatable("memory") // 10}
 
     def score(self, cycle, pod, nodes):
-        """From 0 to 100 per node; more is better."""
+        """Return a score from 0 to 100 per node; higher is better."""
         return 100 * (nodes.label("disktype") == "ssd")
 '''
 

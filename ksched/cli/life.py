@@ -14,15 +14,15 @@ from ksched.errors import InputError
 
 def life(
     results: Annotated[Path, typer.Argument(help="A result directory, or the folder of one run in it.")],
-    pod: Annotated[str, typer.Option(metavar="NS/NAME", help="The pod; without a namespace, default.")] = "",
+    pod: Annotated[str, typer.Option(metavar="NS/NAME", help="The pod, as [NAMESPACE/]NAME.")] = "",
     run: RunId = None,
     only: RunAxes = None,
     experiment: ExperimentFile = None,
     data: DataFolder = None,
-    limit: Annotated[int, typer.Option(min=2, help="Print at most this many lines, the first and the last.")] = 60,
+    limit: Annotated[int, typer.Option(min=2, help="Maximum number of lines; the middle is omitted.")] = 60,
     output: TableOrJson = "table",
 ) -> None:
-    """Show the life of one pod: api-server, scheduling queue, scheduler and kubelet in order of virtual time."""
+    """Show a pod's timeline across the api-server, scheduling queue, scheduler and kubelet."""
     from ksched.inspection.life import life as life_of
 
     if not pod:

@@ -1,4 +1,4 @@
-"""Options that several commands have."""
+"""Options shared by several commands."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ def output_option(*forms: str) -> Any:
 TableOrJson = Annotated[str, output_option("table", "json")]
 KubernetesOption = Annotated[
     str | None,
-    typer.Option("--kubernetes", metavar="VERSION", help="Decide as kube-scheduler of this version, for example 1.36."),
+    typer.Option("--kubernetes", metavar="VERSION", help="The Kubernetes version to model, for example 1.36."),
 ]
 
 # Of commands that rebuild a recorded run.
-RunId = Annotated[str | None, typer.Option(metavar="ID", help="Which run: its id, or how that begins.")]
+RunId = Annotated[str | None, typer.Option(metavar="ID", help="Select a run by its id or an id prefix.")]
 RunAxes = Annotated[
-    list[str] | None, typer.Option(metavar="AXIS=VALUE", help="Which run; of several seeds, the first.")
+    list[str] | None, typer.Option(metavar="AXIS=VALUE", help="Select a run; defaults to the first seed.")
 ]
 ExperimentFile = Annotated[
     Path | None, typer.Option(metavar="FILE", help="The experiment file of the results, if it was moved.")

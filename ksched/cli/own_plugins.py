@@ -1,4 +1,4 @@
-"""What is wrong with plugins in files of the user's own, said before a long experiment begins."""
+"""Contract checks of user plugins before an experiment starts."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
 
 def warn_of_own_plugins(plan: Plan, directory: ResultDirectory, console: Console) -> None:
-    """Check the plugins of runs that are still to be made, each once, and print what breaks the contract.
+    """Check each user plugin of the pending runs once and print its contract violations.
 
-    The experiment goes on: a rule may be broken on purpose. Only a plugin that never answers ends it, as an error.
+    Violations may be deliberate, so only a plugin that hangs stops the experiment.
     """
     for plugin, args in _own_plugins(plan, directory):
         warn_of_plugin(plugin, args, console)

@@ -1,4 +1,4 @@
-"""``ksched play``: manifests in a small modelled cluster, and a picture of where the pods were."""
+"""``ksched play``: run a scenario and plot pod placement."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ if TYPE_CHECKING:
 
 
 def play(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="Manifests, and what the cluster is like.")],
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="A scenario file: cluster settings and manifests.")],
     picture: Annotated[
-        Path | None, typer.Option("-o", "--output", metavar="FILE", help="The picture (FILE.svg here).")
+        Path | None, typer.Option("-o", "--output", metavar="FILE", help="Output figure (default: ./FILE.svg).")
     ] = None,
     resource: Annotated[
-        str | None, typer.Option(metavar="NAME", help="What the picture measures: cpu, memory ... (the scarcest).")
+        str | None, typer.Option(metavar="NAME", help="The resource to plot (default: the scarcest).")
     ] = None,
 ) -> None:
-    """Play manifests in a small modelled cluster, and draw which pod was where, and when."""
+    """Run manifests in a small simulated cluster and plot pod placement over time."""
     from ksched.common.terminal import Console
     from ksched.objects.manifests import written_whole
     from ksched.play.file import read_play
@@ -40,7 +40,7 @@ def play(
 
 
 def _pods(record: Record) -> Table:
-    """Where each pod was from when to when, or what it waits for."""
+    """List each pod's node and lifetime, or its reason for pending."""
     from rich.table import Table
 
     from ksched.play.words import clock, reason

@@ -18,7 +18,7 @@ app = typer.Typer(help="Scheduling plugins: list what is installed, check your o
 def list_plugins(
     output: Annotated[str, output_option("text", "json")] = "text",
 ) -> None:
-    """Plugins that a profile can name: the extension points they implement, their arguments, what they do."""
+    """List the installed plugins with their extension points, arguments and descriptions."""
     plugins = _installed()
     if output == "json":
         typer.echo(json.dumps(plugins, indent=2))
@@ -31,7 +31,7 @@ def check(
     plugin: Annotated[str, typer.Argument(help="An installed name, module:Class or path/to/file.py:Class.")],
     args: Annotated[str, typer.Option(metavar="JSON", help="The plugin's arguments, as in pluginConfig.")] = "{}",
 ) -> None:
-    """Test a plugin against the contract; exit code 2 lists every clause it breaks."""
+    """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
     from ksched.contract.check import plugin_checks, plugin_warnings, raise_violations
     from ksched.contract.warnings import cost_notes, printing
     from ksched.framework.configure import registry
@@ -52,7 +52,7 @@ def check(
 
 
 def _installed() -> list[dict[str, Any]]:
-    """What there is to say of every installed plugin, sorted by package and name."""
+    """Describe every installed plugin, sorted by package and name."""
     from ksched.framework.configure import registry
     from ksched.framework.configure.about import about
 

@@ -1,4 +1,4 @@
-"""``ksched profile``: what a KubeSchedulerConfiguration comes to once defaults are merged and points expanded."""
+"""``ksched profile``: show a KubeSchedulerConfiguration with defaults merged and multiPoint expanded."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import typer
 
 from ksched.cli.options import KubernetesOption
 
-app = typer.Typer(help="Scheduler profiles: show what a configuration file really says.", no_args_is_help=True)
+app = typer.Typer(help="Inspect scheduler profiles.", no_args_is_help=True)
 
 
 @app.command()

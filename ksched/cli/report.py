@@ -27,7 +27,7 @@ def report(
     ] = None,
     metric: Annotated[
         list[str] | None,
-        typer.Option(metavar="REFERENCE", help="A metric of your own: module:function or path/to/file.py:function."),
+        typer.Option(metavar="REFERENCE", help="A custom metric: module:function or path/to/file.py:function."),
     ] = None,
     published: Annotated[
         Path | None,

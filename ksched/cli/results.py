@@ -1,4 +1,4 @@
-"""``ksched results``: look through result directories, compare them, and throw away what no plan needs."""
+"""``ksched results``: list, compare and prune result directories."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 LIST = "list"
 _LISTED = ("status", "kubernetes", "n_decisions", "wall_s", "max_rss_mib")
 _LESS = ("max_rss_mib", "wall_s", "n_decisions", "kubernetes")
-"""What a narrow terminal does without."""
+"""Columns dropped on a narrow terminal."""
 _MIB = 1 << 20
 
 
@@ -38,7 +38,9 @@ app = typer.Typer(
 )
 
 Directories = Annotated[list[Path], typer.Argument(metavar="DIR...", help="Result directories.")]
-Only = Annotated[list[str] | None, typer.Option(metavar="AXIS=VALUE", help="These only; repeat to add values or axes.")]
+Only = Annotated[
+    list[str] | None, typer.Option(metavar="AXIS=VALUE", help="Select runs; repeat to add values or axes.")
+]
 Metrics = Annotated[
     list[str] | None,
     typer.Option("--metric", metavar="NAME", help="Add this metric: a name, or file.py:function. May be repeated."),
@@ -50,12 +52,13 @@ def list_(
     directories: Directories,
     only: Only = None,
     status: Annotated[
-        str | None, typer.Option(metavar="STATUS", help="These only: done, failed, missing or stale (in no plan).")
+        str | None,
+        typer.Option(metavar="STATUS", help="Filter by status: done, failed, missing or stale (not in the plan)."),
     ] = None,
     metric: Metrics = None,
     by: Annotated[
         list[str] | None,
-        typer.Option(metavar="AXIS", help="Of several directories: join on these axes, not on all they share."),
+        typer.Option(metavar="AXIS", help="Axes to join directories on (default: all shared axes)."),
     ] = None,
 ) -> None:
     """List the runs of a directory, or join several directories on the axes they share."""
@@ -85,7 +88,7 @@ def diff(
     one: Annotated[str, typer.Argument(metavar="RUN", help="DIR/runs/ID, DIR/ID, or DIR/axis=value,axis=value.")],
     other: Annotated[str, typer.Argument(metavar="RUN", help="The run to compare it with.")],
 ) -> None:
-    """Show what makes two runs different runs: configuration, trace, plugin sources, ksched, seed."""
+    """Show how the inputs of two runs differ: configuration, trace, plugin sources, ksched version and seed."""
     from ksched.report.data.runs import run_differences
 
     out = Console()
@@ -104,14 +107,14 @@ def prune(
         list[str] | None,
         typer.Option(
             metavar="KIND",
-            help="Only these: stale (runs that today's plan does not need), failed (records of failed runs), "
-            "partial (leftovers of processes that died).",
+            help="Remove only: stale (runs not in the current plan), failed (records of failed runs) or partial "
+            "(files left by crashed processes).",
         ),
     ] = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show what would go and remove nothing.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="List the files without removing them.")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
 ) -> None:
-    """Remove what the experiment as last started does not need."""
+    """Remove stale, failed and partial runs."""
     from ksched.experiments.prune import find_prunable, known_kinds
     from ksched.experiments.prune import prune as remove
     from ksched.experiments.store import ResultStore

@@ -52,7 +52,7 @@ Events = Annotated[
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Show the plan and run nothing.")]
-Yes = Annotated[bool, typer.Option("--yes", help="Do not ask about very many runs.")]
+Yes = Annotated[bool, typer.Option("--yes", help="Skip the confirmation for large experiments.")]
 
 
 Until = Annotated[
@@ -102,7 +102,7 @@ def compare(
     dry_run: DryRun = False,
     yes: Yes = False,
 ) -> None:
-    """Run an experiment and report: a table here, and one HTML file that opens offline."""
+    """Run an experiment, print a comparison table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
     from ksched.evaluation.run import checked_metrics
     from ksched.report.analysis.precision import parse_target

@@ -1,4 +1,4 @@
-"""``ksched scheduler``: a policy decides about the pods of a real cluster."""
+"""``ksched scheduler``: run a policy in a real cluster."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 KubeconfigOption = Annotated[
     Path | None,
-    typer.Option(metavar="FILE", help="How to reach the cluster; only a pod of the cluster itself needs none."),
+    typer.Option(metavar="FILE", help="The kubeconfig file; optional inside a pod."),
 ]
 
 
@@ -28,21 +28,21 @@ def scheduler(
     kubeconfig: KubeconfigOption = None,
     scheduler_name: Annotated[
         str | None,
-        typer.Option(metavar="NAME", help="Decide about pods with this schedulerName, not that of the profile."),
+        typer.Option(metavar="NAME", help="Schedule pods with this schedulerName instead of the profile's."),
     ] = None,
     bind: Annotated[
-        bool, typer.Option("--bind", help="Carry the decisions out. Without it nothing is written to the cluster.")
+        bool, typer.Option("--bind", help="Apply the decisions. By default nothing is written to the cluster.")
     ] = False,
     lease: Annotated[
         str | None,
         typer.Option(
             metavar="NAMESPACE/NAME",
-            help="With --bind: the Lease that the deciding one of several instances holds.",
+            help="With --bind: the Lease for leader election.",
             show_default="kube-system/ksched-NAME",
         ),
     ] = None,
 ) -> None:
-    """Schedule the pods of a real cluster, beside its own scheduler.
+    """Run a policy as a secondary scheduler in a real cluster.
 
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does.
@@ -60,9 +60,9 @@ def scheduler(
     names = [one.scheduler_name for one in configure(None).profiles]
     if bind and scheduler_name is None and "default-scheduler" in names:
         raise InputError(
-            "pods of default-scheduler are those that the cluster's own scheduler binds",
+            "the cluster's own scheduler already binds the pods of default-scheduler",
             where="--bind",
-            hint="--scheduler-name gives the policy a name for pods to ask for; or say default-scheduler there",
+            hint="choose another name with --scheduler-name, or pass default-scheduler explicitly",
         )
     place = Lease(*_parts(lease or f"kube-system/ksched-{names[0]}")) if bind else None
     with suppress(asyncio.CancelledError):  # by SIGTERM
@@ -70,7 +70,7 @@ def scheduler(
 
 
 def _named(configuration: SchedulerConfiguration, name: str | None) -> SchedulerConfiguration:
-    """``configuration`` with a profile of this name alone, if one is given."""
+    """Restrict ``configuration`` to one profile with the given name, if any."""
     if name is None:
         return configuration
     chosen = configuration.profile(name)
@@ -83,15 +83,17 @@ def _named(configuration: SchedulerConfiguration, name: str | None) -> Scheduler
 def _parts(lease: str) -> list[str]:
     parts = lease.split("/")
     if len(parts) != 2 or not all(parts):
-        raise InputError(f"{lease!r} is no Lease", where="--lease", hint="for example kube-system/my-scheduler")
+        raise InputError(
+            f"{lease!r} is not a valid Lease name", where="--lease", hint="for example kube-system/my-scheduler"
+        )
     return parts
 
 
 def warn(line: str) -> None:
-    """Print what is no result."""
+    """Print a diagnostic message."""
     typer.echo(line, err=True)
 
 
 def not_installed(error: ModuleNotFoundError, command: str) -> InputError:
-    """What to say where the extra ``live`` is missing."""
+    """Build the error for a missing ``live`` extra."""
     return InputError(f"{error.name} is not installed", where=command, hint="pip install 'ksched[live]'")

@@ -18,31 +18,30 @@ if TYPE_CHECKING:
 _WAIT = "wait"
 _KUBECONFIG = Path("ksched-kubeconfig.yaml")
 _CONTROLLERS_HELP = "none: the api-server alone, without controllers, scheduler and kubelets."
-_SPEED_HELP = "How fast virtual time passes: 60 is a minute a second; wait: only while a client waits."
+_SPEED_HELP = "Virtual seconds per real second, or 'wait' to advance only while a client waits."
 
 
 def serve(
-    port: Annotated[int, typer.Option(min=0, max=65535, help="0 takes any that is free.")] = 8443,
+    port: Annotated[int, typer.Option(min=0, max=65535, help="The port; 0 selects a free one.")] = 8443,
     host: Annotated[str, typer.Option(help="The address to listen on.")] = "127.0.0.1",
-    kubeconfig: Annotated[Path, typer.Option(metavar="FILE", help="Where to write how clients get in.")] = _KUBECONFIG,
-    nodes: Annotated[int, typer.Option(min=0, max=5000, help="Begin with so many nodes, n0, n1, ...")] = 0,
-    snapshot: Annotated[Path | None, typer.Option(metavar="FILE", help="Begin with the objects of an export.")] = None,
-    trace: Annotated[
-        str | None, typer.Option(metavar="TRACE", help="Let the workloads of a trace come, from now on.")
+    kubeconfig: Annotated[Path, typer.Option(metavar="FILE", help="Where to write the kubeconfig.")] = _KUBECONFIG,
+    nodes: Annotated[int, typer.Option(min=0, max=5000, help="Number of initial nodes, named n0, n1, ...")] = 0,
+    snapshot: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Load the initial objects from a cluster export.")
     ] = None,
+    trace: Annotated[str | None, typer.Option(metavar="TRACE", help="Replay the workloads of this trace.")] = None,
     data: DataFolder = None,
     profile: Annotated[
         Path | None, typer.Option(metavar="FILE", help="The scheduler's KubeSchedulerConfiguration.")
     ] = None,
     controllers: Annotated[str, typer.Option(metavar="all|none", help=_CONTROLLERS_HELP)] = "all",
     speed: Annotated[str, typer.Option(metavar="FACTOR|wait", help=_SPEED_HELP)] = "1",
-    http: Annotated[bool, typer.Option("--http", help="Without TLS. kubectl then sends no token.")] = False,
-    no_token: Annotated[bool, typer.Option("--no-token", help="Answer requests without a token.")] = False,
+    http: Annotated[bool, typer.Option("--http", help="Disable TLS. kubectl then sends no token.")] = False,
+    no_token: Annotated[bool, typer.Option("--no-token", help="Accept requests without a token.")] = False,
 ) -> None:
-    """Serve a modelled cluster to kubectl, client libraries, operators and schedulers.
+    """Serve a simulated cluster to kubectl, client libraries, operators and schedulers.
 
-    It begins empty unless told otherwise. Pods with another schedulerName than the profile's wait for a scheduler of
-    yours to bind them.
+    The cluster starts empty by default. Pods whose schedulerName matches no profile wait for an external scheduler.
     """
     try:
         import uvicorn
@@ -104,12 +103,14 @@ def _pace(kernel: Any, speed: str) -> RealTime | WhileWaiting:
     except ValueError:
         factor = 0
     if not 0 < factor <= 1e6:
-        raise InputError(f"{speed!r} is no speed", where="--speed", hint="write a factor such as 1 or 60, or wait")
+        raise InputError(
+            f"{speed!r} is not a valid speed", where="--speed", hint="write a factor such as 1 or 60, or wait"
+        )
     return RealTime(kernel, factor)
 
 
 def listen(host: str, port: int) -> socket.socket:
-    """The port, taken before anything else is done."""
+    """Open the listening socket."""
     try:
         return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
     except OSError as error:

@@ -26,7 +26,7 @@ _MEANINGFUL = ("kubernetes.io", "k8s.io", "ksched.dev", "alibabacloud.com")
 
 def snapshot(
     output: Annotated[
-        Path, typer.Option("-o", "--output", metavar="FILE", help="Where to write it; - is standard output.")
+        Path, typer.Option("-o", "--output", metavar="FILE", help="Output file; - is standard output.")
     ] = Path("cluster.json"),
     context: Annotated[str | None, typer.Option(metavar="NAME", help="The context of the kubeconfig.")] = None,
     kubeconfig: Annotated[Path | None, typer.Option(metavar="FILE", help="The kubeconfig file.")] = None,
@@ -34,9 +34,9 @@ def snapshot(
         bool, typer.Option("--full", help="Keep environments, commands, probes and all annotations of the pods.")
     ] = False,
 ) -> None:
-    """Write what scheduling decisions of a cluster depend on into a file for ksched explain -f.
+    """Export a cluster's scheduling state for ksched explain -f.
 
-    Asks the cluster with kubectl get, and changes nothing. Secrets and ConfigMaps are never fetched.
+    Uses only kubectl get. Secrets and ConfigMaps are never fetched.
     """
     from ksched.objects.core.limits import OF_ADMISSION
     from ksched.objects.kinds import KINDS
@@ -69,7 +69,7 @@ def _kubeconfig(path: Path | None) -> list[str]:
 
 
 def _others() -> list[str]:
-    """Beside nodes and pods, all that plugins look up, and what pods are made by: ``deployments.apps``."""
+    """List the resources that plugins read and the workload resources, such as ``deployments.apps``."""
     from ksched.objects import CronJob, DaemonSet, Deployment, Job, KubeObject, Namespace, Node, Pod, PriorityClass
     from ksched.objects.apis.devices import ResourceClaimTemplate
     from ksched.objects.core.limits import OF_ADMISSION
@@ -82,7 +82,7 @@ def _others() -> list[str]:
 
 
 def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[dict[str, Any]]:
-    """The objects of these resources by one kubectl. Only nodes and pods have to be there, and readable."""
+    """Fetch resources with one kubectl call. Only nodes and pods must exist and be readable."""
     from ksched.documents import decoded, load_documents
     from ksched.objects.manifests import WITHOUT_EFFECT
 
@@ -122,7 +122,7 @@ def _remedy(message: str) -> str | None:
 
 
 def _reduced(item: dict[str, Any]) -> dict[str, Any]:
-    """``item`` without annotations that no scheduler reads: they may hold anything."""
+    """Drop annotations that no scheduler reads, since they may hold sensitive data."""
     annotations = item.get("metadata", {}).get("annotations")
     if annotations:
         item["metadata"]["annotations"] = {key: value for key, value in annotations.items() if _is_read(key)}

@@ -20,7 +20,7 @@ def print_timing(sweep: Sweep) -> None:
 
     console = Console(highlight=False)
     if not sweep.result.done:
-        console.print("\nNo run was made, so no plugin was timed: finished runs are kept (choose a new -o DIR).")
+        console.print("\nNo plugin was timed because all runs were reused; choose a new -o DIR.")
         return
     times = timing(sweep.directory)
     times = times[times["run_id"].isin(sweep.result.done)]
@@ -33,7 +33,7 @@ def print_timing(sweep: Sweep) -> None:
         table.add_column(heading, justify="right")
     for row in rows.head(_SHOWN).to_dict("records"):
         table.add_row(*_cells(row, total))
-    console.print(f"\nTime of plugins, {times['run_id'].nunique()} runs, {total:.3g} s in all")
+    console.print(f"\nPlugin timing, {times['run_id'].nunique()} runs, {total:.3g} s in total")
     console.print(table)
     if len(rows) > _SHOWN:
         console.print(f"... and {len(rows) - _SHOWN} more: ksched.timing({str(sweep.directory)!r})", markup=False)

@@ -1,4 +1,4 @@
-"""``ksched traces describe`` and ``fit``: what a trace is like, in figures, in a figure, and as settings of another."""
+"""``ksched traces describe`` and ``fit``: workload statistics and fitted generator settings."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def describe(
     ] = None,
     data: Data = None,
 ) -> None:
-    """What papers say of a trace: arrivals, run times, sizes, users, and how much the largest jobs hold."""
+    """Summarise a trace: arrivals, run times, job sizes, users and the share of the largest jobs."""
     from ksched.cli.trace_figure import workload
     from ksched.report.charts.figure import pdf
     from ksched.traces import load_trace
@@ -54,12 +54,12 @@ def describe(
 def fit(
     trace: Source,
     output: Annotated[Path, typer.Option("--output", "-o", metavar="FILE", help="Where to write the settings (YAML).")],
-    seed: Annotated[int, typer.Option(help="Of what the settings generate.")] = 0,
+    seed: Annotated[int, typer.Option(help="Seed of the generated trace.")] = 0,
     data: Data = None,
 ) -> None:
-    """Make settings for `ksched traces generate --config` that give traces like this one.
+    """Fit settings for `ksched traces generate --config` to a trace.
 
-    They are fitted to the first two thirds of the jobs; the table says how far what they generate is from the last.
+    The fit uses the first two thirds of the jobs. The table compares a generated trace with the last third.
     """
     import yaml
 
@@ -88,7 +88,7 @@ def fit(
 
 
 def shown(value: float) -> str:
-    """A figure with three digits or all before the point; "-" where the trace does not tell."""
+    """Format a number with at least three significant digits; "-" if unknown."""
     if math.isnan(value):
         return "-"
     return f"{value:,.0f}" if abs(value) >= 100 or value == int(value) else f"{value:.3g}"

@@ -16,18 +16,20 @@ def edit(
     output: Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the result.")],
     begin: Annotated[
         str | None,
-        typer.Option("--from", metavar="TIME", help="Keep what runs from then on: 2h, a date or 'first'."),
+        typer.Option("--from", metavar="TIME", help="Start of the window: 2h, a date or 'first'."),
     ] = None,
-    to: Annotated[str | None, typer.Option("--to", metavar="TIME", help="Keep what is submitted before.")] = None,
+    to: Annotated[
+        str | None, typer.Option("--to", metavar="TIME", help="End of the window, by submission time.")
+    ] = None,
     where: Annotated[
-        str | None, typer.Option(metavar="EXPRESSION", help="Keep such jobs, as 'user == ann and gpus >= 2'.")
+        str | None, typer.Option(metavar="EXPRESSION", help="Filter jobs, e.g. 'user == ann and gpus >= 2'.")
     ] = None,
     sample: Annotated[str | None, typer.Option(metavar="10%", help="Keep this share of the jobs.")] = None,
-    by: Annotated[str, typer.Option(metavar="job|user", help="Draw jobs, or users with all their jobs.")] = "job",
+    by: Annotated[str, typer.Option(metavar="job|user", help="Sample by job or by user.")] = "job",
     seed: Annotated[int, typer.Option(help="Of the sample.")] = 0,
-    load: Annotated[float, typer.Option(help="Jobs come so many times as fast; run times stay.")] = 1,
+    load: Annotated[float, typer.Option(help="Multiply the arrival rate; run times are unchanged.")] = 1,
     nodes: Annotated[
-        str | None, typer.Option(metavar="50|50%|LIST", help="So many nodes, or those of a list (CSV) or a trace.")
+        str | None, typer.Option(metavar="50|50%|LIST", help="A node count, a node table (CSV) or another trace.")
     ] = None,
     join: Annotated[
         list[str] | None, typer.Option(metavar="TRACE", help="Add the jobs of this trace first; repeatable.")
@@ -37,7 +39,7 @@ def edit(
     ] = None,
     force: Annotated[bool, typer.Option("--force", help="Replace the trace in a directory that is not empty.")] = False,
 ) -> None:
-    """Cut, filter, sample, join a trace, or raise its load. The manifest says what was done.
+    """Cut, filter, sample or join a trace, or scale its load. The manifest records the edits.
 
     Columns for --where: state, user, queue, app, name, kind, priority, pods, cpu, memory, gpus, model, run, submit.
     """

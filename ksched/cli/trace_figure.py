@@ -16,7 +16,7 @@ STEPS = 200
 
 
 def workload(name: str, jobs: Jobs) -> Figure:
-    """When jobs come, how long they run, how large they are, and who and what makes up most of the work."""
+    """Plot arrivals, run times, job sizes and the concentration of work by job and user."""
     import altair as alt
 
     hours = pd.DataFrame({"x": range(24), "y": jobs.hours()})
@@ -34,7 +34,7 @@ def workload(name: str, jobs: Jobs) -> Figure:
         _curve(_held(users), "busiest users (share)", "share of jobs"),
     ]
     rows = [alt.hconcat(*panels[i : i + 3], spacing=24) for i in (0, 3)]
-    caption = "Jobs relative to the mean of all hours and days; distributions over jobs; what the largest hold."
+    caption = "Arrivals relative to the mean, distributions over jobs, and the share of the largest jobs and users."
     return Figure(name, name, caption, alt.vconcat(*rows, spacing=24).to_dict())
 
 
@@ -64,7 +64,7 @@ def _distribution(values: Any) -> pd.DataFrame:
 
 
 def _held(values: Any) -> pd.DataFrame:
-    """The share that the largest hold, by how many they are; ``values`` descend."""
+    """Compute the cumulative share of ``values``, which are in descending order."""
     if not len(values) or not values.sum():
         return pd.DataFrame({"x": [], "y": []})
     number = np.unique(np.geomspace(1, len(values), STEPS).round().astype(int))

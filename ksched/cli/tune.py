@@ -16,14 +16,12 @@ console = Console(stderr=True)
 def tune(
     experiment: ExperimentFile,
     output: Output = None,
-    trials: Annotated[
-        int | None, typer.Option(min=1, help="How many values to try.", show_default="as the file says")
-    ] = None,
+    trials: Annotated[int | None, typer.Option(min=1, help="Number of trials.", show_default="from the file")] = None,
     data: Data = None,
     jobs: Jobs = None,
     executor: ExecutorName = "processes",
 ) -> None:
-    """Search a policy's arguments on some seeds or traces, and report how the best does on others."""
+    """Tune a policy's arguments on training seeds or traces, and evaluate the best on held-out ones."""
     from ksched.cli.report import report
     from ksched.documents.yaml_dialect import dump
     from ksched.experiments.runner import Interrupted

@@ -1,4 +1,4 @@
-"""Tables that may be wider than the terminal: they lose columns, but no digit of those that are left."""
+"""Tables that drop columns, never digits, to fit the terminal."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from rich.table import Table
 def print_table(
     console: Console, header: Sequence[str], rows: Sequence[Sequence[str]], *, dispensable: Iterable[str] = ()
 ) -> None:
-    """Print rows below their header, without as many ``dispensable`` columns, in this order, as it takes to fit."""
+    """Print a table, dropping ``dispensable`` columns in order until it fits."""
     widths = {name: max(map(len, column)) for name, *column in zip(header, header, *rows, strict=True)}
     for name in dispensable:
         if _total(widths) <= console.width:
@@ -30,5 +30,5 @@ def _total(widths: dict[str, int]) -> int:
 
 
 def same_in_all(header: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
-    """The columns that tell no row from another."""
+    """Return the columns that are constant across rows."""
     return [name for name, *column in zip(header, *rows, strict=True) if len(set(column)) == 1]

@@ -146,7 +146,9 @@ class Cluster:
         result is true if a pod answered.
         """
         if not self.config.has_services:
-            raise InputError("Services lead nowhere in this cluster", hint="set the option proxy: {enabled: true}")
+            raise InputError(
+                "Service routing is disabled in this cluster", hint="set the option proxy: {enabled: true}"
+            )
         if node and pod:
             raise InputError("a connection comes from either a node or a pod")
         address = _NOT_A_POD

@@ -217,7 +217,7 @@ def _header(row: Sequence[str], required: Sequence[str], where: str) -> list[str
             raise InputError(f"column {name} is missing; the header is {header:.200}", where=where, hint=hint)
     for key, name in zip(keys, row, strict=True):
         if key and keys.count(key) > 1:
-            raise InputError(f"column {name.strip()} is there twice", where=where)
+            raise InputError(f"column {name.strip()} appears twice", where=where)
     return keys
 
 
@@ -236,7 +236,7 @@ def is_zipped(path: Path) -> bool:
     with path.open("rb") as file:
         start = file.read(len(POINTER))
     if start == POINTER:
-        raise InputError("is a pointer of Git LFS, not the data", where=str(path), hint="fetch it with: git lfs pull")
+        raise InputError("is a Git LFS pointer, not the data", where=str(path), hint="fetch it with: git lfs pull")
     return start.startswith(b"\x1f\x8b")
 
 
@@ -252,7 +252,7 @@ def opened(path: Path) -> Iterator[IO[bytes]]:
             with gzip.open(plain) as file:
                 yield file  # type: ignore[misc]
     except (EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise InputError(f"damaged or cut gzip file: {error}", where=str(path), hint="fetch it again") from None
+        raise InputError(f"damaged or truncated gzip file: {error}", where=str(path), hint="fetch it again") from None
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror or error}", where=str(path)) from None
 
@@ -294,7 +294,7 @@ def read_plain(
     except (pa.ArrowException, OSError) as error:
         text = str(error).splitlines()[0]
         if any(part in text for part in CUT):
-            raise InputError("damaged or cut gzip file", where=str(path), hint="fetch it again") from None
+            raise InputError("damaged or truncated gzip file", where=str(path), hint="fetch it again") from None
         layout = "a header with" if header else "no header and the columns"
         raise InputError(f"not as expected: {text}", where=str(path), hint=f"{layout} {', '.join(columns)}") from None
     if not table.num_rows:
@@ -346,4 +346,4 @@ def _no_number(path: Path, names: Sequence[str], comment: str, separator: str) -
                     float(cell)
                 except ValueError:
                     return InputError(f"{name}: {cell!r} is not a number", where=f"{path}:{number}")
-    return InputError("is no table of numbers", where=str(path))
+    return InputError("is not a numeric table", where=str(path))

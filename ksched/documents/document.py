@@ -109,7 +109,7 @@ def read_document(path: Path, what: str) -> Document:
         raise InputError(
             f"expected one {what}, found {len(documents)} documents",
             where=documents[1].place(),
-            hint="a line --- begins another document: one file for each",
+            hint="--- starts another document; put each in its own file",
         )
     return documents[0] if documents else Document(None, str(path))
 

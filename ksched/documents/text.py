@@ -45,7 +45,7 @@ def decoded(data: bytes, what: str, where: str) -> str:
     except UnicodeDecodeError as error:
         name = encoding.removesuffix("-sig").upper()
         if name != "UTF-8":
-            raise InputError(f"the {what} is not whole {name} text (byte {error.start})", where=where) from None
+            raise InputError(f"the {what} is not valid {name} text (byte {error.start})", where=where) from None
         line = data.count(b"\n", 0, error.start) + 1
         raise InputError(
             f"the {what} is not UTF-8 text (byte {error.start})", where=f"{where}:{line}", hint="save it as UTF-8"

@@ -166,7 +166,7 @@ class _Converter:
     def convert(self, node: yaml.Node) -> Any:
         data, size = self._value(node, 0)
         if size > max(MAX_UNFOLDED, MAX_UNFOLDING * len(self._known)):
-            raise _error(node, f"the aliases of this document unfold to {size} values")
+            raise _error(node, f"the aliases of this document expand to {size} values")
         return data
 
     def _value(self, node: yaml.Node, depth: int) -> tuple[Any, int]:
@@ -233,7 +233,7 @@ def _scalar(node: yaml.ScalarNode) -> Any:
         return float(text.replace("_", "").lower().replace(".inf", "inf").replace(".nan", "nan"))
     if tag in (_INT, _FLOAT):
         raise _error(node, f"{text[:40]!r} is not a number")
-    raise _error(node, f"the tag {tag!r} has no meaning here")
+    raise _error(node, f"unsupported tag {tag!r}")
 
 
 def _integer(text: str) -> int:

@@ -27,7 +27,7 @@ _IN_FLIGHT_PER_WORKER = 2
 _CONNECT_S = 10
 _POLL_S = 0.2
 _REPORT_EVERY_S = 1.0
-_AGAIN = "the same command goes on from there: finished runs are whole and are kept"
+_AGAIN = "repeat the command to resume; finished runs are kept"
 
 
 class DaskCluster:
@@ -111,13 +111,15 @@ class DaskCluster:
         if isinstance(error, KschedError):
             raise error
         raise InputError(
-            f"a Dask worker cannot do a run: {type(error).__name__}: {error}",
+            f"a Dask worker cannot execute a run: {type(error).__name__}: {error}",
             where="--executor",
             hint="all workers need the same Python, ksched and plugins as the process that starts the experiment",
         ) from error
 
     def _scheduler_lost(self) -> InputError:
-        return InputError(f"the Dask scheduler at {self._address} is gone", where="--executor", hint=_AGAIN)
+        return InputError(
+            f"lost the connection to the Dask scheduler at {self._address}", where="--executor", hint=_AGAIN
+        )
 
     def __enter__(self) -> Self:
         return self
@@ -136,7 +138,7 @@ def _do(task: Task, topic: str) -> Outcome:
 
     if not (task.store.root / "plan.json").is_file():
         raise InputError(
-            "a Dask worker does not see the result directory",
+            "a Dask worker cannot access the result directory",
             where=str(task.store.root),
             hint="choose, with -o DIR, a place on a file system that all workers share",
         )

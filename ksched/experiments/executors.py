@@ -139,8 +139,8 @@ class Processes:
             self._start_failures += 1
             if self._start_failures > _START_FAILURES_ALLOWED:
                 raise InputError(
-                    "worker processes die while they start",
-                    hint="what they printed above says why; with one job (-j 1) runs are done in this process",
+                    "worker processes crashed during start-up",
+                    hint="see their output above, or use -j 1 to run in this process",
                 )
         return Outcome(process.run_id, "lost")
 

@@ -85,7 +85,7 @@ def expand(experiment: Experiment) -> list[Cell]:
     for axis in axes:
         if axis.target is None and axis.name != SEED and axis.name not in used:
             raise InputError(
-                f"axis {axis.name!r} is used nowhere, so it would change nothing",
+                f"axis {axis.name!r} is never used",
                 where=experiment.document.where(_place_of(experiment.document, axis)),
                 hint=f"write \"${{{axis.name}}}\" in a fragment, or give the axis a 'target'",
             )

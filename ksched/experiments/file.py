@@ -121,29 +121,29 @@ class ExperimentKeys(Options):
     model_config = ConfigDict(frozen=False)
 
     name: str = Field(description="letters, digits, `-`, `_` and `.`; results go to `results/<name>` by default")
-    question: str = Field("", description="what the experiment asks; heads its report")
+    question: str = Field("", description="the research question, shown at the top of the report")
     baseline: dict[str, str] = Field(
         {}, description="axis and value the others are compared with; default: the first policy"
     )
     axes: dict[str, Any] = Field({}, description="axis -> its values: a list, `{range: [first, last]}` or fragments")
-    metrics: list[str] = Field([], description="metrics of one's own: `file.py:function` or `module:function`")
+    metrics: list[str] = Field([], description="custom metrics: `file.py:function` or `module:function`")
     probes: list[str] = Field([], description="further measures to record, each a result table: `fragmentation`")
     exports: list[str] = Field([], description="files written beside the results: `load-curves`")
     primary: list[str] = Field(
         [],
         description="the metrics that answer the question, such as `pending_p99`; the report tests them as one family",
     )
-    policy: Any = Field(None, description="a policy fragment, where policy is no axis; default: the default profile")
+    policy: Any = Field(None, description="a policy fragment, unless `policy` is an axis; default: the default profile")
     trace: Any = Field(
         None,
         description="`path`, `name` or `generate`, with `edit`, `replicates` and `replay`, unless `trace` is an axis",
     )
-    cluster: Any = Field(None, description="cluster options, where cluster is no axis")
-    seed: Any = Field(None, description="a whole number, unless `seed` is an axis; default: 42, or one per replicate")
+    cluster: Any = Field(None, description="cluster options, unless `cluster` is an axis")
+    seed: Any = Field(None, description="an integer, unless `seed` is an axis; default: 42, or one per replicate")
     kubernetes: Any = Field(
-        None, description="the version whose scheduler and api-server are modelled (`1.36`), where it is no axis"
+        None, description="the Kubernetes version to model (`1.36`), unless `kubernetes` is an axis"
     )
-    energy: EnergyOptions | None = Field(None, description="what nodes draw, for the report: `true`, or options")
+    energy: EnergyOptions | None = Field(None, description="the power model for the report: `true`, or options")
     tune: TuneKeys | None = Field(None, description="arguments of a policy that `ksched tune` searches")
 
 
@@ -209,7 +209,7 @@ def _searched(document: Document, tune: TuneKeys, axes: dict[str, Axis]) -> dict
     for name, argument in tune.arguments.items():
         at: KeyPath = ("tune", "arguments", name)
         if name in axes:
-            raise InputError(f"{name!r} is an axis and searched as well", where=document.where(at))
+            raise InputError(f"{name!r} is both an axis and a tuned argument", where=document.where(at))
         if not _AXIS_NAME.fullmatch(name):
             raise InputError(f"{name!r} cannot be the name of an argument", where=document.where(at))
         found[name] = Axis(name, None, (AxisValue(str(argument.first), argument.first, at),))
@@ -320,7 +320,7 @@ def _axis(document: Document, name: str, raw: Any, at: KeyPath) -> Axis:
         raise InputError(f"{name!r} cannot be the name of an axis", where=document.where(at))
     if name != "kubernetes" and name in (*RUN_COLUMNS, "experiment", "run"):
         raise InputError(
-            f"{name!r} cannot be the name of an axis: lists of runs have another column called so",
+            f"{name!r} cannot be the name of an axis: it is a reserved column name",
             where=document.where(at),
         )
     if name == "replay":
@@ -345,7 +345,7 @@ def _axis(document: Document, name: str, raw: Any, at: KeyPath) -> Axis:
         values = [AxisValue(key, _fragment(document, target, raw[key], (*at, key)), (*at, key)) for key in raw]
     elif isinstance(raw, dict):
         raise InputError(
-            f"the values of axis {name!r} are fragments, but of what?",
+            f"the values of axis {name!r} are fragments and need a target",
             where=document.where(at),
             hint=f"write '{name}: {{target: {'|'.join(TARGETS)}, values: {{...}}}}', or a list of plain values",
         )
@@ -389,7 +389,7 @@ def _range(document: Document, raw: Any, at: KeyPath) -> list[AxisValue]:
     good = isinstance(raw, list) and len(raw) in (2, 3) and all(type(item) is int for item in raw)
     if not good or (len(raw) == 3 and raw[2] < 1) or raw[1] < raw[0]:
         raise InputError(
-            "a range is [first, last] or [first, last, step] in whole numbers, last included",
+            "a range is [first, last] or [first, last, step] in integers, last included",
             where=document.where(at),
             hint="for example 'seed: {range: [42, 51]}' for ten seeds",
         )
@@ -402,11 +402,11 @@ def _scalar_value(document: Document, item: Any, at: KeyPath, *, seed: bool) -> 
     typed = document.written(at)
     if seed and (type(item) is not int or not 0 <= item < 2**63):
         given = described(item, typed)
-        raise InputError(f"a seed is a whole number from 0 to 2^63-1, not {given}", where=document.where(at))
+        raise InputError(f"a seed must be an integer from 0 to 2^63-1, not {given}", where=document.where(at))
     if item is None and typed:
         item = typed  # the name "null"
     if not isinstance(item, (str, int, float)):
-        raise InputError("a value in this list is a number, a text, true or false", where=document.where(at))
+        raise InputError("values in this list must be numbers, strings or booleans", where=document.where(at))
     if isinstance(item, str):
         return AxisValue(item, item, at)
     return AxisValue(typed or str(item).lower(), item, at)

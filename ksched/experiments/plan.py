@@ -88,7 +88,7 @@ def make_plan(
     total = count_cells(experiment)
     if total > MANY_CELLS and not many:
         raise InputError(
-            f"the axes multiply to {total:,} runs", where=experiment.document.where(), hint="pass --yes if you mean it"
+            f"the axes multiply to {total:,} runs", where=experiment.document.where(), hint="pass --yes to confirm"
         )
     resolver = _Resolver(experiment, data)
     specs: dict[str, RunSpec] = {}

@@ -47,15 +47,13 @@ class PolicyFragment(Options):
     )
     filter: list[str] | None = Field(
         None,
-        description="plugins enabled beside the default ones at every extension point they have (filter, preFilter, "
-        "reserve, permit, ...), without their scores",
+        description="plugins enabled in addition to the defaults at every extension point they have (filter, "
+        "preFilter, reserve, permit, ...), without their scores",
     )
-    place: str | None = Field(
-        None, description="the plugin that chooses nodes for several pods at once; scores then decide nothing"
-    )
-    disable: list[str] | None = Field(None, description="plugins switched off at every extension point")
-    args: dict[str, dict[str, Any]] = Field({}, description="plugin -> its arguments, over those of the profile")
-    configuration: dict[str, Any] = Field({}, description="keys of the whole scheduler configuration")
+    place: str | None = Field(None, description="a plugin that places pods in batches, replacing scoring")
+    disable: list[str] | None = Field(None, description="plugins disabled at every extension point")
+    args: dict[str, dict[str, Any]] = Field({}, description="plugin -> arguments that override the profile's")
+    configuration: dict[str, Any] = Field({}, description="top-level keys of the scheduler configuration")
 
     @model_validator(mode="before")
     @classmethod
@@ -64,7 +62,7 @@ class PolicyFragment(Options):
         found = [key for key in keys if key in _OTHER_POINTS] if isinstance(keys, dict) else []
         if found:
             raise ValueError(
-                f"{found[0]!r} is no key of a policy: write plugins: [MyPlugin], which enables a plugin at every "
+                f"{found[0]!r} is not a policy key: write plugins: [MyPlugin], which enables a plugin at every "
                 "extension point it has; upstream's form goes under 'plugins'"
             )
         if isinstance(keys, dict) and isinstance(keys.get("plugins"), str):
@@ -132,7 +130,7 @@ def _check_form(fragment: PolicyFragment, where: str) -> None:
             "a policy is a 'profile' file, or inline 'plugins' and 'pluginConfig', or the short form "
             "'score', 'filter', 'place', 'disable', not a mixture",
             where=where,
-            hint="'args' and 'configuration' go with each of them",
+            hint="'args' and 'configuration' can be combined with any of these",
         )
     for key in ("apiVersion", "kind", "profiles"):
         if key in fragment.configuration:
@@ -156,7 +154,7 @@ def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, A
     classes = {name: registry.find(name, base=base, where=where).cls for name in named}
     for name in fragment.filter or ():
         if name not in (*(score or ()), *listed) and set(registry.points_of(classes[name])) <= {"preScore", "score"}:
-            text = f"{where}: {name} does nothing but score, and under 'filter' its scores do not count"
+            text = f"{where}: {name} only implements Score, which is ignored under 'filter'"
             warnings.warn(f"{text}: write score: {{{name}: 1}}", stacklevel=2)
     sorting = [name for name, cls in classes.items() if implements(cls, "queueSort")]
     if sorting:

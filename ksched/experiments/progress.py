@@ -97,7 +97,7 @@ class ConsoleWatcher:
         ending = sum(done >= total for done, total in self._fractions.values())
         computed = self._computed + sum(done / max(total, 1) for done, total in self._fractions.values())
         if ending and ending == self.total - self._finished:
-            parts.append("all pods have arrived, the last still wait or run")
+            parts.append("all pods submitted; waiting for the last to finish")
         elif computed >= 0.5:
             left = (now - self._started) / computed * (self.total - self._finished + self._computed - computed)
             parts.append(f"{'at least' if ending else 'about'} {left:.0f} s left")

@@ -23,9 +23,7 @@ def known_kinds(names: Iterable[str]) -> tuple[Kind, ...]:
     """The kinds a user named; all for none. InputError for one that does not exist."""
     chosen = set(names)
     for name in sorted(chosen.difference(KINDS)):
-        raise InputError(
-            f"there is nothing called {name!r} to prune", where="--what", hint=f"one of: {', '.join(KINDS)}"
-        )
+        raise InputError(f"unknown prune category {name!r}", where="--what", hint=f"one of: {', '.join(KINDS)}")
     return tuple(kind for kind in KINDS if not chosen or kind in chosen)
 
 
@@ -46,12 +44,11 @@ def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[P
     """
     plan = store.plan()
     if not plan:
-        raise InputError("this is no result directory: it has no plan.json", where=str(store.root))
+        raise InputError("this is not a result directory: it has no plan.json", where=str(store.root))
     planned = {run["run_id"] for run in plan["runs"]}
     if "stale" in kinds and plan.get("unresolved"):
         raise InputError(
-            f"the plan here leaves out {plan['unresolved']} cells that could not be planned when it was made, so "
-            "finished runs of theirs would count as not needed",
+            f"{plan['unresolved']} cells could not be planned, so their finished runs would be removed as stale",
             where=str(store.root),
             hint="run the experiment where all its traces are, or prune only failed runs and leftovers",
         )

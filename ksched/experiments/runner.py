@@ -83,8 +83,7 @@ def run_all(
     except KeyboardInterrupt:
         finished = len(sweep.result.done) + len(sweep.result.kept)
         raise Interrupted(
-            f"interrupted: {finished} of {len(specs)} runs are finished in {store.root}\n"
-            "  the same command goes on from there"
+            f"interrupted: {finished} of {len(specs)} runs are finished in {store.root}\n  repeat the command to resume"
         ) from None
     return sweep.result
 
@@ -127,7 +126,7 @@ class WaitingRuns:
 
     def _another(self) -> str:
         if not self._groups:
-            raise IndexError("no run waits")
+            raise IndexError("no run is pending")
         fresh = (group for group in self._groups if group not in self._begun)
         return next(fresh, None) or max(self._groups, key=lambda group: len(self._groups[group]))
 

@@ -195,7 +195,7 @@ def writing(root: Path, temporary: Path | None = None) -> Iterator[None]:
         raise InputError(
             f"cannot write results: {error.strerror or error}",
             where=str(error.filename or root),
-            hint="choose a writable directory with -o DIR; finished runs are whole and will be kept",
+            hint="choose a writable directory with -o DIR; finished runs are kept",
         ) from error
 
 

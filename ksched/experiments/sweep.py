@@ -63,8 +63,8 @@ class Sweep:
         label = describe_run(next(spec.axes for spec in self.plan.selected if spec.run_id == run_id))
         raise InputError(
             f"{len(failed)} of {len(self.plan.selected)} runs failed; the first ({label}): {message}",
-            hint=f"its traceback: {short_path(self.directory)}/runs/{run_id}.failed/traceback.txt; "
-            "the same command tries failed runs again",
+            hint=f"its traceback: {short_path(self.directory)}/runs/{run_id}.failed/traceback.txt; repeat the command "
+            "to retry failed runs",
         )
 
 
@@ -176,7 +176,7 @@ def _make_folder(events: Path) -> None:
         events.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise InputError(
-            f"several runs log their events into a folder, and none can be made here: {error.strerror}",
+            f"cannot create the folder for the event logs: {error.strerror}",
             where=str(events),
             hint="name a new one, or select one run with --only",
         ) from error

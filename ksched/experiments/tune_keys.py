@@ -27,13 +27,13 @@ class SearchedArgument(Options):
 
     model_config = ConfigDict(populate_by_name=True)
 
-    low: int | float | None = Field(None, alias="from", description="the least value")
-    high: int | float | None = Field(None, alias="to", description="the greatest value")
-    step: int | float | None = Field(None, description="the distance between values")
-    log: bool = Field(False, description="search as many values from 1 to 10 as from 10 to 100")
-    choices: tuple[Value, ...] = Field((), description="the values themselves")
+    low: int | float | None = Field(None, alias="from", description="lower bound")
+    high: int | float | None = Field(None, alias="to", description="upper bound")
+    step: int | float | None = Field(None, description="step size")
+    log: bool = Field(False, description="search on a logarithmic scale")
+    choices: tuple[Value, ...] = Field((), description="an explicit list of values")
     start: Value | None = Field(
-        None, description="what the search begins with, and what `ksched run` takes; default: the first value"
+        None, description="the initial value, also used by `ksched run`; default: the first value"
     )
 
     @model_validator(mode="after")
@@ -42,16 +42,16 @@ class SearchedArgument(Options):
             if self.low is not None or self.high is not None or self.step is not None or self.log:
                 raise ValueError("an argument has either 'choices' or 'from' and 'to'")
             if self.start is not None and self.start not in self.choices:
-                raise ValueError(f"start {self.start!r} is none of the choices")
+                raise ValueError(f"start {self.start!r} is not one of the choices")
             return self
         if self.low is None or self.high is None:
             raise ValueError("an argument needs 'from' and 'to', or a list of choices")
         if self.low >= self.high:
-            raise ValueError(f"from {self.low} to {self.high} is no range")
+            raise ValueError(f"from {self.low} to {self.high} is not a valid range")
         if self.log and (self.low <= 0 or self.step is not None):
-            raise ValueError("with 'log' a range begins above 0 and has no step")
+            raise ValueError("a 'log' range must start above 0 and have no step")
         if self.step is not None and self.step <= 0:
-            raise ValueError("a step is above 0")
+            raise ValueError("step must be above 0")
         if self.start is not None and not (isinstance(self.start, int | float) and self.low <= self.start <= self.high):
             raise ValueError(f"start {self.start!r} is not between {self.low} and {self.high}")
         return self
@@ -76,17 +76,17 @@ class TuneKeys(Options):
     """What `ksched tune` searches."""
 
     arguments: dict[str, Annotated[SearchedArgument, BeforeValidator(_choices)]] = Field(
-        description="name -> where it is searched; `${name}` stands for the value in the policy", min_length=1
+        description="name -> search space; the policy refers to the value as `${name}`", min_length=1
     )
     goal: Annotated[list[str], BeforeValidator(_one)] = Field(
-        description="the metric to improve on the baseline in, such as `pending_mean`, or several", min_length=1
+        description="the metric or metrics to optimise relative to the baseline, such as `pending_mean`", min_length=1
     )
     train: dict[str, Any] = Field(
-        description="what the search looks at: seeds and traces, as under `axes`; the others judge what it found",
+        description="training seeds and traces, as under `axes`; the experiment's own are held out for evaluation",
         min_length=1,
     )
-    trials: int = Field(40, ge=1, description="how many values are tried")
+    trials: int = Field(40, ge=1, description="number of trials")
     together: int = Field(
-        4, ge=1, description="so many are chosen at a time; more keep more processes busy, fewer learn faster"
+        4, ge=1, description="trials per batch; larger batches use more processes, smaller ones adapt faster"
     )
-    seed: int = Field(0, ge=0, description="of the search: equal ones try equal values")
+    seed: int = Field(0, ge=0, description="random seed of the search")

@@ -36,7 +36,9 @@ class TraceFragment(Options):
     path: str | None = Field(None, description="a trace's directory, relative to the experiment file")
     name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")
     generate: GeneratorConfig | None = Field(None, description="generator settings, in place of a path or name")
-    edit: TraceEdits = Field(default_factory=TraceEdits, description="what is done to it first (see trace-edits)")
+    edit: TraceEdits = Field(
+        default_factory=TraceEdits, description="edits applied before the replay (see trace-edits)"
+    )
     replicates: ReplicateOptions | None = Field(None, description="give each seed its own window or draw")
     replay: ReplayOptions = Field(default_factory=ReplayOptions, description="how its pods arrive")
 
@@ -111,7 +113,7 @@ class Workloads:
         estimates = model.replay.estimates
         if estimates is not None and estimates.source == "requested" and not trace.asks_run_times:
             raise InputError(
-                "the trace does not say which run times users asked for",
+                "the trace has no requested run times",
                 where=fragment.where(("replay", "estimates")),
                 hint="use source run-time, with an error, or history",
             )

@@ -134,6 +134,6 @@ def failure(plugin: Any, method: str, status: Any) -> Status | None:
         return None
     if not isinstance(status, Status):
         raise wrong_answer(
-            plugin, method, status, "None or a Status", "None goes on; Status.unschedulable('why') refuses the pod"
+            plugin, method, status, "None or a Status", "None continues; Status.unschedulable('why') rejects the pod"
         )
     return status.by(plugin.name)

@@ -324,7 +324,7 @@ def _refuse(cls: type, what: str, names: tuple[str, ...], why: str) -> None:
         def get(self: Any) -> Any:
             raise PluginError(
                 f"plugin {self.plugin} is node_local but reads {what}.{name}",
-                hint=f"{why}; drop node_local = True to be asked every time",
+                hint=f"{why}; drop node_local = True to disable caching",
             )
 
         return property(get)
@@ -340,7 +340,7 @@ _refuse(
         *("now", "cluster", "node", "free_devices", "objects", "random", "rng", "attempt", "incarnation"),
         *("waiting_pods", "activate", "queue", "running", "retry_after", "time_ns"),
     ),
-    "its results are kept and reused, so they may depend only on the node's row and the pod's signature",
+    "its results are cached, so they may depend only on the node's row and the pod's signature",
 )
 _refuse(
     NodeLocalPod,

@@ -74,7 +74,7 @@ class _HttpTransport:
             response = connection.getresponse()
             body = response.read()
         except (OSError, http.client.HTTPException) as error:
-            raise ExtenderError(f"extender {self._prefix} cannot be asked: {error}") from error
+            raise ExtenderError(f"extender {self._prefix} cannot be reached: {error}") from error
         finally:
             connection.close()
         if response.status != http.client.OK:
@@ -82,7 +82,7 @@ class _HttpTransport:
         try:
             return json.loads(body)
         except ValueError as error:
-            raise ExtenderError(f"extender {self._prefix} answered {verb} with no JSON: {error}") from None
+            raise ExtenderError(f"extender {self._prefix} answered {verb} with invalid JSON: {error}") from None
 
 
 def extender_hashes(specs: Iterable[ExtenderSpec]) -> dict[str, str]:

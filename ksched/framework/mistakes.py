@@ -96,7 +96,7 @@ def meant_methods(cls: type) -> str | None:
     for written in _written(cls):
         meant = _hook_like(written) or nearest(written, protocols.POINTS.values())
         if meant is not None and meant in hooks():
-            return f"{written}{line_of(cls, written)} is no extension point: write {definition(meant)}"
+            return f"{written}{line_of(cls, written)} is not an extension point: write {definition(meant)}"
     return None
 
 
@@ -142,7 +142,7 @@ def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | 
         return f"takes ({', '.join(names)}), but is called with (self, {', '.join(wanted)})"
     order = [name for name in names if name in wanted]
     if order != [name for name in wanted if name in names]:
-        return f"takes {', '.join(order)} in another order than it is given"
+        return f"takes {', '.join(order)} in the wrong order"
     return None
 
 
@@ -183,8 +183,8 @@ def _hint(error: Exception, method: str) -> str | None:
         return f"did you mean {subject}.{close}?" if close else f"resources are read by name: {subject}.{amount}('cpu')"
     if isinstance(error, AttributeError | TypeError) and "'NoneType'" in text:
         return (
-            "what is not known of a pod is None, such as pod.gpu of one without GPUs, pod.deadline_s or "
-            "pod.estimated_run_s: say what counts then"
+            "unknown pod attributes are None, such as pod.gpu without GPUs, pod.deadline_s or pod.estimated_run_s: "
+            "handle that case"
         )
     return None
 
@@ -201,15 +201,15 @@ def wrong_answer(plugin: Any, method: str, got: Any, expected: str, otherwise: s
 def _array_hint(got: Any, expected: str) -> str | None:
     """Suggest how to convert ``got`` to an array with one entry per node."""
     if got is None:
-        return "a return is missing, or there is a way past it"
+        return "a return is missing on at least one code path"
     if isinstance(got, GeneratorType):
         return "return one array in place of yielding values one by one"
     if hasattr(got, "to_numpy"):  # pandas or polars, which may not be installed
-        return "return one column of it, with .to_numpy() behind it" if hasattr(got, "columns") else "add .to_numpy()"
+        return "return one column, converted with .to_numpy()" if hasattr(got, "columns") else "add .to_numpy()"
     if isinstance(got, Mapping):
         return "write return np.array([scores[name] for name in nodes.names.tolist()])"
     if isinstance(got, (list, tuple)):
         return "write return np.array(...) around it"
     if type(got) in (int, float) and "float64" in expected:
-        return f"the same for every node is np.full(len(nodes), {got})"
+        return f"for a constant score, return np.full(len(nodes), {got})"
     return None

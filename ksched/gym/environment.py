@@ -37,9 +37,9 @@ class _Question:
         self.rows = np.array(found if by_rank else range(table.n), dtype=np.intp)
         if len(self.rows) > slots:
             raise InputError(
-                f"the cluster has {table.n} nodes by now, the agent {slots} slots",
+                f"the cluster has grown to {table.n} nodes, but the agent has {slots} slots",
                 where="ksched.gym.make",
-                hint="let it choose among the best: candidates=16",
+                hint="limit the choice to the top-scoring nodes: candidates=16",
             )
         self.places = {row: place for place, row in enumerate(found)}
         """Of the feasible nodes' rows in ``decision.top``."""
@@ -91,7 +91,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
         if render_mode is not None:
             raise InputError(f"there is no render mode {render_mode!r}", where="ksched.gym.make")
         if candidates is not None and candidates < 1:
-            raise InputError(f"candidates={candidates}: the agent needs one at least", where="ksched.gym.make")
+            raise InputError(f"candidates={candidates}: must be at least 1", where="ksched.gym.make")
         self.render_mode = None
         self._reward = reward_of(reward)
         self._episodes = Episodes(source, only=only, policy=policy, replay=replay, cluster=cluster, data=data)
@@ -115,7 +115,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
         self._spec = self._episodes.choose(seed, self.np_random)
         self._simulation = simulation = Simulation(self._spec, lambda done, total: None)
         if simulation.scheduler.peers:
-            raise InputError("several schedulers decide in this run, an agent can be one only", where="ksched.gym")
+            raise InputError("this run has several schedulers, but an agent supports only one", where="ksched.gym")
         simulation.scheduler.stepwise = True
         self._number = self._waited = 0
         self._since = simulation.cluster.kernel.now

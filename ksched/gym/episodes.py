@@ -41,7 +41,7 @@ class Episodes:
         if path is not None and (path.is_file() or (path / FILE).is_file()):
             if replay or cluster or isinstance(policy, Mapping):
                 raise InputError(
-                    "an experiment file says itself what is replayed, and where",
+                    "an experiment file already defines the replay and the cluster",
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )

@@ -80,7 +80,7 @@ class OfResults:
         if self.part not in values:
             parts = ", ".join(f"{self.metric.name}.{part}" for part in values)
             raise InputError(
-                f"{self.metric.name!r} is a metric of several numbers", where="reward", hint=f"one of {parts}"
+                f"the metric {self.metric.name!r} has several parts", where="reward", hint=f"one of {parts}"
             )
         value = values[self.part]
         if math.isnan(value):
@@ -105,9 +105,9 @@ def reward_of(given: str | Callable[[Step], float]) -> Reward:
     metric, part = _metric_named(given) if isinstance(given, str) else (given, "")
     if metric.better == "none":
         raise InputError(
-            f"the metric {metric.name!r} does not say whether more of it is better",
+            f"the metric {metric.name!r} does not declare whether lower or higher is better",
             where="reward",
-            hint='give a metric of your own better="lower" or better="higher"',
+            hint='define a custom metric with better="lower" or better="higher"',
         )
     return OfResults(metric, part)
 

@@ -127,7 +127,7 @@ def diff(
 def _chosen(a: Selection, b: Selection, results: Path | str | None) -> tuple[RecordedRun, RecordedRun]:
     if results is None:
         if isinstance(a, Mapping) or isinstance(b, Mapping):
-            raise InputError("axis values select runs of a result directory; which one?", hint="give results=")
+            raise InputError("selecting runs by axis values requires a result directory", hint="give results=")
         return find_run(a), find_run(b)
     if isinstance(a, Mapping) and isinstance(b, Mapping):
         return _matching(Path(results), a, b)
@@ -153,7 +153,7 @@ def _matching(results: Path, a: Mapping[str, Any], b: Mapping[str, Any]) -> tupl
             if second.axes.items() >= (free | wanted[1]).items():
                 return first, second
     raise InputError(
-        "no two finished runs are as wanted and agree in all other axes",
+        "no two finished runs match the selection and agree on all other axes",
         where=str(results),
         hint="`ksched results DIR` lists the runs; name more axes on both sides",
     )

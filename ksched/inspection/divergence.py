@@ -223,7 +223,7 @@ def _divergence(
     else:
         rows = tuple(compared(a, b))
         if not nodes_a.equals(nodes_b):
-            note = "the nodes differ already: an earlier decision had other consequences, such as a preemption"
+            note = "the node states already differ because of an earlier side effect, such as a preemption"
     feasible = (a.decision.feasible, b.decision.feasible)
     return Divergence(**choice, nodes=len(a.nodes), feasible=feasible, note=note, rows=rows)
 
@@ -233,7 +233,7 @@ def _note(mine: Choice | None, other: Choice | None) -> str:
     if mine is None or other is None:
         return f"{'the policy' if mine is None else 'the baseline'} makes no further decision"
     if mine.pod != other.pod:
-        return f"they do not take the same pod: the baseline takes {other.pod}"
+        return f"the queue order differs: the baseline schedules {other.pod}"
     if (mine.t_us, mine.attempt) != (other.t_us, other.attempt):
-        return f"the baseline decides it at another time, {other.t_us / 1e6:,.0f} s (attempt {other.attempt})"
+        return f"the baseline schedules it at another time, {other.t_us / 1000000.0:,.0f} s (attempt {other.attempt})"
     return ""

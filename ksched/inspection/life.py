@@ -227,11 +227,11 @@ class _Observer:
             subject = "" if changed is None else f" of {changed.key}"
             return f"{event.label}{subject} may help {self._helped(event, plugins)}"
         if call == "flush":
-            return "back-off is over" if before is Place.BACKOFF else "no event came for five minutes"
+            return "back-off is over" if before is Place.BACKOFF else "no event for five minutes"
         if call == "requeue":
             if self._place is Place.UNSCHEDULABLE:
                 return f"rejected by {names}"
-            return "an event came during the attempt" if plugins else "retry after an error"
+            return "an event occurred during the attempt" if plugins else "retry after an error"
         return {"add": "new", "update": "the pod changed", "activate": "activated by a plugin"}[call]
 
     def _helped(self, event: ClusterEvent, plugins: frozenset[str]) -> str:
@@ -252,13 +252,11 @@ class _Observer:
         if decision.node is None:
             self._note("scheduler", f"{attempt}: {decision.message()}")
             if decision.nominated_node:
-                self._note(
-                    "scheduler", f"evicts {', '.join(decision.victims)} to make room on {decision.nominated_node}"
-                )
+                self._note("scheduler", f"preempts {', '.join(decision.victims)} on {decision.nominated_node}")
             return
         among = f"{decision.feasible} of {decision.nodes} nodes feasible"
         if decision.evaluated == 1 < decision.nodes:
-            among = "the only node looked at"
+            among = "the only node evaluated"
         score = "" if decision.score is None else f" with {decision.score} points"
         self._note("scheduler", f"{attempt}: {decision.node}{score}, {among}")
         if any(pod.uid == self._uid for scheduler in self._schedulers for pod in scheduler.waiting_pods()):

@@ -136,14 +136,14 @@ def _line(profile: Mapping[str, Any], extras: list[str], facts: Mapping[str, Any
     elif scores == usual:
         description = ["kube-scheduler's default scores."]
     elif not scores:
-        description = [] if extras else ["No scores: any node that can run the pod."]
+        description = [] if extras else ["No scoring: any feasible node."]
     else:
         ordered = sorted(scores, key=lambda name: -scores[name])
         description = [_with_idea(ordered[0], classes)]
-        others = [f"{name} (weight {scores[name]} to {scores[ordered[0]]})" for name in ordered[1:MOST_NAMED]]
+        others = [f"{name} (weight ratio {scores[name]}:{scores[ordered[0]]})" for name in ordered[1:MOST_NAMED]]
         if others:
             more = f" and {len(ordered) - MOST_NAMED} more" if len(ordered) > MOST_NAMED else ""
-            description.append(f"Beside it {', '.join(others)}{more}.")
+            description.append(f"Combined with {', '.join(others)}{more}.")
     return " ".join([*(_with_idea(name, classes) for name in extras[:MOST_NAMED]), *description])
 
 

@@ -180,7 +180,7 @@ class RecordedChoices:
     def mismatch(self, number: int, difference: str) -> InputError:
         """Build the error for a re-simulated decision that differs from the recorded one."""
         return InputError(
-            f"decision {number} does not come out as recorded: {difference}",
+            f"decision {number} differs from the recording: {difference}",
             hint="ksched or a plugin changed, or a plugin depends on the wall clock, a global random generator or "
             "the order of a set",
         )
@@ -188,7 +188,7 @@ class RecordedChoices:
     def check_end(self, made: int) -> None:
         """InputError if more decisions were recorded than were ``made``."""
         if made < self.total:
-            raise InputError(f"the run ends after {made} decisions, recorded were {self.total}", where=self._where)
+            raise InputError(f"the run ends after {made} decisions, but {self.total} were recorded", where=self._where)
 
 
 def _clock_offset(folder: Path) -> int:

@@ -77,7 +77,9 @@ def find_run(
     if run is None:
         _check_unique(directory, finished)
     elif len(ids := {cell.run_id for cell in finished}) > 1:
-        raise InputError(f"{len(ids)} runs begin with {run!r}", where=str(directory.root), hint="write more of the id")
+        raise InputError(
+            f"{len(ids)} runs begin with {run!r}", where=str(directory.root), hint="give a longer id prefix"
+        )
     return finished[0]
 
 
@@ -87,7 +89,7 @@ def open_directory(path: Path) -> tuple[ResultDirectory, str | None]:
         return ResultDirectory(path.absolute().parent.parent), path.name
     if not (path / "runs").is_dir():
         raise InputError(
-            "this is no result directory: it has no runs", where=str(path), hint="give the -o DIR of ksched run"
+            "this is not a result directory: it has no runs", where=str(path), hint="give the -o DIR of ksched run"
         )
     return ResultDirectory(path), None
 
@@ -124,7 +126,7 @@ def _check_unique(directory: ResultDirectory, finished: list[RecordedRun]) -> No
         runs = {cell.run_id for cell in finished}
         if axis != SEED and len(values) > 1 and len(runs) > 1:
             raise InputError(
-                f"which {axis} is meant? There are {', '.join(values[:20])}",
+                f"ambiguous {axis}: choose from {', '.join(values[:20])}",
                 where=str(directory.root),
                 hint=f"name it, for example --only {axis}={values[0]}, or give a run's id",
             )

@@ -60,7 +60,7 @@ class RunSession:
         self._scheduler = self._simulation.scheduler
         if self._scheduler.peers:
             raise InputError(
-                f"{len(self._scheduler.peers) + 1} schedulers decide in this run, a session steps through one",
+                f"this run has {len(self._scheduler.peers) + 1} schedulers, but a session supports only one",
                 hint="`ksched life` shows a pod's timeline in such a run",
             )
         self._scheduler.stepwise = True

@@ -38,7 +38,7 @@ def timing(results: Path | str) -> pd.DataFrame:
         frames.append(frame)
     if not frames:
         raise InputError(
-            "no run here was timed plugin by plugin",
+            "these runs have no plugin timings",
             where=str(directory.root),
             hint="ksched run EXPERIMENT -o A_NEW_DIR --profile-plugins; finished runs are kept, not timed",
         )

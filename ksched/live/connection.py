@@ -126,7 +126,7 @@ class Connection:
             await self._log_in()
             answer = await send()
         if self._answers is False:
-            self._log("the api-server answers again")
+            self._log("the api-server is reachable again")
         self._answers = True
         return answer
 
@@ -144,13 +144,13 @@ class Connection:
         except (ConfigException, yaml.YAMLError, OSError) as error:
             raise self._useless(error) from None
         except (TypeError, ValueError, KeyError, AttributeError):
-            raise self._useless("it is no kubeconfig") from None
+            raise self._useless("not a valid kubeconfig") from None
 
     def _useless(self, why: object) -> InputError:
         text = " ".join(str(why).split())
         if self._kubeconfig is None:
             return InputError(
-                f"this is no pod of a cluster: {text}", where="--kubeconfig", hint="name the kubeconfig of a cluster"
+                f"not running inside a cluster: {text}", where="--kubeconfig", hint="name the kubeconfig of a cluster"
             )
         return InputError(text, where=str(self._kubeconfig))
 

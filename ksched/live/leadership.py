@@ -54,7 +54,7 @@ class Leadership:
             except TimeoutError:
                 pass
             if time.monotonic() - renewed >= RENEW_DEADLINE_S:
-                raise KschedError(f"lost the lease {self.key}: another instance may decide now")
+                raise KschedError(f"lost the lease {self.key}: another instance may be the leader now")
 
     async def release(self) -> None:
         """Let the next one take over at once."""

@@ -57,15 +57,15 @@ class Lines:
 
     def preempted(self, victim: PodView, preemptor: PodView) -> None:
         """Log ``default/web-1 leaves n3 to default/important``."""
-        self._log(f"{victim.key} leaves {victim.pod.spec.node_name} to {preemptor.key}")
+        self._log(f"{victim.key} is preempted on {victim.pod.spec.node_name} by {preemptor.key}")
 
 
 def lead(decision: Decision) -> str:
     """Describe the chosen node's lead over the next, by plugin."""
     if decision.feasible == 1 or len(decision.top) < 2:
-        return "the only node that takes it"
+        return "the only feasible node"
     if decision.tied > 1:
-        return f"one of {decision.tied} nodes that are equally good"
+        return f"one of {decision.tied} equally good nodes"
     best, second = decision.top[:2]
     parts = {name: points - second.scores.get(name, 0) for name, points in best.scores.items()}
     most = sorted((part for part in parts.items() if part[1]), key=lambda part: -abs(part[1]))

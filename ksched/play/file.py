@@ -90,7 +90,7 @@ class Play:
 
 def read_play(path: Path) -> Play:
     """Read a file; InputError with file and line where something in it is wrong."""
-    documents = read_documents(path, "file to play")
+    documents = read_documents(path, "scenario file")
     first = Document({}, str(path))
     if documents and not _is_manifest(documents[0]):
         first = documents.pop(0)
@@ -114,7 +114,7 @@ def _experiment(path: Path, document: Document, keys: PlayKeys) -> Experiment:
     axes = read_axes(document, keys)
     if "trace" in axes:
         raise InputError(
-            "what runs are the manifests below, no trace",
+            "a scenario runs manifests, not a trace",
             where=document.where(("axes", "trace")),
             hint="`ksched compare` replays traces",
         )
@@ -135,7 +135,7 @@ def _steps(documents: list[Document]) -> tuple[Step, ...]:
             continue
         keys = validated(StepKeys, document)
         if keys.at < steps[-1].at_ns:
-            raise InputError("steps stand in the order of time", where=document.where(("at",)))
+            raise InputError("steps must be in chronological order", where=document.where(("at",)))
         steps[-1] = steps[-1].applying(manifests)
         manifests = []
         deletions = tuple(_object(text, document.where(("delete", i))) for i, text in enumerate(keys.delete))

@@ -27,8 +27,8 @@ class NodeKeys(Options):
 
     cpu: Amount = Field(4, description="cores, `4` or `500m`")
     memory: Amount = Field("16Gi", description="such as `16Gi`")
-    resources: dict[str, Amount] = Field({}, description="what else it has: `{nvidia.com/gpu: 2}`")
-    labels: dict[str, str] = Field({}, description="what selectors and affinities of pods look at")
+    resources: dict[str, Amount] = Field({}, description="other resources: `{nvidia.com/gpu: 2}`")
+    labels: dict[str, str] = Field({}, description="node labels")
     taints: list[str] = Field([], description="as kubectl writes them: `key=value:NoSchedule`, `key:NoExecute`")
 
 
@@ -52,9 +52,9 @@ class PlayKeys(Options):
     """The keys of the document that begins a file for ``ksched play``."""
 
     nodes: Nodes | None = Field(
-        None, description="a number of nodes with 4 cpu and 16Gi each (3), or name -> what is special about it"
+        None, description="a number of nodes with 4 cpu and 16Gi each (3), or name -> node settings"
     )
-    span: Duration = Field(10 * MINUTE, alias="for", gt=0, description="how long it is played, in virtual time")
+    span: Duration = Field(10 * MINUTE, alias="for", gt=0, description="duration of the scenario in virtual time")
     axes: dict[str, Any] = Field({}, description="axis -> its values, as in an experiment file")
     policy: Any = _as_in_experiments("policy")
     cluster: Any = _as_in_experiments("cluster")
@@ -65,6 +65,6 @@ class PlayKeys(Options):
 class StepKeys(Options):
     """The keys of a document between manifests."""
 
-    at: Duration = Field(description="when the manifests below it are applied, counted from the beginning")
-    delete: list[str] = Field([], description="what is deleted then, as `KIND NAME` or `KIND NAMESPACE/NAME`")
-    nodes: Nodes = Field({}, description="nodes that join then")
+    at: Duration = Field(description="time from the start at which the following manifests are applied")
+    delete: list[str] = Field([], description="objects to delete, as `KIND NAME` or `KIND NAMESPACE/NAME`")
+    nodes: Nodes = Field({}, description="nodes to add")

@@ -17,7 +17,7 @@ def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
     met = {(fault.begin_ns, fault.target) for fault in record.faults}
     for entry in options.faults.schedule:
         if entry.at <= record.span_ns and (entry.at, entry.fault.target) not in met:
-            yield f"faults: nothing to fail at {clock(entry.at)}: {entry.fault.target}"
+            yield f"faults: no matching target at {clock(entry.at)}: {entry.fault.target}"
 
 
 def never_ending(cluster: AssembledCluster) -> Iterator[str]:
@@ -34,6 +34,6 @@ def never_ending(cluster: AssembledCluster) -> Iterator[str]:
         if container not in reported:
             reported.add(container or "")
             yield (
-                f"Job {name} runs on and on, as nothing says how long {container} takes: give its pods the annotation "
+                f"Job {name} never finishes because {container} has no run time: give its pods the annotation "
                 f'{CONTAINERS}: "{{{container}: {{run: 30s}}}}"'
             )

@@ -38,13 +38,13 @@ def _known_machine(machine: str | Curve) -> str | Curve:
 
 def _curve(curve: Curve) -> Curve:
     if len(curve) < 2:
-        raise ValueError("a curve has at least two figures: watts when idle, and at full load")
+        raise ValueError("a curve needs at least two values: watts when idle, and at full load")
     return curve
 
 
 def _rate(rate: float | tuple[float, ...] | None) -> float | tuple[float, ...] | None:
     if isinstance(rate, tuple) and len(rate) != HOURS:
-        raise ValueError(f"{len(rate)} figures; write one number, or {HOURS}: one for each hour of the day")
+        raise ValueError(f"{len(rate)} values; write one number, or {HOURS}: one for each hour of the day")
     return rate
 
 
@@ -57,17 +57,17 @@ class EnergyOptions(Options):
 
     machines: dict[str, Machine] = Field(
         {},
-        description="pattern of node names -> an architecture (`Ice Lake`), a machine, or watts from idle to full load "
-        "at equal steps of load; the first pattern that fits counts; other nodes are `Cascade Lake`",
+        description="pattern of node names -> an architecture (`Ice Lake`), a machine, or watts from idle to full "
+        "load at equal steps of load; the first matching pattern applies; other nodes are `Cascade Lake`",
     )
     gpus: dict[str, Annotated[Curve, AfterValidator(_curve)]] = Field(
         {}, description="GPU model -> watts of one device from idle to busy, for models without a published figure"
     )
-    switch_off_empty: bool = Field(False, description="nodes without pods draw nothing")
+    switch_off_empty: bool = Field(False, description="nodes without pods draw no power")
     overhead: float = Field(
-        1.0, ge=1, description="what the data centre draws for each watt of its machines (PUE): cooling, conversion"
+        1.0, ge=1, description="power usage effectiveness (PUE): facility power divided by machine power"
     )
-    price: Rate = Field(None, description="money per kWh: a number, or 24 for the hours of the day")
+    price: Rate = Field(None, description="price per kWh: a number, or 24 for the hours of the day")
     carbon: Rate = Field(None, description="grams of CO2 per kWh: a number, or 24 for the hours of the day")
 
     @model_validator(mode="before")

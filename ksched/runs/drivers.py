@@ -202,7 +202,7 @@ class Timestamp(Driver):
         held = len(self._dependencies.held())
         return (
             *((f"pods that were interrupted and restarted: {restarts}",) if restarts else ()),
-            *((f"{held:,} workloads were never submitted: what they wait for did not end",) if held else ()),
+            *((f"{held:,} workloads were never submitted: their dependencies did not finish",) if held else ()),
         )
 
     def warnings(self) -> tuple[str, ...]:
@@ -255,8 +255,8 @@ class Inflate(Driver):
 
     def notes(self) -> tuple[str, ...]:
         return (
-            "mode inflate: pods arrive one after the other in an order drawn by the seed, none ever leaves, "
-            "and one that does not fit is given up; times mean nothing",
+            "mode inflate: pods arrive one by one in seeded random order and never finish; unschedulable pods are "
+            "dropped; time metrics do not apply",
         )
 
 
@@ -290,7 +290,7 @@ class Snapshot(Driver):
         self.kernel.call_later(0, self.recorder.sample, priority=SUBMIT)
 
     def notes(self) -> tuple[str, ...]:
-        return ("mode snapshot: all pods arrive at once and none ends; times mean nothing",)
+        return ("mode snapshot: all pods arrive at once and never finish; time metrics do not apply",)
 
 
 MODES: dict[str, type[Driver]] = {"timestamp": Timestamp, "inflate": Inflate, "snapshot": Snapshot}

@@ -32,8 +32,8 @@ class Estimates(Options):
 
     source: Literal["run-time", "requested", "history"] = Field(
         "run-time",
-        description="the true run time (run-time), what its user asked for (requested), or the mean of the workloads "
-        "most like it (same user, app and GPUs) that had ended before, as Helios QSSF does (history)",
+        description="the true run time (run-time), the user's request (requested), or the mean of finished workloads "
+        "with the same user, app and GPUs, as in Helios QSSF (history)",
     )
     error: float = Field(0.0, ge=0, lt=1, description="relative error: 0.2 is up to 20 % too low or too high")
     spread: float = Field(

@@ -175,7 +175,7 @@ class Feature(Generic[OptionsT]):
         """Raise InputError unless the trace is replayed by its own clock."""
         if replay["mode"] != "timestamp":
             raise InputError(
-                f"this key needs a replay by the trace's times, which mean nothing in mode {replay['mode']}",
+                f"this key needs a timed replay, but the mode is {replay['mode']}",
                 where=self.setup.where((self.key,)),
                 hint="replay the trace in mode timestamp",
             )

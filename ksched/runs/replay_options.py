@@ -31,7 +31,7 @@ class ReplayOptions(Options):
 
     mode: Mode | None = Field(None, description="default: the mode the trace's manifest recommends")
     expand: Literal["workloads", "pods"] | None = Field(
-        None, description="timestamp: Jobs and Deployments as the trace says (workloads), or bare Pods"
+        None, description="timestamp: Jobs and Deployments from the trace (workloads), or bare Pods"
     )
     horizon: Duration | None = Field(
         None,
@@ -41,18 +41,20 @@ class ReplayOptions(Options):
     ratio: float | None = Field(
         None, gt=0, le=10, description="inflate: demand at the end, as a multiple of capacity (1.3)"
     )
-    resource: Literal["cpu", "memory", "gpu"] | None = Field(None, description="inflate: whose demand counts (gpu)")
+    resource: Literal["cpu", "memory", "gpu"] | None = Field(
+        None, description="inflate: the resource whose demand is measured (gpu)"
+    )
     order: Literal["shuffle", "fgd-atc23"] | None = Field(
         None,
         description="inflate: the order is drawn by ksched (shuffle) or as in the artifact of FGD, ATC 2023",
     )
     batch: PositiveInt | None = Field(
         None,
-        description="inflate: how many pods are created at a time (1). They wait for each other in the queue and are "
-        "decided one by one all the same, so with equal priorities more only makes the run faster",
+        description="inflate: pods created per batch (1). They are still scheduled one by one, so with equal "
+        "priorities a larger batch only speeds up the run",
     )
     estimates: Estimates | None = Field(
-        None, description="timestamp: what policies are told of how long a pod will run; default: nothing"
+        None, description="timestamp: run time estimates available to policies; default: none"
     )
     decisions: Literal["all", "counted"] = Field(
         "all",
@@ -64,8 +66,8 @@ class ReplayOptions(Options):
     )
     gpus: Literal["resource", "claims"] = Field(
         "resource",
-        description="how pods ask for GPUs: as for a resource of the node (resource), or by a ResourceClaim for "
-        "devices that it publishes (claims: dynamic resource allocation, Kubernetes 1.34; shares of a GPU need 1.36)",
+        description="request GPUs as an extended resource (resource), or by a ResourceClaim (claims: dynamic resource "
+        "allocation, Kubernetes 1.34; shares of a GPU need 1.36)",
     )
 
     def resolved(self, recommended: Mode, *, where: str) -> dict[str, Any]:
@@ -89,7 +91,7 @@ class ReplayOptions(Options):
             elif name in _DEFAULTS[mode]:
                 options[name] = _DEFAULTS[mode][name] if value is None else value
             elif value is not None:
-                raise InputError(f"{name!r} does not concern replay mode {mode!r}", where=where)
+                raise InputError(f"{name!r} does not apply to replay mode {mode!r}", where=where)
         return options
 
 

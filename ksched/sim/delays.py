@@ -24,7 +24,7 @@ from ksched.sim.streams import Streams
 def typed_duration(value: object, info: ValidationInfo) -> int:
     """Parse a duration from a user's file, where a bare number is a mistake and not nanoseconds."""
     if info.context is not None and info.context.get("typed") and type(value) is int and value > 0:
-        raise ValueError(f"{value} of what? Write a number with a unit, for example {value}s")
+        raise ValueError(f"{value} has no unit: write for example {value}s")
     return parse_duration(value)
 
 

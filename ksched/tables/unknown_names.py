@@ -39,7 +39,9 @@ class UnknownName(NamedTuple):
     def sentence(self, table: NodeTable) -> str:
         """Return the warning for the plugin's author, given the nodes of ``table``."""
         if self.kind == "usage":
-            reason = "metrics servers know cpu and memory alone" if table.metrics else "the cluster lacks the key usage"
+            reason = (
+                "the metrics server reports only cpu and memory" if table.metrics else "the cluster lacks the key usage"
+            )
             return f'usage of "{self.name}" reads as NaN everywhere: {reason} ({self.place})'
         if self.kind == "estimate":
             return f"pods have no estimated run time: the replay lacks the key estimates ({self.place})"

@@ -107,7 +107,7 @@ class Cluster(AssembledCluster):
     def _parse_condition(self, condition: str) -> Callable[[Cluster], Any]:
         match = _CONDITION.fullmatch(condition)
         if match is None:
-            raise InputError(f"{condition!r} is no condition", hint='for example "default/web-0 is Running"')
+            raise InputError(f"{condition!r} is not a valid condition", hint='for example "default/web-0 is Running"')
         kind, name, state = match["kind"] or "Pod", match["name"], match["state"]
         if kind not in KINDS:
             raise InputError(f"{condition!r}: unknown kind {kind!r}", hint=f"did you mean {nearest(kind, KINDS)}?")
@@ -124,7 +124,7 @@ class Cluster(AssembledCluster):
 
     def _timeout_message(self, condition: object, within: str) -> str:
         wanted = repr(condition) if isinstance(condition, str) else "the condition"
-        lines = [f"{wanted} did not come about within {within}; it is {self.kernel.now / SECOND:g} s, and"]
+        lines = [f"{wanted} did not happen within {within}; it is {self.kernel.now / SECOND:g} s, and"]
         for key, pod in self.pods().items():
             why = next((f": {c.message}" for c in pod.status.conditions if c.message), "")
             lines.append(f"  {key} is {pod.status.phase} on {pod.spec.node_name or 'no node'}{why}")

@@ -49,7 +49,7 @@ class Pool(Options):
     @model_validator(mode="after")
     def _model_with_gpus(self) -> "Pool":
         if (self.gpus > 0) != (self.gpu_model is not None):
-            raise ValueError("gpus and gpu_model go together")
+            raise ValueError("gpus and gpu_model must be set together")
         return self
 
 
@@ -69,7 +69,7 @@ class Shape(Options):
     @model_validator(mode="after")
     def _share_of_one(self) -> "Shape":
         if self.gpu_milli < 1000 and self.gpus != 1:
-            raise ValueError("gpu_milli below 1000 goes with gpus: 1")
+            raise ValueError("gpu_milli below 1000 requires gpus: 1")
         return self
 
 
@@ -95,10 +95,10 @@ class WorkClass(Options):
     gang: bool = Field(default=False, description="All pods of a workload must start together.")
     priority: int | None = Field(default=None, ge=-(2**31), le=10**9, description="Pod priority; higher preempts.")
     median_s: Positive = Field(description="Median run time.")
-    sigma: Positive = Field(description="Of the lognormal body.")
+    sigma: Positive = Field(description="Sigma of the lognormal body.")
     tail_quantile: float = Field(default=0.97, gt=0.5, lt=1, description="Where the Pareto tail begins.")
     tail_alpha: Positive = 1.2
-    longest_s: Positive = Field(default=43_200.0, description="Run times are drawn conditional on being shorter.")
+    longest_s: Positive = Field(default=43_200.0, description="Upper bound of the run time distribution.")
     size_correlation: float = Field(default=0.15, ge=-0.95, le=0.95, description="Gaussian copula, size and run time.")
     burst: float = Field(default=1.0, ge=1, description="Mean number of workloads a session submits.")
     at_start: Share = Field(default=0.0, description="Share of the load target its workloads hold from the start.")
@@ -183,7 +183,7 @@ class GeneratorConfig(Options):
     seed: int = Field(default=0, ge=0)
     pods: int = Field(default=3000, ge=1, le=10_000_000)
     nodes: int | None = Field(
-        default=None, ge=1, le=limits.NODES.maximum, description="All nodes; null: the pools' own counts."
+        default=None, ge=1, le=limits.NODES.maximum, description="Total node count; null: the pools' own counts."
     )
     load: dict[Literal["cpu", "memory", "gpu"], Annotated[float, Field(gt=0, le=10)]] = Field(
         default={"cpu": 0.92, "memory": 0.92, "gpu": 0.92},
@@ -192,16 +192,20 @@ class GeneratorConfig(Options):
         "all: the span is the shortest that keeps every resource at or below its target.",
     )
     zones: tuple[str, ...] = ("zone-a", "zone-b", "zone-c")
-    start_hour: float = Field(default=7.0, ge=0, lt=24, description="Hour of day at the trace's zero.")
+    start_hour: float = Field(default=7.0, ge=0, lt=24, description="Hour of day at which the trace starts.")
     peak_hour: float = Field(default=15.0, ge=0, lt=24)
     trough: float = Field(default=0.35, gt=0, le=1, description="Lowest over highest hourly rate of a day.")
-    burst_sigma: float = Field(default=0.3, ge=0, description="Of the logarithm of the rate, besides the day's wave.")
-    burst_correlation: float = Field(default=0.7, ge=0, lt=1, description="Of that between windows of ten minutes.")
-    session_gap_s: Positive = Field(default=1.0, description="Between the workloads of one session.")
-    rollout_s: Positive = Field(default=900.0, description="In which what is there from the start comes up.")
+    burst_sigma: float = Field(
+        default=0.3, ge=0, description="Standard deviation of the log arrival rate around the daily cycle."
+    )
+    burst_correlation: float = Field(
+        default=0.7, ge=0, lt=1, description="Autocorrelation of that noise between ten-minute windows."
+    )
+    session_gap_s: Positive = Field(default=1.0, description="Gap between the workloads of one session.")
+    rollout_s: Positive = Field(default=900.0, description="Ramp-up time of the initial workloads.")
     users: int = Field(default=60, ge=1)
-    user_zipf: float = Field(default=1.0, ge=0, description="Exponent of activity over users.")
-    templates_per_user: int = Field(default=3, ge=1, description="Different things a user submits, per class.")
+    user_zipf: float = Field(default=1.0, ge=0, description="Zipf exponent of user activity.")
+    templates_per_user: int = Field(default=3, ge=1, description="Job templates per user and class.")
     template_sigma_share: Share = Field(default=0.4, description="Share of run time variance between templates.")
     pools: tuple[Pool, ...] = Field(default=DEFAULT_POOLS, min_length=1)
     classes: tuple[WorkClass, ...] = Field(default=DEFAULT_CLASSES, min_length=1)
@@ -211,7 +215,7 @@ class GeneratorConfig(Options):
         for label, names in (("pools", [p.name for p in self.pools]), ("classes", [c.name for c in self.classes])):
             for name in names:
                 if names.count(name) > 1:
-                    raise ValueError(f"{label}: two are called {name}")
+                    raise ValueError(f"{label}: duplicate name {name}")
         if self.nodes is not None and self.nodes < len(self.pools):
             raise ValueError(f"nodes: {self.nodes} is fewer than the {len(self.pools)} pools")
         return self

@@ -25,15 +25,15 @@ def searched_policy(experiment: Experiment) -> str:
     found = [name for name, names in using.items() if names]
     if not found:
         raise InputError(
-            "no policy has any of the searched arguments",
+            "no policy uses the tuned arguments",
             where=document.where(("tune", "arguments")),
             hint=f"write for example 'score: {{FreeMemory: \"${{{next(iter(wanted))}}}\"}}' in one of them",
         )
     if len(found) > 1:
         raise InputError(
-            f"the searched arguments are in several policies: {', '.join(found)}",
+            f"the tuned arguments are in several policies: {', '.join(found)}",
             where=document.where(("tune", "arguments")),
-            hint="search one at a time",
+            hint="tune one policy at a time",
         )
     for name in wanted:
         if name not in using[found[0]]:
@@ -44,7 +44,7 @@ def searched_policy(experiment: Experiment) -> str:
             )
     if experiment.baseline.keys() != {"policy"} or experiment.baseline["policy"] == found[0]:
         raise InputError(
-            f"what {found[0]!r} finds has to be better than another policy",
+            f"tuning {found[0]!r} needs another policy as the baseline",
             where=document.where(("baseline",)),
             hint="add one under 'axes: {policy: ...}' and name it: 'baseline: {policy: default}'",
         )
@@ -107,13 +107,13 @@ def check_train(experiment: Experiment) -> None:
     for name in experiment.tune.train:
         if name not in experiment.axes and name not in (SEED, *TARGETS):
             raise InputError(
-                f"{name!r} is no axis of this experiment",
+                f"{name!r} is not an axis of this experiment",
                 where=experiment.document.where(("tune", "train", name)),
                 hint="train has the seeds and traces of the search, for example 'train: {seed: [101, 102]}'",
             )
         if name == "policy":
             raise InputError(
-                "the search looks at other seeds or traces, not at other policies",
+                "'train' can vary seeds or traces, but not policies",
                 where=experiment.document.where(("tune", "train", name)),
             )
 

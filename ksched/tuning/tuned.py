@@ -57,7 +57,7 @@ class Tuned:
 
     def __repr__(self) -> str:
         found = "; ".join(_said(values) for values in self.best)
-        return f"<Tuned: {found} after {len(self.trials)} trials; judged in {self.sweep.directory}>"
+        return f"<Tuned: {found} after {len(self.trials)} trials; evaluated in {self.sweep.directory}>"
 
 
 @dataclass(frozen=True)
@@ -111,7 +111,7 @@ class _Tuning:
     ) -> None:
         if experiment.tune is None:
             raise InputError(
-                "the file does not say what to search",
+                "the experiment has no 'tune' section",
                 where=experiment.document.where(),
                 hint=_TUNE,
             )
@@ -146,15 +146,15 @@ class _Tuning:
         judged = {spec.group for spec in judging.selected}
         if any(spec.group in judged for spec in training.selected):
             raise InputError(
-                "the search would look at what its result is judged on",
+                "the training and evaluation runs overlap",
                 where=where,
                 hint="name seeds or traces that the experiment itself does not have",
             )
         arrivals = {_arrivals(spec) for spec in judging.selected}
         if any(spec.trace["mode"] != "inflate" and _arrivals(spec) in arrivals for spec in training.selected):
             return (
-                "the search looks at a trace that also judges its result: where pods arrive by the trace's own times, "
-                "seeds only break ties. Give 'train' a trace of its own, or a part of this one (edit: {to: 12h})",
+                "the same trace is used for training and evaluation, and in a timed replay seeds only break ties. "
+                "Give 'train' a separate trace or window (edit: {to: 12h})",
             )
         return ()
 
@@ -188,7 +188,7 @@ class _Tuning:
             raise InputError(
                 f"none of the {self.number} trials had a result for {', '.join(self.keys.goal)}",
                 where=str(self.directory),
-                hint=f"ksched results {self.directory} shows what became of the runs",
+                hint=f"ksched results {self.directory} shows the status of the runs",
             )
         names = [self.policy] if len(best) == 1 else [f"{self.policy}-{trial.number}" for trial in best]
         chosen = {name: trial.values for name, trial in zip(names, best, strict=True)}
@@ -271,7 +271,9 @@ def _goals(experiment: Experiment, keys: TuneKeys) -> tuple[dict[str, Metric], l
         at = ("tune", "goal", number) if isinstance(document.data["tune"]["goal"], list) else ("tune", "goal")
         metric, part = find_name(name, known, where=document.where(at))
         if known[metric].better == "none":
-            raise InputError(f"more of {metric!r} is neither better nor worse", where=document.where(at))
+            raise InputError(
+                f"the metric {metric!r} does not declare whether lower or higher is better", where=document.where(at)
+            )
         goals.append((metric, part))
     return known, goals
 

@@ -211,7 +211,7 @@ def _finds(invariant: Invariant, seed: int) -> bool:
         return False
 
 
-def main(seeds: Annotated[int, typer.Option(help="Seeds to try for each mistake.")] = SEEDS) -> None:
+def main(seeds: Annotated[int, typer.Option(help="Seeds to try for each mutation.")] = SEEDS) -> None:
     """Make each mistake in turn and print the table."""
     missed = 0
     typer.echo("| mistake | invariant | found by seed | seconds |\n|---|---|---|---|")

@@ -196,7 +196,9 @@ def _broken(find: Callable[..., Violation | None], history: Any) -> Violation | 
         return Violation(type(error).__name__, str(error))
 
 
-def main(seeds: Annotated[int, typer.Option(help="Seeds to try for each mistake before the scenarios.")] = 120) -> None:
+def main(
+    seeds: Annotated[int, typer.Option(help="Seeds to try for each mutation before the scenarios.")] = 120,
+) -> None:
     """Make each mistake in turn and print the table."""
     missed = 0
     typer.echo("| mistake | found by | check | seconds |\n|---|---|---|---|")

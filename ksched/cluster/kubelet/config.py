@@ -59,17 +59,14 @@ class KubeletConfig(Options):
     backoff_reset: Duration = 10 * MINUTE
     serialize_image_pulls: bool = Field(True, description="pull one image at a time.")
     image_gc_high: int = Field(
-        85, ge=0, le=100, description="at this many percent of the disk images that no container uses are deleted."
+        85, ge=0, le=100, description="disk usage in percent at which unused images are deleted."
     )
-    image_gc_low: int = Field(80, ge=0, le=100, description="until so many percent are left in use.")
-    eviction_memory: Amount = Field(
-        100 << 20, description="with less memory available than this, in bytes, pods are evicted."
-    )
-    eviction_disk: int = Field(15, ge=0, le=100, description="with less of the disk available, in percent, likewise.")
+    image_gc_low: int = Field(80, ge=0, le=100, description="disk usage in percent at which image deletion stops.")
+    eviction_memory: Amount = Field(100 << 20, description="eviction threshold for available memory, in bytes.")
+    eviction_disk: int = Field(15, ge=0, le=100, description="eviction threshold for available disk space, in percent.")
     static_pods: tuple[StaticPod, ...] = Field(
         (),
-        description="manifests of pods that every node runs by itself, as from its manifest folder; with a "
-        "`nodeSelector`, every node that it selects.",
+        description="static pod manifests; each runs on every node that matches its `nodeSelector`.",
     )
 
 
@@ -96,8 +93,7 @@ class RuntimeConfig(Options):
     )
     latencies: Literal["none", "measured"] = Field(
         "none",
-        description="`measured`: calls take as long as those of containerd did on a small machine; "
-        "the keys below change single ones.",
+        description="`measured` uses containerd latencies measured on a small machine; the keys below override them.",
     )
     run_pod_sandbox: Delay = Constant()
     pull_image: Delay = Constant()

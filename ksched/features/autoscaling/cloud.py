@@ -100,7 +100,7 @@ class Cloud:
 
     def order(self, group: str, number: int = 1) -> list[str]:
         """Buy machines; each joins the cluster once it has started. Returns their names."""
-        assert 0 <= number <= self.headroom(group), f"{group} has no room for {number} more"
+        assert 0 <= number <= self.headroom(group), f"{group} cannot grow by {number} nodes"
         names = []
         for _ in range(number):
             name = f"{group}-{self._numbers[group]}"

@@ -70,7 +70,9 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             raise InputError("nodes of node groups publish no devices to claim", where=self._where(), hint=hint)
         options, grows = self.options, self.options.scaler is not None
         if not (options.has_trace_nodes or any(one.max if grows else one.at_start for one in options.groups.values())):
-            reason = "no group may have one" if grows else "groups start with none, and no autoscaler adds to them"
+            reason = (
+                "every group has a maximum of 0" if grows else "groups start with none, and no autoscaler adds to them"
+            )
             hint = "raise 'max'" if grows else "give groups a 'start', or name a 'scaler'"
             raise InputError(f"there would never be a node: {reason}", where=self._where("groups"), hint=hint)
         for plugin in declaring_plugins(self.setup.scheduler.profiles) if grows and self.setup.scheduler else ():

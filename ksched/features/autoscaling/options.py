@@ -28,7 +28,7 @@ class GroupTaint(Options):
     @model_validator(mode="after")
     def _known(self) -> GroupTaint:
         if self.effect not in TAINT_EFFECTS:
-            raise ValueError(f"effect {self.effect!r} is none of {', '.join(TAINT_EFFECTS)}")
+            raise ValueError(f"effect {self.effect!r} is not one of {', '.join(TAINT_EFFECTS)}")
         return self
 
     def as_taint(self) -> Taint:
@@ -39,22 +39,22 @@ class GroupTaint(Options):
 class NodeGroup(Options):
     """Machines of one kind that can be had at any time: an instance type, or an autoscaling group of a cloud."""
 
-    like: str | None = Field(None, description="a node of the trace whose resources, labels and taints they have")
+    like: str | None = Field(None, description="a node of the trace to copy resources, labels and taints from")
     resources: dict[str, str | int | float] = Field(
-        default_factory=dict, description="what a node offers, over what `like` says: `{cpu: 8, memory: 32Gi}`"
+        default_factory=dict, description="allocatable resources, overriding `like`: `{cpu: 8, memory: 32Gi}`"
     )
-    min: NonNegativeInt = Field(0, le=limits.NODES.maximum, description="no autoscaler goes below so many nodes")
-    max: NonNegativeInt = Field(description="none goes beyond so many")
+    min: NonNegativeInt = Field(0, le=limits.NODES.maximum, description="minimum number of nodes")
+    max: NonNegativeInt = Field(description="maximum number of nodes")
     start: NonNegativeInt | None = Field(
-        None, le=limits.NODES.maximum, description="nodes there at the beginning; default: `min`"
+        None, le=limits.NODES.maximum, description="initial number of nodes; default: `min`"
     )
-    price: NonNegativeFloat = Field(0.0, description="per node and hour, in any currency")
+    price: NonNegativeFloat = Field(0.0, description="price per node-hour, in any currency")
     start_up: Delay = Field(
-        Constant(value=2 * MINUTE), description="from the order of a node until it takes pods: a delay"
+        Constant(value=2 * MINUTE), description="delay from requesting a node until it accepts pods"
     )
     zone: str | None = Field(None, description="label topology.kubernetes.io/zone of its nodes")
-    labels: dict[str, str] = Field(default_factory=dict, description="more labels of its nodes")
-    taints: tuple[GroupTaint, ...] = Field((), description="more taints of its nodes")
+    labels: dict[str, str] = Field(default_factory=dict, description="additional node labels")
+    taints: tuple[GroupTaint, ...] = Field((), description="additional node taints")
 
     @property
     def at_start(self) -> int:
@@ -64,12 +64,12 @@ class NodeGroup(Options):
     @model_validator(mode="after")
     def _consistent(self) -> NodeGroup:
         if self.like is None and "cpu" not in self.resources:
-            raise ValueError("say what its nodes are like: 'like: NODE' of the trace, or 'resources: {cpu: 8, ...}'")
+            raise ValueError("specify the node type: 'like: NODE' of the trace, or 'resources: {cpu: 8, ...}'")
         for name, amount in self.resources.items():
             if Quantity.parse(amount).nano < 0:
                 raise ValueError(f"{name} must not be negative")
         if not self.min <= self.at_start <= self.max:
-            raise ValueError(f"min {self.min}, start {self.at_start} and max {self.max} must not fall")
+            raise ValueError(f"expected min {self.min} <= start {self.at_start} <= max {self.max}")
         return self
 
 
@@ -88,11 +88,12 @@ class AutoscalingOptions(Options):
     groups: dict[str, NodeGroup] = Field(default_factory=dict, description="node groups by name")
     scaler: Scaler | None = Field(
         None,
-        description="`cluster-autoscaler` or `karpenter`, or a mapping with `kind` and options; without it groups stay",
+        description="`cluster-autoscaler` or `karpenter`, or a mapping with `kind` and options; default: fixed group "
+        "sizes",
     )
-    descheduler: DeschedulerOptions | None = Field(None, description="evicts pods that would be better off elsewhere")
+    descheduler: DeschedulerOptions | None = Field(None, description="descheduler options")
     trace_nodes: bool | None = Field(
-        None, description="whether the trace's own nodes are there too; default: where there are no groups"
+        None, description="include the trace's nodes; default: only if there are no groups"
     )
 
     @property

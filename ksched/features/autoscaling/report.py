@@ -62,13 +62,13 @@ METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
 
 NODE_COSTS = Table(
     "node_costs",
-    "One row per node that was paid for, in order of its order, where the experiment has `autoscaling` with groups.",
+    "One row per billed node, in provisioning order. Requires `autoscaling` with groups.",
     (
         Column("node", "text", "Name."),
         Column("group", "text", "Its node group."),
-        Column("price_per_hour", "number", "What it costs.", "currency of the experiment per hour"),
-        time_column("t_from_us", "When it was ordered."),
-        time_column("t_to_us", "When it was given back, or the run ended."),
+        Column("price_per_hour", "number", "Node price.", "currency of the experiment per hour"),
+        time_column("t_from_us", "When it was requested."),
+        time_column("t_to_us", "When it was released, or the run ended."),
     ),
 )
 

@@ -35,8 +35,8 @@ def _phase(name: str, meaning: str) -> Column:
 
 STARTUP = Table(
     "startup",
-    "One row a pod that ran, in the order of `pods`, where the cluster has latencies: what the time from its creation "
-    "until it was reported running was for. The phases follow each other without a gap.",
+    "One row per pod that ran, in the order of `pods`: consecutive phases of its start-up latency, from creation to "
+    "Running. Requires a cluster with latencies.",
     (
         Column("pod", "text", "Namespace and name."),
         Column("row", "integer", "Its row in `pods`, from 0."),
@@ -45,9 +45,11 @@ STARTUP = Table(
         _phase("bind_us", "From that decision until the api-server had the binding: Permit, PreBind, Bind."),
         _phase(
             "pull_us",
-            "Until its last image was there. What runs before that one is pulled counts here: init containers.",
+            "Until its last image was pulled, including init containers that ran earlier.",
         ),
-        _phase("start_us", "All else on the node: hearing of the pod, its sandbox and containers, reporting it."),
+        _phase(
+            "start_us", "Remaining time on the node: watch delivery, sandbox and container start, and status update."
+        ),
     ),
 )
 
@@ -75,11 +77,11 @@ CONTROL_PLANE = Table(
         _requests("other", "other clients, such as the one that submits the workloads"),
         Column("watch_events", "integer", "Events sent to watching clients."),
         Column("etcd_writes", "integer", "Objects written to etcd, or deleted there."),
-        Column("etcd_write_mean_us", "number", "Mean time such a write took; null without any.", "us"),
-        Column("etcd_write_p99_us", "number", "The 99th percentile of it.", "us"),
+        Column("etcd_write_mean_us", "number", "Mean etcd write latency; null without writes.", "us"),
+        Column("etcd_write_p99_us", "number", "99th percentile of etcd write latency.", "us"),
         _queue("active_pods", "ready to be scheduled"),
-        _queue("backoff_pods", "tried, and backing off"),
-        _queue("unschedulable_pods", "tried, and waiting for something to change"),
+        _queue("backoff_pods", "in back-off"),
+        _queue("unschedulable_pods", "unschedulable, waiting for a cluster event"),
     ),
 )
 

@@ -76,7 +76,7 @@ class FaultsFeature(Feature[FaultsOptions]):
     def warnings(self, end_ns: int) -> Sequence[str]:
         return [
             f"faults: no {entry.kind} at {entry.at / MINUTE:g} min: "
-            + (f"the run was over at {end_ns / MINUTE:.1f} min" if entry.at > end_ns else "nothing was there to fail")
+            + (f"the run was over at {end_ns / MINUTE:.1f} min" if entry.at > end_ns else "no target matched")
             for entry in self.injector.missed.values()
         ]
 
@@ -107,9 +107,9 @@ def _check_targets(setup: Setup) -> None:
     dead = {entry.etcd_crash.member for entry in options.faults.schedule if entry.etcd_crash and entry.lasts is None}
     if 2 * len(dead) > members:
         raise InputError(
-            "etcd loses most of its members for good, so nothing would ever end",
+            "etcd loses quorum permanently, so the run would never end",
             where=setup.where(("faults",)),
-            hint="say with 'for' how long they are down",
+            hint="set the duration of the outage with 'for'",
         )
     for path, spec in _entries(options.faults):
         fault = spec.fault
@@ -173,7 +173,7 @@ def _check_nodes(fault: OfNodes, nodes: list[Node], setup: Setup, path: KeyPath)
                 where=setup.where(location),
                 hint=f"did you mean {guess!r}?" if guess else f"there are {listed}" if known else listed,
             )
-    raise InputError("no node is all of this at once", where=setup.where(path))
+    raise InputError("no node matches all selectors", where=setup.where(path))
 
 
 def _check_checkpoints(setup: Setup, expand: str) -> None:

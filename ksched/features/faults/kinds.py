@@ -127,7 +127,7 @@ class EtcdPartition(OfMember):
 class EtcdSlowDisk(OfMember):
     """Each sync of a member's disk takes longer."""
 
-    sync: Delay = Field(description="how long one takes")
+    sync: Delay = Field(description="duration of one sync")
 
     def begin(self, cluster: Cluster, part: str) -> None:
         cluster.etcd.slow_disk(int(part), self.sync)
@@ -139,7 +139,7 @@ class EtcdSlowDisk(OfMember):
 class SlowRegistry(Fault):
     """Images come slowly, or not at all."""
 
-    bandwidth: float = Field(description="the share of its bandwidth that is left, 0: pulls fail", ge=0, lt=1)
+    bandwidth: float = Field(description="remaining fraction of the bandwidth; 0: pulls fail", ge=0, lt=1)
 
     @property
     def target(self) -> str:

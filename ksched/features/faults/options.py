@@ -48,7 +48,7 @@ class FaultSpec(Options):
         if len(given) != 1:
             kinds = ", ".join(FaultSpec.model_fields)
             problem = f"both {given[0]} and {given[1]}" if given else "nothing"
-            raise ValueError(f"a fault is one of {kinds}; this says {problem}")
+            raise ValueError(f"a fault is one of {kinds}; found {problem}")
         return self
 
     @property
@@ -66,15 +66,13 @@ class FaultSpec(Options):
 class Scheduled(FaultSpec):
     """A fault at a given time."""
 
-    at: Duration = Field(description="when it begins, from the start of the run")
-    lasts: Duration | None = Field(
-        None, alias="for", gt=0, description="how long it lasts; a crash may do without, and is for good then"
-    )
+    at: Duration = Field(description="start time, relative to the start of the run")
+    lasts: Duration | None = Field(None, alias="for", gt=0, description="duration; a crash without one is permanent")
 
     @model_validator(mode="after")
     def _has_an_end(self) -> Scheduled:
         if self.lasts is None and self.kind not in ("node_crash", "etcd_crash"):
-            raise ValueError(f"how long does {self.kind} last? Say it with for, as in 'for: 10m'")
+            raise ValueError(f"{self.kind} needs a duration, such as 'for: 10m'")
         return self
 
 
@@ -90,9 +88,9 @@ class Rate(FaultSpec):
     mtbf: Annotated[Duration, BeforeValidator(_with_days)] = Field(
         gt=0, description="mean time between two failures of one node, member or other part; `d` is a day"
     )
-    repair: Delay = Field(description="how long each lasts")
+    repair: Delay = Field(description="duration of each failure")
     together: str | None = Field(
-        None, description="label of nodes: all that share its value fail together, as `topology.kubernetes.io/zone`"
+        None, description="the node label that defines failure domains, such as `topology.kubernetes.io/zone`"
     )
 
     @model_validator(mode="after")
@@ -104,7 +102,7 @@ class Rate(FaultSpec):
     @model_validator(mode="after")
     def _is_about_nodes(self) -> Rate:
         if self.together is not None and not isinstance(self.fault, OfNodes):
-            raise ValueError(f"only nodes fail together, {self.kind} has none")
+            raise ValueError(f"only nodes can fail together, and {self.kind} does not target nodes")
         return self
 
 
@@ -112,7 +110,7 @@ class FaultsOptions(Options):
     """The faults injected during a run. Every policy meets the same faults at the same times."""
 
     schedule: tuple[Scheduled, ...] = Field((), description="faults at given times")
-    rates: tuple[Rate, ...] = Field((), description="faults that come by chance")
+    rates: tuple[Rate, ...] = Field((), description="random faults")
     checkpoints: tuple[Checkpoints, ...] = Field(
-        (), description="what is kept of the run of a lost pod; the first that fits counts, and without one nothing is"
+        (), description="checkpoint rules; the first match applies, and a lost pod without one loses all progress"
     )

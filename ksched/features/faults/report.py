@@ -47,19 +47,19 @@ def control_plane_down(run: RunTables) -> float:
 
 FAULTS = Table(
     "faults",
-    "One row per fault that came about, in order of time, where the experiment has `faults`.",
+    "One row per injected fault, in time order. Requires `faults`.",
     (
         time_column("t_begin_us", "When it began."),
-        time_column("t_end_us", "When it was over; null: it lasted when the run ended."),
-        Column("kind", "text", "As the experiment calls it: node_crash, etcd_crash, ..."),
+        time_column("t_end_us", "When it ended; null: still active at the end of the run."),
+        Column("kind", "text", "Fault type: node_crash, etcd_crash, ..."),
         Column("target", "text", "What failed."),
     ),
 )
 
 LOSSES = Table(
     "losses",
-    "One row per pod that ran and was stopped before its end, in order of time, where the experiment has `faults`. The "
-    "work is what its successor has to repeat: 0 for pods that run until they are deleted.",
+    "One row per interrupted pod, in time order, with the work that its replacement must repeat (0 for services). "
+    "Requires `faults`.",
     (
         time_column("t_us", "When it was stopped."),
         Column("pod", "text", "Namespace and name."),
@@ -67,13 +67,12 @@ LOSSES = Table(
         Column(
             "cause",
             "text",
-            "node_crash, unreachable_node (evicted from a node that was not heard of), preemption, eviction, "
-            "node_pressure, node_left (the trace removed the node), gang_restart, out_of_memory, deletion, "
-            "or Kubernetes' own word.",
+            "node_crash, unreachable_node (evicted from an unresponsive node), preemption, eviction, node_pressure, "
+            "node_left (the trace removed the node), gang_restart, out_of_memory, deletion, or Kubernetes' own reason.",
         ),
         Column("run_s", "number", "Run time lost.", "s"),
-        Column("cpu_s", "number", "The same times its CPU request.", "CPU-seconds"),
-        Column("gpu_s", "number", "The same times its GPU request.", "GPU-seconds"),
+        Column("cpu_s", "number", "Lost run time multiplied by the CPU request.", "CPU-seconds"),
+        Column("gpu_s", "number", "Lost run time multiplied by the GPU request.", "GPU-seconds"),
     ),
 )
 

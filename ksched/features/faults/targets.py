@@ -49,12 +49,14 @@ class OfNodes(Fault):
     node: str | None = Field(None, description="the name of one node")
     zone: str | None = Field(None, description="all nodes of a zone (label `topology.kubernetes.io/zone`)")
     labels: dict[str, str] = Field({}, description="all nodes with these labels")
-    share: float | None = Field(None, gt=0, le=1, description="only this share of them, at least one, drawn by seed")
+    share: float | None = Field(
+        None, gt=0, le=1, description="fraction of the matching nodes (at least one), sampled by seed"
+    )
 
     @model_validator(mode="after")
     def _check_selector(self) -> OfNodes:
         if not self.target:
-            raise ValueError("which nodes? Give node, zone, labels or share; 'share: 1' is all")
+            raise ValueError("no nodes selected: give node, zone, labels or share ('share: 1' selects all)")
         return self
 
     @property
@@ -98,7 +100,7 @@ def all_nodes(cluster: Cluster) -> tuple[list[Node], int]:
 class OfMember(Fault):
     """A fault of one member of etcd."""
 
-    member: int = Field(1, ge=1, description="which member, from 1; `cluster: {etcd: {members: 3}}` says how many")
+    member: int = Field(1, ge=1, description="member number, from 1; `cluster: {etcd: {members: 3}}` sets the count")
 
     @property
     def target(self) -> str:
@@ -121,7 +123,7 @@ class OfClients(OfNodes):
     @model_validator(mode="after")
     def _is_one_of_both(self) -> OfClients:
         if self.component and super().target:
-            raise ValueError(f"either nodes or a component: this says both {super().target} and {self.component}")
+            raise ValueError(f"give either nodes or a component, not both {super().target} and {self.component}")
         return self
 
     @property

@@ -100,24 +100,23 @@ METRICS = (
 
 GROUPS = Table(
     "groups",
-    "One row for each workload whose pods start together (`gang_min`), in runs by the trace's own times. Pods that "
-    "replaced others do not count.",
+    "One row per gang (`gang_min`) in a timed replay. Replacement pods are excluded.",
     (
         Column("workload", "text", "As in `pods`."),
-        Column("gang_min", "integer", "How many of its pods must have a node before any can work.", "pods"),
-        Column("pods", "integer", "How many it has.", "pods"),
+        Column("gang_min", "integer", "Minimum number of pods that must start together.", "pods"),
+        Column("pods", "integer", "Number of pods.", "pods"),
         time_column("t_create_us", "When its first pod was created."),
         time_column("t_first_node_us", "When its first pod was bound to a node; null: never."),
         time_column("t_complete_us", "When `gang_min` of its pods were bound; null: never."),
         time_column("t_first_start_us", "When its first pod ran; null: never."),
         time_column("t_start_us", "When `gang_min` of its pods ran; null: never."),
-        Column("attempts", "integer", "How often the scheduler tried the pod that it tried most."),
-        Column("held_in_vain", "integer", "How often a node was reserved for one of its pods and given back.", "pods"),
-        Column("held_in_vain_us", "integer", "How long, summed over pods.", TIME),
+        Column("attempts", "integer", "Maximum number of scheduling attempts among its pods."),
+        Column("held_in_vain", "integer", "Number of cancelled reservations.", "pods"),
+        Column("held_in_vain_us", "integer", "Duration of cancelled reservations, summed over pods.", TIME),
         Column(
             "idle_us",
             "integer",
-            "How long its pods held nodes, reserved or bound, before enough of the others did; summed over pods.",
+            "Time that its pods held nodes, reserved or bound, while the gang was incomplete; summed over pods.",
             TIME,
         ),
     ),
@@ -127,13 +126,12 @@ TABLES = (GROUPS,)
 REPORT_TABLES = (
     Table(
         "group_timelines",
-        "One row per phase of a group, for the groups that wait longest, in the first seed; in reports on "
-        "workloads whose pods start together.",
+        "One row per phase of the longest-waiting gangs in the first seed.",
         (
             WORKLOAD,
             POLICY,
             Column("group", "text", "Its `workload` in `groups`."),
-            Column("phase", "text", "What happens meanwhile."),
+            Column("phase", "text", "The phase."),
             Column("begin_s", "number", "When it begins.", "s of virtual time"),
             Column("end_s", "number", "When it ends.", "s of virtual time"),
         ),

@@ -37,13 +37,13 @@ class Call(Options):
     """One workload that calls another."""
 
     caller: str | None = Field(
-        None, description="who calls: the name or the `app` of workloads; default: clients outside the cluster"
+        None, description="the caller: the name or the `app` of workloads; default: clients outside the cluster"
     )
-    called: str = Field(description="who is called, through a Service: the name or the `app` of workloads")
-    rate: PositiveFloat = Field(description="requests a second, of all pods of the caller together")
-    request: Bytes = Field(0, description="bytes of a request (`2Ki`)")
-    answer: Bytes = Field(0, description="bytes of an answer")
-    work: Duration = Field(0, description="how long the called pod takes for an answer")
+    called: str = Field(description="the callee, reached through a Service: the name or the `app` of workloads")
+    rate: PositiveFloat = Field(description="requests per second, summed over the caller's pods")
+    request: Bytes = Field(0, description="request size in bytes (`2Ki`)")
+    answer: Bytes = Field(0, description="response size in bytes")
+    work: Duration = Field(0, description="service time per request")
     protocol: Literal["TCP", "UDP"] = Field("TCP", description="UDP: all requests of a pod come from one socket")
     begin: Duration = Field(0, description="virtual time of the first request")
     end: Duration | None = Field(None, description="virtual time of the last request; default: the end of the run")
@@ -69,17 +69,17 @@ class TrafficOptions(Options):
     calls: tuple[Call, ...] | str = Field(
         (), description="the calls; or a file of Alibaba's microservice traces, MSCallGraph_*.csv"
     )
-    sampled: float = Field(1.0, gt=0, le=1, description="which part of all calls such a file has")
-    request: Bytes = Field(0, description="bytes of a request of such a file, which does not say")
-    answer: Bytes = Field(0, description="bytes of an answer of such a file")
+    sampled: float = Field(1.0, gt=0, le=1, description="sampling rate of the call graph file")
+    request: Bytes = Field(0, description="request size in bytes for calls from a file")
+    answer: Bytes = Field(0, description="response size in bytes for calls from a file")
     service: dict[str, Any] = Field(
         {}, description="fields of the `spec` of all Services, such as `{trafficDistribution: PreferClose}`"
     )
-    latency: Latencies = Field(Latencies(), description="how far apart pods are")
-    timeout: Duration = Field(1 * SECOND, description="how long a caller waits for a pod that does not answer")
-    retries: NonNegativeInt = Field(0, description="how often a caller tries again, before the request is lost")
+    latency: Latencies = Field(Latencies(), description="round-trip times between pods")
+    timeout: Duration = Field(1 * SECOND, description="request timeout")
+    retries: NonNegativeInt = Field(0, description="number of retries before a request is lost")
     interval: Annotated[Duration, Field(gt=0)] = Field(
-        1 * MINUTE, description="the time that a row of the table `traffic` is about"
+        1 * MINUTE, description="aggregation interval of the table `traffic`"
     )
 
     @field_validator("service")

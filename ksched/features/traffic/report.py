@@ -87,22 +87,21 @@ METRICS = (lost_requests, request_latency_mean, request_latency_p99, traffic_bet
 
 TRAFFIC = Table(
     "traffic",
-    "One row per interval, caller, called workload and way in which requests ended, where the experiment has "
-    "`traffic`. Numbers are those that single requests have on average.",
+    "One row per interval, caller, callee and outcome, with expected values. Requires `traffic`.",
     (
         time_column("t_us", "When the interval began."),
-        Column("caller", "text", "Who called; null: clients outside the cluster."),
-        Column("called", "text", "Who was called."),
+        Column("caller", "text", "The caller; null: clients outside the cluster."),
+        Column("called", "text", "The callee."),
         Column(
             "reached",
             "text",
-            "Where the pod was that answered: on the caller's `node`, in its `zone`, or `far`, in another; null: "
-            "no pod answered, the requests are lost.",
+            "Location of the responding pod: the caller's `node`, its `zone`, or another zone (`far`); null: the "
+            "requests were lost.",
         ),
-        Column("tries", "integer", "How many connections it took.", "connections"),
-        Column("requests", "number", "Requests that ended so.", "requests"),
-        Column("latency_us", "integer", "What each of them took.", "us"),
-        Column("bytes", "number", "Sent and received by them.", "bytes"),
+        Column("tries", "integer", "Number of connection attempts.", "connections"),
+        Column("requests", "number", "Requests with this outcome.", "requests"),
+        Column("latency_us", "integer", "Latency per request.", "us"),
+        Column("bytes", "number", "Bytes sent and received.", "bytes"),
     ),
 )
 

@@ -35,7 +35,7 @@ class Requests:
     def warnings(self) -> list[str]:
         """Report calls that never found a caller."""
         return [
-            f"traffic: no request to {call.called}, as no pod runs that is called {call.caller}"
+            f"traffic: no request to {call.called}, because no pod of {call.caller} is running"
             for call in self._options.listed
             if call_name(call) not in self._sent
         ]

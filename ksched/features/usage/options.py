@@ -15,12 +15,10 @@ _MOST = 10
 class Drawn(Options):
     """The share of its request that a pod uses, drawn per pod from the seed."""
 
-    share: NonNegativeFloat = Field(1.0, description="of the request, on average over pods")
-    spread: NonNegativeFloat = Field(
-        0.0, description="how much pods differ from each other: standard deviation over the mean"
-    )
-    varies: NonNegativeFloat = Field(0.0, description="how much a pod differs from step to step, likewise")
-    daily: float = Field(0.0, ge=0, le=1, description="how much more than on average it is at `peak`: 0.3 is 30 %")
+    share: NonNegativeFloat = Field(1.0, description="mean usage as a fraction of the request")
+    spread: NonNegativeFloat = Field(0.0, description="coefficient of variation between pods")
+    varies: NonNegativeFloat = Field(0.0, description="coefficient of variation between a pod's time steps")
+    daily: float = Field(0.0, ge=0, le=1, description="relative increase over the mean at `peak`: 0.3 is 30%")
 
     @field_validator("share")
     @classmethod
@@ -33,16 +31,16 @@ class Drawn(Options):
 class UsageOptions(Options):
     """Usage of pods for which neither manifest nor trace gives one, and its collection from nodes."""
 
-    trace: bool = Field(True, description="take what the trace knows of usage; the rest is drawn")
-    cpu: Drawn = Field(Drawn(), description="without it, pods use what they request")
-    memory: Drawn = Field(Drawn(), description="likewise; never more than the pod's limit")
-    step: Duration = Field(5 * MINUTE, gt=0, description="how often what a pod uses changes")
-    peak: Duration = Field(14 * HOUR, description="when it is most on each day of virtual time")
+    trace: bool = Field(True, description="use the trace's measured usage where available")
+    cpu: Drawn = Field(Drawn(), description="CPU usage; default: equal to the request")
+    memory: Drawn = Field(Drawn(), description="memory usage, capped at the pod's limit; default: equal to the request")
+    step: Duration = Field(5 * MINUTE, gt=0, description="interval between changes in usage")
+    peak: Duration = Field(14 * HOUR, description="virtual time of day of peak usage")
     scrape: Duration = Field(
-        15 * SECOND, ge=SECOND, description="how often metrics-server asks nodes; 15 s, as its own manifests set"
+        15 * SECOND, ge=SECOND, description="scrape interval of metrics-server; its manifests set 15 s"
     )
     window: Duration = Field(
-        15 * MINUTE, description="over which `nodes.usage_mean` and `nodes.usage_deviation` look back"
+        15 * MINUTE, description="averaging window of `nodes.usage_mean` and `nodes.usage_deviation`"
     )
 
     @model_validator(mode="after")

@@ -47,19 +47,18 @@ def _time_mean(run: RunTables, column: str) -> float:
 
 USAGE = Table(
     "usage",
-    "What pods really used, one row a sample, where the experiment has `usage`; beside it `samples` says what they "
-    "requested.",
+    "One row per sample of actual resource usage; `samples` has the requests. Requires `usage`.",
     (
         time_column("t_us", "When the sample was taken."),
-        Column("used_cpu", "number", "CPU used since the sample before.", "share of the cluster's capacity"),
+        Column("used_cpu", "number", "CPU used since the previous sample.", "share of the cluster's capacity"),
         Column("used_memory", "number", "Memory used now.", "share of the cluster's capacity"),
         Column(
             "overloaded",
             "number",
-            "Time since the sample before in which pods wanted more CPU than their node has.",
+            "Time since the previous sample in which CPU demand exceeded node capacity.",
             "share of the nodes' time",
         ),
-        Column("overloaded_nodes", "integer", "Nodes on which pods now want more CPU than there is.", "nodes"),
+        Column("overloaded_nodes", "integer", "Nodes whose CPU demand exceeds their capacity.", "nodes"),
     ),
 )
 

@@ -113,7 +113,10 @@ def _place(path: Path, error: Exception) -> str:
 
 def _hint(path: Path, error: Exception) -> str | None:
     if isinstance(error, ImportError) and "relative import" in str(error):
-        return "a plugin's file is in no package: write 'import helper' for the helper.py beside it, without the dot"
+        return (
+            "a plugin's file is not part of a package: write 'import helper' for the helper.py beside it, without the "
+            "dot"
+        )
     if isinstance(error, ModuleNotFoundError) and error.name:
         return f"there is no {error.name}.py in {path.parent}, and no package of that name is installed"
     return None

@@ -326,7 +326,7 @@ def _without_removed(plugins: PluginSet, point: str, version: Version, where: st
     removed = [entry.name for entry in plugins.enabled if entry.name in version.removed]
     if not removed:
         return plugins
-    text = f"{point}.enabled names {', '.join(removed)}, which kube-scheduler {version.name} no longer has: left out"
+    text = f"{point}.enabled names {', '.join(removed)}, which kube-scheduler {version.name} no longer has: ignored"
     warnings.warn(f"{where}: {text}" if where else text, stacklevel=2)
     return plugins.model_copy(update={"enabled": tuple(e for e in plugins.enabled if e.name not in removed)})
 

@@ -84,9 +84,9 @@ class PluginClass:
             raise
         except Exception as error:
             raise PluginError(
-                f"plugin {self.name}: making it raised {type(error).__name__}: {error}",
+                f"plugin {self.name}: the constructor raised {type(error).__name__}: {error}",
                 where=self.reference,
-                hint="a plugin with an Args model is made with these, any other without arguments",
+                hint="the constructor receives an Args instance if the plugin defines Args, and otherwise no arguments",
             ) from error
 
 
@@ -145,8 +145,8 @@ def find(
                 where=where,
                 hint=f"name its class too: {reference}:MyPolicy"
                 if reference.endswith(".py")
-                else "`ksched plugins list` shows what is installed; a plugin of your own is named "
-                "module:Class or path/to/file.py:Class",
+                else "`ksched plugins list` shows what is installed; a custom plugin is named module:Class or "
+                "path/to/file.py:Class",
             )
         try:
             cls = point.load()

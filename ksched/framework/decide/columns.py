@@ -164,7 +164,7 @@ class CachedColumn(Watermark):
         if reads & ELSEWHERE:
             raise PluginError(
                 f"plugin {self.plugin.name} is node_local but reads what other nodes hold",
-                hint="topology domains span nodes; drop node_local = True to be asked every time",
+                hint="topology domains span nodes; drop node_local = True to disable caching",
             )
         self._reads |= reads
         self.groups |= reads & ALL_GROUPS

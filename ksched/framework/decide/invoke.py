@@ -95,9 +95,9 @@ def check_bounds(plugin: Any, scores: Raw, raw: Raw, nodes: NodeView) -> None:
 
 def _bounds_hint(plugin: Any, raw: Any, normalised: Any) -> str:
     if not np.isfinite(raw):
-        return "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can mend it"
+        return "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can fix it"
     if getattr(plugin, "normalizer", None) is not None:
-        return f"score returned {raw}: DefaultNormalizer takes numbers from 0 on, MinMaxNormalizer any"
+        return f"score returned {raw}: DefaultNormalizer takes non-negative numbers, MinMaxNormalizer any"
     if hasattr(plugin, "normalize_score") and np.isnan(normalised):
         return "0/0 in normalize_score, where all nodes have the same score? Divide by max(..., 1)"
     if hasattr(plugin, "normalize_score"):

@@ -115,7 +115,7 @@ def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, tab
     if nodes.reads & (ALL_GROUPS | ELSEWHERE):
         raise PluginError(
             f"plugin {plugin.name} is node_local but its pre_score reads the nodes",
-            hint="what it computes is kept for the signature; move it to score, or drop node_local = True",
+            hint="its result is cached per signature; move it to score, or drop node_local = True",
         )
     return wanted
 

@@ -209,7 +209,7 @@ def _stack_masks(plugin: Any, result: Any, n: int) -> tuple[Reasons, BoolArray]:
             "filter",
             result,
             "a bool array of the nodes to keep, or {reason: bool array of the nodes to reject}",
-            "one entry a node: nodes.free('cpu') >= pod.request('cpu')",
+            "one entry per node: nodes.free('cpu') >= pod.request('cpu')",
         )
     shape = (n,)
     for reason, mask in zip(reasons, masks, strict=True):

@@ -21,15 +21,15 @@ def answer(explanation: Explanation) -> str:
     if explanation.gated is not None:
         gates = ", ".join(gate.name or "" for gate in explanation.pod.spec.scheduling_gates)
         if not gates:
-            return f"{name} is held back, and the scheduler does not look at it: {'; '.join(explanation.gated.reasons)}"
-        return f"{name} is gated: the scheduler does not look at it until its scheduling gate {gates} is removed"
+            return f"{name} is held back before the scheduling queue: {'; '.join(explanation.gated.reasons)}"
+        return f"{name} is gated: the scheduler ignores it until its scheduling gate {gates} is removed"
     blind = next((str(one) for one in explanation.missing if one.decisive), None)
     if blind is not None:
-        return f"nothing can be said about {name} yet: {blind}"
+        return f"cannot explain {name} yet: {blind}"
     if explanation.pod.pod.status.phase in FINISHED:
         status = explanation.pod.pod.status
         reason = ": ".join(part for part in (status.phase, status.reason, status.message) if part)
-        return f"{name} has ended ({reason}) and takes no room any more"
+        return f"{name} has ended ({reason}) and no longer holds resources"
     if explanation.not_started is not None:
         return f"{name} is bound to {explanation.bound_to} and does not start: {explanation.not_started}"
     if explanation.bound_to is not None:
@@ -39,8 +39,7 @@ def answer(explanation: Explanation) -> str:
             )
         now = f"choose {node}: {_lead(explanation)}" if node else f"find no node: {_cause(explanation)}"
         return (
-            f"{name} is on "
-            f"{explanation.bound_to} and stays there (spec.nodeName is set); asked now, the scheduler would {now}"
+            f"{name} is on {explanation.bound_to} and stays there (spec.nodeName is set); the scheduler would now {now}"
         )
     if node is not None and explanation.on_every_node:
         return f"{name} {_everywhere(explanation)}"
@@ -51,7 +50,7 @@ def answer(explanation: Explanation) -> str:
     preemption = ""
     if explanation.decision.nominated_node and explanation.decision.victims:
         victims = ", ".join(explanation.decision.victims)
-        preemption = f"; preemption makes room on {explanation.decision.nominated_node} by evicting {victims}"
+        preemption = f"; preemption frees capacity on {explanation.decision.nominated_node} by evicting {victims}"
     return f"{name} is pending: {_cause(explanation)}{preemption}"
 
 
@@ -85,11 +84,11 @@ def _short_of(explanation: Explanation, short: Shortage) -> str:
     detail = _elsewhere(explanation, "; elsewhere, as on", without=short.node) if others else ""
     if short.nodes == 1 < total:
         has = f"{free} {resource} free and the pod requests {wanted}"
-        has = "no room for one more pod" if resource == PODS else has
-        return f"{short.node}, the only node that may take it, has {has}{detail}"
-    none = "no node" if short.nodes == total else f"none of the {short.nodes} nodes that may take it"
+        has = "no free pod slot" if resource == PODS else has
+        return f"{short.node}, the only eligible node, has {has}{detail}"
+    none = "no node" if short.nodes == total else f"none of the {short.nodes} eligible nodes"
     if resource == PODS:
-        return f"{none} has room for one more pod: {short.node} takes {short.largest}{detail}"
+        return f"{none} has a free pod slot: {short.node} allows {short.largest}{detail}"
     if not short.largest:
         instead = f", but there is {first(list(short.instead))}" if short.instead else ""
         return f"{none} offers {resource}{instead}{detail}"
@@ -133,13 +132,13 @@ def _lead(explanation: Explanation) -> str:
     """Describe the chosen node's lead over the runner-up, by plugin."""
     decision = explanation.decision
     if explanation.via_nominated:
-        return "room was made for it there"
+        return "it was nominated there after preemption"
     if explanation.planned_by:
         return f"planned by {explanation.planned_by}, for several pods at once"
     if decision.feasible == 1:
-        return "the only node that takes it"
+        return "the only feasible node"
     if decision.tied > 1:
-        return f"one of {decision.tied} nodes that are equally good"
+        return f"one of {decision.tied} equally good nodes"
     ranking = explanation.ranking().set_index("node")
     beaten = next(name for name in ranking.index if name != decision.node)
     lead = ranking.loc[decision.node] - ranking.loc[beaten]

@@ -161,9 +161,7 @@ def find_obstacles(
 
 def _on(explainer: Explainer, blocked: Mapping[int, Status], row: int) -> Iterable[Obstacle]:
     if explainer.outcome.status is not None:
-        yield _plain(
-            explainer.outcome.status, "filters were not asked, because PreFilter rejects the pod on every node"
-        )
+        yield _plain(explainer.outcome.status, "filters were not run, because PreFilter rejects the pod on every node")
         return
     if not explainer.considered[row]:
         reason = only_on(explainer.outcome.node_names)
@@ -197,7 +195,7 @@ def _nominated(explainer: Explainer, status: Status, row: int) -> Obstacle:
     """Describe a rejection caused by nominated pods."""
     what_if = explainer.framework.what_if(explainer.evaluation)
     rivals = ", ".join(pod.key for pod in what_if.rivals(row))
-    remedy = f"room on the node is kept for {rivals}: it would have to go elsewhere, or the pod have a higher priority"
+    remedy = f"capacity is reserved for {rivals}: the nomination must change, or this pod needs a higher priority"
     return Obstacle(status.plugin, tuple(f"{NOMINATED}: {reason}" for reason in status.reasons), True, (remedy,))
 
 

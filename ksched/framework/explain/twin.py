@@ -56,7 +56,7 @@ def copied(plugin: Any) -> Any:
     except Exception as error:
         raise PluginError(
             f"plugin {plugin.name}: its state cannot be copied: {type(error).__name__}: {error}",
-            hint="explanations and what-ifs of a run ask a copy: give the plugin a __deepcopy__",
+            hint="explanations and what-ifs of a run use a copy: give the plugin a __deepcopy__",
         ) from error
 
 

@@ -20,7 +20,7 @@ def with_weights(profile: Profile, weights: Mapping[str, int]) -> Profile:
     """
     for name, weight in weights.items():
         if type(weight) is not int or weight < 0:
-            raise InputError(f"the weight of {name} is a whole number of at least 0, not {weight!r}")
+            raise InputError(f"the weight of {name} must be an integer of at least 0, not {weight!r}")
         scoring = profile.points["score"]
         entry = next((e for e in scoring if name in (e.plugin.name, e.plugin.reference)), None)
         if entry is None:

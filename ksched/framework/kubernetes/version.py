@@ -25,9 +25,9 @@ class Texts(Options):
     untolerated_taint: str
     volume_node_affinity: str
     read_write_once_pod: str
-    preempting: str = Field(description="said of a pod for which victims were found")
+    preempting: str = Field(description="message for a pod whose preemption found victims")
     pod_group_scheduled: str = Field(description="The condition of a PodGroup that says whether it could start")
-    left_out: str = Field(description="of nodes that PreFilter left out, by {plugins}; empty: they are not mentioned")
+    left_out: str = Field(description="reason for nodes excluded by PreFilter {plugins}; empty: not reported")
 
 
 class Features(Options):
@@ -64,11 +64,11 @@ class Features(Options):
     attached_volumes: bool = Field(description="NodeVolumeLimits counts volumes still attached to the node")
     rbd_migration: bool = Field(description="There is a CSI driver for the volumes of the in-tree plugin for rbd")
     storage_capacity_scoring: bool = Field(description="VolumeBinding scores nodes by free storage capacity")
-    scheduler_queueing_hints: bool = Field(description="An event wakes only the pods that it can help")
+    scheduler_queueing_hints: bool = Field(description="An event requeues only the pods that it can make schedulable")
     scheduler_pop_from_backoff_q: bool = Field(
         description="Pods in back-off are tried when no other pod is ready to be"
     )
-    scheduler_async_preemption: bool = Field(description="Victims are deleted while the scheduler goes on")
+    scheduler_async_preemption: bool = Field(description="Preemption victims are deleted asynchronously")
     errors_keep_backoff: bool = Field(description="An error does not lengthen a pod's back-off")
     binding_failures_back_off: bool = Field(
         description="A pod that PreBind or Bind failed is retried after back-off, without waiting for an event"
@@ -76,7 +76,7 @@ class Features(Options):
     nominated_node_name_for_expectation: bool = Field(
         description="A pod whose binding takes time is nominated to its node; binding it clears every nomination"
     )
-    pod_groups: bool = Field(description="A PodGroup is an object, and decided about as a whole (GangScheduling)")
+    pod_groups: bool = Field(description="PodGroups are API objects and are scheduled as a unit (GangScheduling)")
     texts: Texts
 
     @property
@@ -91,7 +91,7 @@ class Features(Options):
 class Queue(Options):
     """Scheduling queue constants, in seconds, that KubeSchedulerConfiguration does not set."""
 
-    unschedulable_s: int = Field(description="After this long a pod that no event woke is tried again")
+    unschedulable_s: int = Field(description="Maximum time in the unschedulable queue before a retry")
 
 
 class Version(Options):
@@ -102,10 +102,10 @@ class Version(Options):
     plugins: tuple[dict[str, Any], ...] = Field(description="multiPoint of the default profile, in running order")
     removed: tuple[str, ...] = Field(description="plugins of earlier versions: a profile may disable them")
     also_at: dict[str, tuple[str, ...]] = Field(
-        description="extension points where upstream's plugin has a part and ksched's needs none"
+        description="extension points that upstream's plugin implements and ksched's does not need"
     )
     not_yet: dict[str, tuple[str, ...]] = Field(
-        default={}, description="extension points and arguments that a plugin got, or that were switched on, later"
+        default={}, description="extension points and arguments added or enabled in later versions"
     )
     features: Features
     queue: Queue

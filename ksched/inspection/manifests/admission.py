@@ -112,4 +112,7 @@ def find_additions(written: Pod, new: Pod) -> Iterator[str]:
         resources = container.resources
         for resource in sorted(resources.requests.keys() - resources.limits.keys()):
             if not overcommit_allowed(resource):
-                yield f"an api-server wants a limit for {resource} in container {container.name}, equal to its request"
+                yield (
+                    f"the api-server requires a limit for {resource} in container {container.name}, equal to its "
+                    "request"
+                )

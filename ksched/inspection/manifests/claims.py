@@ -60,7 +60,7 @@ def _unbound(given: Manifests, claim: PersistentVolumeClaim, node: str | None) -
     found = given.get(StorageClass, name)
     if waits_for_scheduler(given, claim):
         if node is not None:
-            yield f"claim {claim.name} is Pending until the pod has a node (WaitForFirstConsumer), as it should be"
+            yield f"claim {claim.name} is Pending until the pod has a node (WaitForFirstConsumer), as expected"
         elif found is not None:
             against = ", ".join(filter(None, (*_cannot_make(given, claim, found), _unfit(given, claim))))
             if against:
@@ -74,11 +74,11 @@ def _unbound(given: Manifests, claim: PersistentVolumeClaim, node: str | None) -
         close = nearest(name, [known.name for known in given.every(StorageClass)])
         why = f"names StorageClass {name}, which does not exist" + (f" (did you mean {close}?)" if close else "")
     elif found.provisioner == NO_PROVISIONER:
-        why = f"needs a PersistentVolume of class {name}, for which none are made"
+        why = f"needs a PersistentVolume of class {name}, which has no dynamic provisioning"
     else:
         yield (
-            f"claim {claim.name} has no volume yet: {found.provisioner} makes it (StorageClass {name}, Immediate); "
-            f"if that takes long, kubectl describe pvc {claim.name} says why"
+            f"claim {claim.name} has no volume yet: {found.provisioner} provisions it (StorageClass {name}, "
+            f"Immediate); if that takes long, kubectl describe pvc {claim.name} shows why"
         )
         return
     unfit = _unfit(given, claim)
@@ -90,7 +90,7 @@ def _cannot_make(given: Manifests, claim: PersistentVolumeClaim, found: StorageC
     places = [r for term in found.allowed_topologies for r in term.match_label_expressions]
     if places:
         where = " or ".join(f"{place.key} in ({', '.join(place.values)})" for place in places)
-        yield f"StorageClass {found.name} makes volumes only where {where}"
+        yield f"StorageClass {found.name} provisions volumes only where {where}"
     pools = [pool.capacity for pool in given.every(CSIStorageCapacity) if pool.storage_class_name == found.name]
     largest = max((capacity for capacity in pools if capacity is not None), key=lambda one: one.nano, default=None)
     if largest is not None and largest < requested(claim):
@@ -114,7 +114,7 @@ def _against(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     if ref is not None and not is_bound_to(volume, claim):
         return f"belongs to claim {ref.namespace}/{ref.name}"
     if capacity(volume) < requested(claim):
-        return f"has {capacity(volume)} of the {requested(claim)} it wants"
+        return f"has {capacity(volume)} of the {requested(claim)} requested"
     modes = sorted(set(claim.spec.access_modes) - set(volume.spec.access_modes))
     if modes:
         return f"is not {', '.join(modes)}"
@@ -134,7 +134,7 @@ def _in_use(given: Manifests, pod: PodView, node: str | None) -> Iterator[str]:
                 yield f"{where}: the pod waits until that one ends"
             elif node not in (None, other.spec.node_name):
                 yield (
-                    f"{where}: the scheduler does not look at that, but the volume cannot be attached to {node} before "
+                    f"{where}: the scheduler does not check this, but the volume cannot be attached to {node} before "
                     "that pod ends, and this one stays in ContainerCreating (Multi-Attach error); a Deployment with "
                     "one such volume needs strategy Recreate"
                 )

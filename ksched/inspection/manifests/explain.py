@@ -164,8 +164,8 @@ def _profile_of(pod: PodView, configuration: SchedulerConfiguration) -> Profile:
     if profile is None:
         known = ", ".join(repr(p.scheduler_name) for p in configuration.profiles)
         raise InputError(
-            f"pod {pod.key!r} wants scheduler {wanted!r}, which has no profile: only a scheduler of that name looks "
-            "at it",
+            f"pod {pod.key!r} requests scheduler {wanted!r}, which has no profile: only a scheduler of that name can "
+            "schedule it",
             hint=f"profiles are for: {known}; --profile takes the configuration of another scheduler",
         )
     return profile

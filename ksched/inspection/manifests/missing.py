@@ -37,7 +37,7 @@ def find_missing(
     spec = pod.pod.spec
     yield from _volumes(given, pod, placed=decision.node is not None)
     if workload is not None and workload.spec.volume_claim_templates and not given.every(StorageClass):
-        why = f"they say where volumes for the claims of StatefulSet {workload.name} can be made"
+        why = f"they determine where volumes for the claims of StatefulSet {workload.name} can be provisioned"
         yield Missing("StorageClasses", why, "storageclasses,csidrivers,csistoragecapacities")
     if spec.resource_claims and not given.every(ResourceClaim):
         why = f"the pod uses {', '.join(claim.name or '' for claim in spec.resource_claims)}"
@@ -54,7 +54,7 @@ def find_missing(
         why = f"{spec.runtime_class_name} may add an overhead to what the pod requests, and choose its nodes"
         yield Missing("RuntimeClasses", why, "runtimeclasses")
     if decision.victims and not given.every(PodDisruptionBudget):
-        why = "budgets would say which pods preemption spares"
+        why = "they determine which pods preemption avoids"
         yield Missing("PodDisruptionBudgets", why, "poddisruptionbudgets")
     owner = pod.pod.metadata.controller
     kind = _SPREADING.get(owner.kind or "") if owner else None
@@ -89,7 +89,7 @@ def _volumes(given: Manifests, pod: PodView, *, placed: bool) -> Iterator[Missin
         elif storage_class is not None and storage_class.provisioner != NO_PROVISIONER:
             drivers.add(storage_class.provisioner)
     if drivers and placed and not given.every(CSINode):
-        why = f"they say how many volumes of {', '.join(sorted(map(str, drivers)))} a node can attach"
+        why = f"they limit how many volumes of {', '.join(sorted(map(str, drivers)))} a node can attach"
         yield Missing("CSINodes", why, "csinodes")
 
 
@@ -128,7 +128,7 @@ def _others(given: Manifests) -> Iterator[Missing]:
     """Detect a partial export: a real cluster has pods in several namespaces, including kube-system."""
     spaces = {other.namespace for other in given.every(Pod) if _is_exported(other)}
     if len(spaces) == 1:
-        why = f"those of {spaces.pop()} are there alone, and others take room on the nodes too"
+        why = f"only namespace {spaces.pop()} is included, but other pods also use node capacity"
         yield Missing("pods of other namespaces", why, "pods")
 
 

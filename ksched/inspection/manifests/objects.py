@@ -58,7 +58,7 @@ class Manifests:
             self.notes.append(f"{obj.KIND} {obj.key} is taken from the manifest, not from the cluster")
             obj = obj if other.metadata.uid else other
         elif other is not None and not obj.metadata.uid:
-            raise InputError(f"{obj.KIND} {obj.key} is given twice", hint="each object may stand in one manifest only")
+            raise InputError(f"{obj.KIND} {obj.key} is given twice", hint="define each object only once")
         others[obj.key] = obj
 
     def every(self, kind: type[K]) -> list[K]:
@@ -143,7 +143,7 @@ class Manifests:
         for keys, why in (
             (pending, "pending"),
             (astray, "the node is not in the manifests"),
-            (odd, "what they request cannot be counted"),
+            (odd, "their requests are out of range"),
         ):
             if keys:
                 self.notes.append(f"{count(len(keys), 'pod')} left out because {why}: {first(sorted(keys))}")

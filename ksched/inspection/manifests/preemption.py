@@ -15,11 +15,11 @@ from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.tables import PodView
 
 _CRITERIA = (
-    "breaks fewer disruption budgets",
-    "gives up pods of lower priority",
-    "gives up pods whose priorities sum up to less",
-    "gives up fewer pods",
-    "gives up the pods that started last",
+    "violates fewer disruption budgets",
+    "has victims of lower priority",
+    "has a lower sum of victim priorities",
+    "has fewer victims",
+    "has more recently started victims",
 )
 """In the order in which kube-scheduler compares nodes (pickOneNodeForPreemption)."""
 _SUM = 3
@@ -56,8 +56,8 @@ def find_broken(given: Manifests, victims: Iterable[str], node: str) -> Iterator
     for budget, hit in _broken(given, victims):
         allowed = budget.status.disruptions_allowed or 0
         yield (
-            f"evicting {first(hit)} from {node} breaks PodDisruptionBudget {budget.key}, which allows {allowed} "
-            "disruptions: preemption avoids that where it can, and does it where every node would"
+            f"evicting {first(hit)} from {node} violates PodDisruptionBudget {budget.key}, which allows {allowed} "
+            "disruptions: preemption does this only if no node avoids a violation"
         )
 
 

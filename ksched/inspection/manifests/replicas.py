@@ -21,11 +21,11 @@ _MOST = 500
 def find_replicas(given: Manifests, framework: Framework, pod: PodView, workload: KubeObject) -> Iterator[str]:
     """Describe a workload that lacks several replicas or creates none. The table is left unchanged."""
     if isinstance(workload, Job | CronJob) and workload.spec.suspend:
-        yield f"{workload.KIND} {workload.name} is suspended (spec.suspend): it makes no pods until that is false"
+        yield f"{workload.KIND} {workload.name} is suspended (spec.suspend): it creates no pods until that is false"
         return
     wanted = _wanted(workload)
     if wanted == 0:
-        yield f"{workload.KIND} {workload.name} wants no pods at all: spec.replicas or spec.parallelism is 0"
+        yield f"{workload.KIND} {workload.name} requests no pods: spec.replicas or spec.parallelism is 0"
     if not wanted:
         return
     running = sum(bool(other.spec.node_name) for other in _own(given, workload))
@@ -37,11 +37,11 @@ def find_replicas(given: Manifests, framework: Framework, pod: PodView, workload
         return
     nodes, message = _fill(framework, pod, lacking)
     if len(nodes) == lacking:
-        yield f"{have}; there is room for the other {lacking}"
+        yield f"{have}; there is capacity for the other {lacking}"
     else:
         where = ", ".join(f"{number} on {node}" for node, number in Counter(nodes).items())
         places = f" ({first(where.split(', '))})" if nodes else ""
-        yield f"{have}; there is room for {len(nodes)} more{places}, then {message}"
+        yield f"{have}; there is capacity for {len(nodes)} more{places}, then {message}"
 
 
 def _wanted(workload: KubeObject) -> int | None:

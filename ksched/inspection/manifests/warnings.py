@@ -36,8 +36,8 @@ def why_not_started(given: Manifests, pod: Pod) -> str | None:
     for claim in claims_of(given, PodView(pod)):
         if waits_for_scheduler(given, claim):
             return (
-                f"claim {claim.name} has no volume, and only the scheduler has it made (WaitForFirstConsumer), which "
-                "spec.nodeName bypasses: choose the node by a nodeSelector instead"
+                f"claim {claim.name} has no volume, and only the scheduler triggers provisioning "
+                "(WaitForFirstConsumer), which spec.nodeName bypasses: choose the node by a nodeSelector instead"
             )
     for container in (*status.init_container_statuses, *status.container_statuses):
         waiting = container.state.waiting if container.state is not None else None
@@ -71,7 +71,7 @@ def find_bound_warnings(table: NodeTable, explanation: Explanation, node: str) -
         else:
             yield f"the kubelet of {node} refuses the pod ({plugin}: {why})"
     if against and phase == "Running":
-        yield "running pods are not moved: of all that changes on a node, only NoExecute taints evict them"
+        yield "running pods are not rescheduled: the only node change that evicts them is a NoExecute taint"
     elif against:
         yield (
             "a pod that is created with spec.nodeName bypasses the scheduler; the kubelet only checks resources, node "
@@ -84,13 +84,13 @@ def find_warnings(given: Manifests, framework: Framework, explanation: Explanati
     pod, node = explanation.pod, explanation.bound_to or explanation.decision.node
     if pod.spec.resource_claims and "DynamicResources" not in framework.plugins:
         names = ", ".join(claim.name or "" for claim in pod.spec.resource_claims)
-        yield f"whether a node has devices for the pod's resourceClaims ({names}) was not looked at"
+        yield f"whether a node has devices for the pod's resourceClaims ({names}) was not checked"
     elif pod.spec.resource_claims:
         slices = [s.name for s in given.every(ResourceSlice) if any(d.binding_conditions for d in s.spec.devices)]
         if slices:
             yield (
-                f"devices of ResourceSlice {first(slices)} have bindingConditions: a pod is bound when their "
-                "driver has met those of its devices, which was taken as done"
+                f"devices of ResourceSlice {first(slices)} have bindingConditions: a pod is bound when their driver "
+                "has met those of its devices, which is assumed here"
             )
     if explanation.bound_to is not None and explanation.bound_to in explanation.nodes:
         yield from find_bound_warnings(framework.table, explanation, explanation.bound_to)
@@ -119,7 +119,7 @@ def _leaving(table: NodeTable, nodes: Iterable[str]) -> Iterator[str]:
             cpu, memory = (sum(pod.request(resource) for pod in leaving) for resource in (CPU, MEMORY))
             names = first([pod.key for pod in leaving])
             freed = f"{shown(CPU, cpu)} cpu and {shown(MEMORY, memory)} memory"
-            yield f"on {name} {names} {'is' if len(leaving) == 1 else 'are'} being deleted: {freed} come free then"
+            yield f"on {name} {names} {'is' if len(leaving) == 1 else 'are'} being deleted: {freed} will be freed"
 
 
 def _equals(table: NodeTable, explanation: Explanation) -> Iterator[str]:
@@ -181,7 +181,7 @@ def _last_message(pod: PodView) -> Iterator[str]:
     """Report the last scheduling failure of a pod that would fit now."""
     for condition in pod.pod.status.conditions:
         if condition.type == "PodScheduled" and condition.status == "False" and condition.message:
-            yield f"when the scheduler last tried, it said: {condition.message}"
+            yield f"last scheduler message: {condition.message}"
 
 
 def _assumed(table: NodeTable, explanation: Explanation) -> Iterator[str]:
@@ -209,7 +209,6 @@ def _assumed(table: NodeTable, explanation: Explanation) -> Iterator[str]:
     points = lead.to_numpy()
     if 2 * idle > len(there) and points[by_resources].sum() > max(points[~by_resources].sum(), 0):
         yield (
-            f"most pods on "
-            f"{explanation.decision.node} request no cpu: the scheduler looks at requests, not at what pods use, "
+            f"most pods on {explanation.decision.node} request no cpu: the scheduler considers requests, not usage, "
             f"and scores {assumed}"
         )

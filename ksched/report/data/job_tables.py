@@ -85,7 +85,7 @@ RECORDED_SCHEDULE = Table(
 
 SUBMITTERS = Table(
     "submitters",
-    "One row a workload, in runs by the trace's own times, where the trace names submitters or deadlines.",
+    "One row per workload in a timed replay, if the trace has submitters or deadlines.",
     (
         Column("workload", "text", "As in `pods`."),
         Column("user", "text", "Who submitted it; null: unknown."),

@@ -71,7 +71,7 @@ def _read_plan(path: Path) -> dict[str, Any]:
     runs = plan.get("runs", [])
     good = isinstance(runs, list) and all(isinstance(r, dict) and "run_id" in r and "axes" in r for r in runs)
     if not good:
-        raise InputError("this is no plan of an experiment: 'runs' is not a list of runs", where=str(path), hint=_RERUN)
+        raise InputError("invalid experiment plan: 'runs' is not a list of runs", where=str(path), hint=_RERUN)
     return plan
 
 
@@ -212,7 +212,7 @@ def _check_distinct(finished: Sequence[Run]) -> None:
             raise InputError(
                 f"the runs {seen[key].run_id} and {run.run_id} have the same axes ({run.label})",
                 where=str(run.path.parent),
-                hint="plan.json, which tells today's runs from older ones, is missing: run the experiment again",
+                hint="plan.json, which identifies the current runs, is missing: run the experiment again",
             )
         seen[key] = run
 

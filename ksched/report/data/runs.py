@@ -76,7 +76,7 @@ def list_runs(directory: Path | str) -> Listing:
     plan = opened.plan()
     if not plan:
         raise InputError(
-            "this is no result directory: it has no plan.json",
+            "this is not a result directory: it has no plan.json",
             where=str(directory),
             hint="give the -o DIR of an earlier 'ksched run EXPERIMENT -o DIR'",
         )

@@ -170,7 +170,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         description="Measure how often 95 %% confidence intervals contain the true mean, on simulated data.",
     )
     parser.add_argument("--rounds", type=_positive, default=ROUNDS, help="simulated experiments per cell (%(default)s)")
-    parser.add_argument("--seed", type=int, default=SEED, help="of everything drawn (%(default)s)")
+    parser.add_argument("--seed", type=int, default=SEED, help="random seed (%(default)s)")
     options = parser.parse_args(arguments)
     noise = 100 * 1.96 * math.sqrt(0.95 * 0.05 / options.rounds)
     sys.stdout.write(

@@ -58,18 +58,20 @@ class TraceEdits(Options):
     begin: str | None = Field(
         None,
         alias="from",
-        description="keep what runs from then on: `2h`, `90` (seconds), a date, or `first` for the first submission",
+        description="start of the window: `2h`, `90` (seconds), a date, or `first` for the first submission",
     )
-    to: str | None = Field(None, description="keep what is submitted before: `10h` or a date")
+    to: str | None = Field(None, description="end of the window, by submission time: `10h` or a date")
     where: str | None = Field(
         None,
-        description="keep the jobs for which this holds: `user == ann and gpus >= 2`; with `state`, `user`, `queue`, "
-        "`app`, `name`, `kind`, `priority`, `pods`, `cpu`, `memory`, `gpus`, `model`, `run`",
+        description="a job filter: `user == ann and gpus >= 2`; with `state`, `user`, `queue`, `app`, `name`, `kind`, "
+        "`priority`, `pods`, `cpu`, `memory`, `gpus`, `model`, `run`",
     )
-    sample: str | None = Field(None, description="share of the jobs to keep: `10%`; a larger one holds the smaller")
-    by: Literal["job", "user"] = Field("job", description="what is drawn: jobs, or users with all their jobs")
-    seed: int = Field(0, ge=0, description="of the sample")
-    load: float = Field(1, gt=0, le=1e6, description="jobs come so many times as fast")
+    sample: str | None = Field(
+        None, description="share of the jobs to keep: `10%`; larger samples contain smaller ones"
+    )
+    by: Literal["job", "user"] = Field("job", description="sampling unit: jobs, or users with all their jobs")
+    seed: int = Field(0, ge=0, description="random seed of the sample")
+    load: float = Field(1, gt=0, le=1e6, description="arrival rate multiplier")
     nodes: str | None = Field(
         None, description="`50` or `50%` of the nodes, kinds in proportion; or those of a list (CSV) or another trace"
     )

@@ -60,7 +60,7 @@ class _Reader:
         while text[end:].strip():
             found = _TOKEN.match(text, end)
             if found is None:
-                raise InputError(f"cannot be read from {text[end:].strip()!r} on", hint=EXAMPLE)
+                raise InputError(f"syntax error at {text[end:].strip()!r}", hint=EXAMPLE)
             single, double, sign, word = found.groups()
             quoted = single if single is not None else double
             self._tokens.append((quoted, True) if quoted is not None else (sign or word, False))
@@ -75,7 +75,7 @@ class _Reader:
         return f"'{text}'" if quoted else text.lower()
 
     def fault(self, expected: str) -> InputError:
-        found = "it ends" if self.next is None else f"there is {self._tokens[self._at][0]!r}"
+        found = "it ends" if self.next is None else f"found {self._tokens[self._at][0]!r}"
         return InputError(f"{expected}, but {found}", hint=EXAMPLE)
 
     def _take(self, *tokens: str) -> str | None:
@@ -118,7 +118,7 @@ class _Reader:
         if name not in self._columns:
             guess = nearest(name, self._columns)
             hint = f"did you mean {guess}?" if guess else f"columns: {', '.join(self._columns)}"
-            raise InputError(f"{name} is no column of jobs", hint=hint)
+            raise InputError(f"{name} is not a job column", hint=hint)
         self._at += 1
         values = self._columns[name]
         negated = self._take("not") is not None
@@ -143,7 +143,7 @@ class _Reader:
 
     def _ordered(self, name: str, values: Array, sign: str) -> Array:
         if values.dtype == object:
-            raise InputError(f"{name} is a text: it can be compared with =, !=, ~ and in")
+            raise InputError(f"{name} is a string: it can be compared with =, !=, ~ and in")
         with np.errstate(invalid="ignore"):
             return np.asarray(_ORDER[sign](values, self._number(name)))
 

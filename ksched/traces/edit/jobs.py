@@ -23,7 +23,7 @@ def chosen(tables: Tables, expression: str) -> Change:
     jobs = job_table(tables)
     found = holds(expression, jobs)
     if not found.any():
-        raise InputError("no job is so", hint=_values(expression, jobs))
+        raise InputError("no job matches", hint=_values(expression, jobs))
     return _kept(tables, found)
 
 
@@ -64,7 +64,7 @@ def _share(text: str) -> float:
     except ValueError:
         share = 0.0
     if not 0 < share <= 1:
-        raise InputError("is no share of the jobs", hint="write for example 10% or 0.1")
+        raise InputError("is not a valid share of the jobs", hint="write for example 10% or 0.1")
     return share
 
 

@@ -48,7 +48,7 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     keep = (submit < end_us) & ((submit >= start_us) | (over > start_us))
     if not keep.any():
         hint = f"pods are submitted from {submit.min() / 3.6e9:.4g}h to {submit.max() / 3.6e9:.4g}h"
-        raise InputError("no pod runs or comes in this window", hint=hint)
+        raise InputError("no pod runs or arrives in this window", hint=hint)
     running = keep & (started < start_us)
     left = np.where(running, np.minimum(run, over - start_us), run)
     pods = with_column(pods, "run_us", pa.array(left, mask=~has_run))
@@ -95,10 +95,10 @@ def time_of(text: str, manifest: Manifest) -> int:
     try:
         date = pd.Timestamp(text)
     except ValueError:
-        raise InputError(f"{text!r} is no time", hint="write 2h, 1d12h, 90 (seconds) or a date") from None
+        raise InputError(f"{text!r} is not a valid time", hint="write 2h, 1d12h, 90 (seconds) or a date") from None
     if manifest.epoch_unix_us is None:
         raise InputError(
-            f"{text!r} is a date, and the trace does not say when it was", hint="write the time since its start: 2h"
+            f"{text!r} is a date, but the trace has no start date", hint="write the time since its start: 2h"
         )
     if date.tzinfo is None:
         date = date.tz_localize(manifest.tz or "UTC")

@@ -72,7 +72,7 @@ def read_weights(path: str) -> Mapping[str, FloatArray]:
             weights = {name: file[name].astype(np.float64) for name in ARRAYS}
     except (OSError, ValueError, KeyError, EOFError, BadZipFile) as error:
         raise InputError(
-            f"these are no weights of a network: {error}",
+            f"invalid network weights: {error}",
             where=path,
             hint="experiments/learned/train.py writes such a file",
         ) from error

@@ -63,12 +63,12 @@ def _spans(value: Any) -> tuple[Span, ...]:
             continue
         begin, dots, end = str(text).partition("..")
         if text != "always" and not dots:
-            raise ValueError(f"{text!r} is no span of time: write always, 10s..40s, or 60s.. for all that follows")
+            raise ValueError(f"{text!r} is not a time range: write always, 10s..40s, or 60s.. for an open range")
         span = (0, None) if text == "always" else (parse_duration(begin or "0"), parse_duration(end) if end else None)
         if span[1] is not None and span[1] <= span[0]:
             raise ValueError(f"{text!r} ends before it begins")
         if found and (found[-1][1] is None or found[-1][1] > span[0]):
-            raise ValueError(f"{text!r} begins before the span before it has ended")
+            raise ValueError(f"{text!r} overlaps the previous range")
         found.append(span)
     return tuple(found)
 
@@ -94,19 +94,21 @@ Probed = Literal["startup", "readiness", "liveness"]
 class Behavior(Options):
     """What a container does each time it is started."""
 
-    run: Duration | None = Field(None, description="how long it runs; without it until it is stopped")
-    exit: int | tuple[int, ...] = Field(0, description="its exit code, or one per start, the last for all that follow")
+    run: Duration | None = Field(None, description="run time; default: until stopped")
+    exit: int | tuple[int, ...] = Field(
+        0, description="exit code, or a list with one per start, whose last entry repeats"
+    )
     stop: Duration | None = Field(
-        None, description="how long it goes on after SIGTERM; default: the runtime's `stop_container`"
+        None, description="shutdown time after SIGTERM; default: the runtime's `stop_container`"
     )
     fails: dict[Probed, Spans] = Field(
         {}, description="when its probes fail, counted from its start: `{readiness: 0s..20s, liveness: 60s..}`"
     )
-    cpu: Millicores = Field((), description="what it wants: `500m`, or from when on: `{0s: 2, 60s: 500m}`")
-    memory: Amounts = Field((), description="what it uses: `200Mi`, or from when on: `{0s: 100Mi, 60s: 1Gi}`")
-    disk: Amounts = Field((), description="what it writes to the node's disk, in the same way")
-    post_start: Duration = Field(0, description="how long its postStart hook takes")
-    pre_stop: Duration = Field(0, description="how long its preStop hook takes")
+    cpu: Millicores = Field((), description="CPU demand: `500m`, or a time series: `{0s: 2, 60s: 500m}`")
+    memory: Amounts = Field((), description="memory usage: `200Mi`, or a time series: `{0s: 100Mi, 60s: 1Gi}`")
+    disk: Amounts = Field((), description="disk usage, in the same format")
+    post_start: Duration = Field(0, description="duration of the postStart hook")
+    pre_stop: Duration = Field(0, description="duration of the preStop hook")
 
     def process(self, attempt: int) -> tuple[int | None, int]:
         """Return the run time and exit code of a zero-based ``attempt``."""
@@ -140,6 +142,6 @@ def _read(text: str) -> Mapping[str, Behavior]:
     location = f"annotation {CONTAINERS}"
     documents = load_documents(text, location)
     if len(documents) != 1 or not isinstance(documents[0].data, dict):
-        raise InputError("must map names of containers to what they do", where=location, hint="{main: {run: 30s}}")
+        raise InputError("must map container names to behaviours", where=location, hint="{main: {run: 30s}}")
     (whole,) = documents
     return {name: validated(Behavior, whole.part(given, (name,), name)) for name, given in whole.data.items()}

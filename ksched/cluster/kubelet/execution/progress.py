@@ -22,14 +22,12 @@ from ksched.sim.kernel import Kernel
 class Checkpoints(Options):
     """Some workloads, and how often they write a checkpoint: those to which all that is given here applies."""
 
-    every: Duration = Field(
-        description="time between two checkpoints of a pod, as run time at full speed; 0: it loses nothing"
-    )
+    every: Duration = Field(description="checkpoint interval, in run time at full speed; 0: no work is lost")
     kind: str | None = Field(None, description="kind of the pods' controller, such as `Job`; `Pod` has none")
     queue: str | None = Field(None, description="the queue that the trace names")
     labels: dict[str, str] = Field({}, description="labels of the pods")
-    share: float = Field(1.0, gt=0, le=1, description="only this share of these workloads, drawn by seed")
-    restart: Duration = Field(0, description="how much longer a pod runs that goes on from a checkpoint")
+    share: float = Field(1.0, gt=0, le=1, description="fraction of the matching workloads, sampled by seed")
+    restart: Duration = Field(0, description="restart overhead when resuming from a checkpoint")
 
     @model_serializer(mode="wrap")
     def _as_before(self, dumped: SerializerFunctionWrapHandler) -> dict[str, Any]:

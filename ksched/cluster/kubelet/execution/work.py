@@ -315,7 +315,7 @@ class Work:
             raise InputError(
                 f"{type(model).__name__}.speed gave {speed!r} {context}",
                 where="run_time",
-                hint="expected a number above 0: 1 is as fast as the trace says, 0.5 takes twice as long",
+                hint="expected a number above 0: 1 is nominal speed, 0.5 takes twice as long",
             )
         return float(speed)
 

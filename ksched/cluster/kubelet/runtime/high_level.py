@@ -165,7 +165,7 @@ def runtime_factory(name: str) -> Callable[[Host], ContainerRuntime]:
     missing = [operation for operation in _OPERATIONS if not callable(getattr(cls, operation, None))]
     if missing:
         raise InputError(
-            f"{name} is no container runtime: it has no {', '.join(missing)}",
+            f"{name} is not a container runtime: it has no {', '.join(missing)}",
             where=_WHERE,
             hint="extend ksched.cluster.kubelet.Containerd, and change only what differs",
         )
@@ -177,9 +177,9 @@ def runtime_factory(name: str) -> Callable[[Host], ContainerRuntime]:
             raise
         except Exception as error:
             raise InputError(
-                f"{name}: making it raised {type(error).__name__}: {error}",
+                f"{name}: the constructor raised {type(error).__name__}: {error}",
                 where=_WHERE,
-                hint="it is made with one argument, a ksched.cluster.kubelet.Host",
+                hint="the constructor receives one argument, a ksched.cluster.kubelet.Host",
             ) from error
         return instance
 
@@ -201,6 +201,6 @@ def _class(name: str, where: str = _WHERE) -> type:
         raise InputError(
             f"unknown container runtime {name!r}" + (f"; did you mean {guess!r}?" if guess else ""),
             where=where,
-            hint=f"there are {' and '.join(RUNTIMES)}; one of your own is named path/to/file.py:Class",
+            hint=f"choose from {' and '.join(RUNTIMES)}, or name a custom runtime as path/to/file.py:Class",
         )
     return RUNTIMES[name]

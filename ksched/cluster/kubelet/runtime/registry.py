@@ -31,25 +31,28 @@ class ImagesConfig(Options):
     An image is a base that others share and three layers of its own.
     """
 
-    number: int = Field(
-        0, ge=0, description="so many images share the workloads of a trace; 0: all pods have the same one."
-    )
+    number: int = Field(0, ge=0, description="number of distinct images in a trace; 0: all pods use the same image.")
     popularity: float = Field(
         1.0,
         ge=0,
         le=10,
-        description="how unevenly workloads share them: the k-th image is drawn with weight 1/k to this power.",
+        description="Zipf exponent of image popularity: the k-th image has weight 1/k to this power.",
     )
     median: Amount = Field(200 << 20, gt=0, description="median size, in bytes.")
     sigma: float = Field(
-        1.0, ge=0, le=5, description="deviation of the logarithm of sizes: at 1 one in ten is 3.6 times the median."
+        1.0,
+        ge=0,
+        le=5,
+        description="standard deviation of log size; at 1, the 90th percentile is 3.6 times the median.",
     )
-    bases: int = Field(5, ge=1, description="so many bases are shared by all images, each a fifth of a median image.")
-    node_bandwidth: Amount | None = Field(None, gt=0, description="bytes/s a node can download; without it no limit.")
+    bases: int = Field(5, ge=1, description="number of shared base layers, each a fifth of the median image size.")
+    node_bandwidth: Amount | None = Field(
+        None, gt=0, description="download bandwidth per node in bytes/s; default: unlimited."
+    )
     registry_bandwidth: Amount | None = Field(
-        None, gt=0, description="bytes/s the registry sends in all, shared fairly; without it no limit."
+        None, gt=0, description="total registry bandwidth in bytes/s, shared fairly; default: unlimited."
     )
-    unpack: Amount | None = Field(None, gt=0, description="bytes/s a node unpacks; without it that takes no time.")
+    unpack: Amount | None = Field(None, gt=0, description="unpacking rate per node in bytes/s; default: instantaneous.")
     disk: Amount = Field(
         100 << 30, gt=0, description="bytes for images and containers on nodes that state no ephemeral-storage."
     )

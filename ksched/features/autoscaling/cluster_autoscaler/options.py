@@ -19,43 +19,49 @@ class ClusterAutoscalerOptions(Options):
     """The cluster-autoscaler's flags, with ``_`` for ``-``."""
 
     kind: Literal["cluster-autoscaler"] = Field("cluster-autoscaler", description="who scales")
-    scan_interval: Duration = Field(10 * SECOND, gt=0, description="how often it looks")
+    scan_interval: Duration = Field(10 * SECOND, gt=0, description="interval between scans")
     expander: tuple[Expander, ...] = Field(
-        ("least-waste",), description="which group grows, where several would help; each chooses from the last one's"
+        ("least-waste",), description="strategies for choosing the group to scale up, applied in order"
     )
     priorities: dict[int, tuple[str, ...]] = Field(
         default_factory=dict, description="for `priority`: regular expressions of groups' names; higher goes first"
     )
-    max_nodes_total: NonNegativeInt = Field(0, description="no more nodes than this in all; 0: no limit")
-    max_node_provision_time: Duration = Field(15 * MINUTE, description="a node that takes longer is given up")
+    max_nodes_total: NonNegativeInt = Field(0, description="maximum total number of nodes; 0: no limit")
+    max_node_provision_time: Duration = Field(15 * MINUTE, description="timeout for provisioning a node")
     initial_node_group_backoff_duration: Duration = Field(
-        5 * MINUTE, description="a group whose node was given up is left alone so long, doubled each time"
+        5 * MINUTE, description="a group's back-off after a provisioning timeout; doubles each time"
     )
-    max_node_group_backoff_duration: Duration = Field(30 * MINUTE, description="the longest such wait")
+    max_node_group_backoff_duration: Duration = Field(30 * MINUTE, description="maximum back-off")
     expendable_pods_priority_cutoff: int = Field(
-        -10, description="pods of lower priority get no new node and keep none"
+        -10, description="pods below this priority neither trigger scale-up nor block scale-down"
     )
-    scale_down_enabled: bool = Field(True, description="whether it removes nodes")
+    scale_down_enabled: bool = Field(True, description="enable scale-down")
     scale_down_utilization_threshold: float = Field(
-        0.5, ge=0, le=1, description="up to this share requested a node may be removed"
+        0.5, ge=0, le=1, description="maximum requested share of a node that allows its removal"
     )
-    scale_down_unneeded_time: Duration = Field(10 * MINUTE, description="once it was unneeded longer than this")
+    scale_down_unneeded_time: Duration = Field(10 * MINUTE, description="time a node must be unneeded before removal")
     scale_down_unready_time: Duration = Field(20 * MINUTE, description="the same for a node that is not ready")
-    scale_down_delay_after_add: Duration = Field(10 * MINUTE, description="no removal so soon after nodes were ordered")
-    scale_down_delay_after_delete: Duration = Field(0, description="nor after others were removed")
-    scale_down_delay_after_failure: Duration = Field(3 * MINUTE, description="nor after a node could not be drained")
+    scale_down_delay_after_add: Duration = Field(10 * MINUTE, description="scale-down delay after a scale-up")
+    scale_down_delay_after_delete: Duration = Field(0, description="scale-down delay after a node removal")
+    scale_down_delay_after_failure: Duration = Field(3 * MINUTE, description="scale-down delay after a failed drain")
     unremovable_node_recheck_timeout: Duration = Field(
-        5 * MINUTE, description="a node whose pods have nowhere to go is looked at again after this"
+        5 * MINUTE, description="delay before an unremovable node is checked again"
     )
-    max_scale_down_parallelism: PositiveInt = Field(10, description="nodes removed at once")
-    max_drain_parallelism: PositiveInt = Field(1, description="of them those with pods that have to move")
-    node_delete_delay_after_taint: Duration = Field(5 * SECOND, description="from a node's taint to its removal")
-    max_pod_eviction_time: Duration = Field(2 * MINUTE, description="how long it tries to evict a pod")
-    max_graceful_termination: Duration = Field(10 * MINUTE, description="how long an evicted pod may take to end")
-    skip_nodes_with_system_pods: bool = Field(True, description="pods of kube-system without a budget keep their node")
-    skip_nodes_with_local_storage: bool = Field(True, description="and so do pods with an emptyDir or a hostPath")
+    max_scale_down_parallelism: PositiveInt = Field(10, description="maximum concurrent node removals")
+    max_drain_parallelism: PositiveInt = Field(1, description="maximum concurrent drains of non-empty nodes")
+    node_delete_delay_after_taint: Duration = Field(
+        5 * SECOND, description="delay between tainting and removing a node"
+    )
+    max_pod_eviction_time: Duration = Field(2 * MINUTE, description="timeout for evicting a pod")
+    max_graceful_termination: Duration = Field(10 * MINUTE, description="maximum grace period of an evicted pod")
+    skip_nodes_with_system_pods: bool = Field(
+        True, description="kube-system pods without a PodDisruptionBudget block scale-down"
+    )
+    skip_nodes_with_local_storage: bool = Field(
+        True, description="pods with an emptyDir or hostPath volume block scale-down"
+    )
     skip_nodes_with_custom_controller_pods: bool = Field(
-        True, description="and those of controllers it does not know; pods without any do in any case"
+        True, description="pods of custom controllers block scale-down; bare pods always do"
     )
 
     @field_validator("expander", mode="before")
@@ -77,7 +83,7 @@ class ClusterAutoscalerOptions(Options):
             try:
                 re.compile(pattern)
             except re.error as error:
-                raise ValueError(f"{pattern!r} is no regular expression: {error}") from None
+                raise ValueError(f"{pattern!r} is not a valid regular expression: {error}") from None
         return value
 
     def check_groups(self, groups: Collection[str]) -> None:

@@ -27,20 +27,20 @@ class EvictorOptions(Options):
     protect: tuple[Protection, ...] = Field(
         DEFAULT_PROTECTIONS, description="kinds of pods that are never evicted; pods without an owner only once failed"
     )
-    priority_threshold: int | None = Field(None, description="pods of this priority or a higher one stay")
+    priority_threshold: int | None = Field(None, description="pods at or above this priority are not evicted")
     node_fit: bool = Field(False, description="only pods that fit on another node are evicted")
-    min_replicas: NonNegativeInt = Field(0, description="pods of an owner with fewer pods stay")
-    min_pod_age: Duration = Field(0, description="younger pods stay")
+    min_replicas: NonNegativeInt = Field(0, description="pods whose owner has fewer replicas are not evicted")
+    min_pod_age: Duration = Field(0, description="minimum pod age for eviction")
 
 
 class DeschedulerOptions(Options):
     """The descheduler's policy: every ``interval`` the strategies look at the cluster, one after the other."""
 
-    interval: Duration = Field(5 * MINUTE, gt=0, description="from one round to the next")
+    interval: Duration = Field(5 * MINUTE, gt=0, description="interval between rounds")
     strategies: dict[str, dict[str, Any] | None] = Field(
         min_length=1, description="by name, `module:Class` or `path/to/file.py:Class`, each with its arguments"
     )
-    evictor: EvictorOptions = Field(EvictorOptions(), description="which pods it spares")
-    max_evictions_per_node: PositiveInt | None = Field(None, description="of one round")
-    max_evictions_per_namespace: PositiveInt | None = Field(None, description="of one round")
-    max_evictions: PositiveInt | None = Field(None, description="of one round")
+    evictor: EvictorOptions = Field(EvictorOptions(), description="rules that protect pods from eviction")
+    max_evictions_per_node: PositiveInt | None = Field(None, description="eviction limit per round")
+    max_evictions_per_namespace: PositiveInt | None = Field(None, description="eviction limit per round")
+    max_evictions: PositiveInt | None = Field(None, description="eviction limit per round")

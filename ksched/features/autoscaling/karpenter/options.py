@@ -22,18 +22,20 @@ class NodePool(Options):
     groups: tuple[str, ...] = Field((), description="its node groups; default: all that no other pool names")
     weight: int = Field(0, ge=0, le=100, description="pools of higher weight are tried first")
     limits: dict[str, str | int | float] = Field(
-        default_factory=dict, description="what its nodes may offer together: `{cpu: 1000, nodes: 20}`"
+        default_factory=dict, description="limits on the pool's total capacity: `{cpu: 1000, nodes: 20}`"
     )
     consolidation_policy: Literal["WhenEmpty", "WhenEmptyOrUnderutilized"] = Field(
         "WhenEmptyOrUnderutilized", description="which nodes may be removed or replaced to save money"
     )
     consolidate_after: Duration | None = Field(
-        0, description="only once no pod came to the node or left it for so long; `Never`: not at all"
+        0, description="time without pod changes before a node is consolidated; `Never` disables consolidation"
     )
     budgets: tuple[str, ...] = Field(
-        ("10%",), description="how many of its nodes may be going at once; the least counts"
+        ("10%",), description="limits on concurrent node disruptions; the smallest applies"
     )
-    expire_after: Duration | None = Field(720 * HOUR, description="a node of this age is replaced; `Never`: none is")
+    expire_after: Duration | None = Field(
+        720 * HOUR, description="node age that triggers replacement; `Never` disables expiry"
+    )
 
     @field_validator("consolidate_after", "expire_after", mode="before")
     @classmethod
@@ -50,7 +52,7 @@ class NodePool(Options):
     def _budgets(cls, value: tuple[str, ...]) -> tuple[str, ...]:
         for budget in value:
             if not _BUDGET.fullmatch(budget):
-                raise ValueError(f"{budget!r} is no budget: write a number of nodes, or a share such as 10%")
+                raise ValueError(f"{budget!r} is not a valid budget: write a number of nodes, or a share such as 10%")
         return value
 
     @field_validator("limits")
@@ -71,9 +73,9 @@ class KarpenterOptions(Options):
 
     kind: Literal["karpenter"] = Field("karpenter", description="who scales")
     batch_idle_duration: Duration = Field(
-        1 * SECOND, description="pods that wait are looked at together once no other came for so long"
+        1 * SECOND, description="a batch of pending pods closes after this time without a new pod"
     )
-    batch_max_duration: Duration = Field(10 * SECOND, description="but after this in any case")
+    batch_max_duration: Duration = Field(10 * SECOND, description="maximum duration of a batch")
     pools: dict[str, NodePool] = Field(
         default_factory=dict, description="NodePools by name; default: one called `default` with all groups"
     )
@@ -92,7 +94,7 @@ class KarpenterOptions(Options):
             if named.count(group) > 1:
                 raise ValueError(f"node group {group!r} is in two pools")
         if sum(not pool.groups for pool in self.pools.values()) > 1:
-            raise ValueError("only one pool can have all the groups that no other names: give the others 'groups'")
+            raise ValueError("only one pool may omit 'groups'")
 
     def pool_of(self, group: str) -> str | None:
         """Return the pool a node group is in."""
