@@ -46,8 +46,8 @@ def print_diff(found: RunDiff, *, limit: int) -> None:
 
 def _print_decision(console: Console, decision: DecisionDiff) -> None:
     for side, choice, number in zip("ab", (decision.a, decision.b), decision.numbers, strict=True):
-        said = "never decided" if choice is None else f"decision {number}: {choice}"
-        console.print(Text(f"  {side}: {said}"))
+        outcome = "never decided" if choice is None else f"decision {number}: {choice}"
+        console.print(Text(f"  {side}: {outcome}"))
     for node, sides in decision.state.items():
         same = sides[0] == sides[1]
         for side, free in zip("ab", sides, strict=True):
@@ -71,24 +71,24 @@ def _amount(name: str, value: int) -> str:
 
 def _scores(side: str, decision: DecisionDiff) -> Table:
     """Tabulate one policy's scores, one column per plugin."""
-    said = [(row.node, _judged(row, side)) for row in decision.rows]
-    plugins = list(dict.fromkeys(plugin for _, judged in said for plugin in judged.scores))
+    evaluations = [(row.node, _evaluation(row, side)) for row in decision.rows]
+    plugins = list(dict.fromkeys(plugin for _, evaluation in evaluations for plugin in evaluation.scores))
     choice = decision.a if side == "a" else decision.b
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
     table.add_column(f"{side}: node", overflow="fold")
     for heading in ("total", *plugins):
         table.add_column(heading, justify="right", overflow="fold")
     table.add_column("")
-    for node, judged in said:
-        points = [str(judged.scores[plugin].points) if plugin in judged.scores else "" for plugin in plugins]
-        total = "" if judged.total is None else str(judged.total)
-        why = judged.reason or ("" if judged.looked_at else "not evaluated")
+    for node, evaluation in evaluations:
+        points = [str(evaluation.scores[plugin].points) if plugin in evaluation.scores else "" for plugin in plugins]
+        total = "" if evaluation.total is None else str(evaluation.total)
+        why = evaluation.reason or ("" if evaluation.looked_at else "not evaluated")
         style = "green" if choice is not None and node == choice.node else None
         table.add_row(node, total, *points, why, style=style)
     return table
 
 
-def _judged(row: Row, side: str) -> Judgement:
+def _evaluation(row: Row, side: str) -> Judgement:
     return row.policy if side == "a" else row.baseline
 
 

@@ -65,17 +65,17 @@ def _installed() -> list[dict[str, Any]]:
             typer.echo(f"warning: {error}", err=True)
             continue
         model = getattr(cls, "Args", None)
-        said = about(cls)
+        description = about(cls)
         plugins.append(
             {
                 "name": name,
                 "package": cls.__module__.rpartition(".")[0] or cls.__module__,
                 "points": registry.points_of(cls),
                 "args": [field.alias or key for key, field in model.model_fields.items()] if model else [],
-                "summary": said.idea,
-                "source": said.source,
-                "measured": said.measured,
-                "claimed": said.claimed,
+                "summary": description.idea,
+                "source": description.source,
+                "measured": description.measured,
+                "claimed": description.claimed,
             }
         )
     return sorted(plugins, key=lambda plugin: (plugin["package"], plugin["name"]))

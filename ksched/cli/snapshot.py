@@ -93,18 +93,18 @@ def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[
         done = subprocess.run(asked, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     except OSError as error:
         raise InputError(f"{command[0]} cannot be run: {error.strerror}", where=where) from None
-    said = [line for line in done.stderr.decode(errors="replace").splitlines() if not _LOG_LINE.match(line)]
+    error_lines = [line for line in done.stderr.decode(errors="replace").splitlines() if not _LOG_LINE.match(line)]
     if done.returncode and resources[1:]:
-        absent = _ABSENT.search("\n".join(said))
+        absent = _ABSENT.search("\n".join(error_lines))
         served = [name for name in resources if absent is None or name.partition(".")[0] != absent[1]]
         if len(served) < len(resources):
             yield from _items(command, served, full=full)
             return
-        for line in filter(_UNREADABLE.match, said):
+        for line in filter(_UNREADABLE.match, error_lines):
             typer.echo(f"warning: left out: {line}", err=True)
-        said = [line for line in said if not _UNREADABLE.match(line)]
-    if done.returncode and (said or not done.stdout):
-        message = "\n".join(said) or f"ended with exit code {done.returncode}"
+        error_lines = [line for line in error_lines if not _UNREADABLE.match(line)]
+    if done.returncode and (error_lines or not done.stdout):
+        message = "\n".join(error_lines) or f"ended with exit code {done.returncode}"
         raise InputError(message, where=where, hint=_remedy(message))
     text = decoded(done.stdout, "answer", where)
     del done

@@ -42,7 +42,7 @@ def tune(
     except Interrupted as stopped:
         console.print(str(stopped), markup=False)
         raise typer.Exit(130) from None
-    for remark in tuned.remarks:
-        console.print(f"warning: {remark}", markup=False, highlight=False)
+    for warning in tuned.remarks:
+        console.print(f"warning: {warning}", markup=False, highlight=False)
     report(tuned.sweep.directory)
     typer.echo(f"all trials: {short_path(tuned.search)}/trials.csv\n\n{dump([tuned.policies])}", nl=False)

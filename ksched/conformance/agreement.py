@@ -18,7 +18,7 @@ PER_PLUGIN = ("filter", "scoreRaw", "scoreNormalized")
 """Parts that are a mapping plugin -> node -> value."""
 
 PREEMPTION_PLUGIN = "DefaultPreemption"
-_BLAMED = {"gated": "SchedulingGates", "preemption": PREEMPTION_PLUGIN}
+_RESPONSIBLE_PLUGIN = {"gated": "SchedulingGates", "preemption": PREEMPTION_PLUGIN}
 
 
 class Compared(NamedTuple):
@@ -98,7 +98,7 @@ def _compare_parts(expected: Answer, got: Answer) -> Iterator[Compared]:
         left, right = expected.get(part, _MISSING), got.get(part, _MISSING)
         if part == "scoreSkipped":
             left, right = expected.get(part) or [], got.get(part) or []
-        yield Compared(part, _BLAMED.get(part, ""), left, right)
+        yield Compared(part, _RESPONSIBLE_PLUGIN.get(part, ""), left, right)
 
 
 def _compare_pre_filter(theirs: Any, ours: Any) -> Iterator[Compared]:
@@ -106,8 +106,8 @@ def _compare_pre_filter(theirs: Any, ours: Any) -> Iterator[Compared]:
         return
     theirs, ours = theirs or {}, ours or {}
     status = ("code", "plugin", "reason")
-    blamed = theirs.get("plugin") or ours.get("plugin") or ""
-    yield Compared("preFilter", blamed, [theirs.get(k) for k in status], [ours.get(k) for k in status])
+    rejecting_plugin = theirs.get("plugin") or ours.get("plugin") or ""
+    yield Compared("preFilter", rejecting_plugin, [theirs.get(k) for k in status], [ours.get(k) for k in status])
     yield Compared("nodeNames", "", theirs.get("nodeNames", _MISSING), ours.get("nodeNames", _MISSING))
     left, right = theirs.get("skipped") or (), ours.get("skipped") or ()
     for plugin in sorted({*left, *right}):

@@ -83,7 +83,7 @@ class DaskCluster:
         future.add_done_callback(self._ended.put)
 
     def completed(self, on_progress: OnProgress) -> list[Outcome]:
-        """What the scheduler says has ended."""
+        """Return the tasks that the Dask scheduler reports as finished."""
         outcomes = []
         with contextlib.suppress(queue.Empty):
             outcomes.append(self._outcome(self._ended.get(timeout=_POLL_S)))

@@ -38,7 +38,7 @@ class Executor(Protocol):
         """Take a task."""
 
     def completed(self, on_progress: OnProgress) -> list[Outcome]:
-        """What ended since the last call; waits a moment if nothing did.
+        """Return the outcomes since the last call, waiting briefly if there are none.
 
         A task whose process died is an outcome "lost". Raises what a task raised: results that cannot be written.
         """

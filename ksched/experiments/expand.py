@@ -28,7 +28,7 @@ class Fragment:
     parts: tuple[tuple[KeyPath, KeyPath], ...]
     """(path in ``data``, path in the file) of every fragment that was merged into it, in this order."""
     filled: dict[KeyPath, str]
-    """What stood for a placeholder, as it was typed, by its path in ``data``."""
+    """The source text of each substituted placeholder value, by its path in ``data``."""
 
     def where(self, path: Sequence[str | int] = ()) -> str:
         """``file:line: dotted.path`` of the value at ``path``."""
@@ -67,7 +67,7 @@ class Cell:
 
 
 def count_cells(experiment: Experiment) -> int:
-    """How many cells the grid has, before any is built."""
+    """Count the grid's cells without building them."""
     return math.prod(len(axis.values) for axis in experiment.axes.values())
 
 

@@ -239,7 +239,7 @@ def check_place(document: Document, keys: type[BaseModel]) -> None:
 
 
 def _other_experiments(path: Path) -> str:
-    """What the user may have meant by a file that is not there."""
+    """Suggest alternatives to a missing experiment file."""
     folder = path.parent
     if not folder.is_dir():
         return "there is no such folder either; `ksched init` writes an experiment to start from"

@@ -1,4 +1,4 @@
-"""What makes two runs the same run.
+"""Run identity.
 
 A run's id is the SHA-256 of its canonical configuration after defaults, the trace's content hash, the source that it
 executes (of ksched and of every plugin), the schema version and the seed. Executor, worker count and paths are no part

@@ -1,4 +1,4 @@
-"""How a sweep is shown while it runs: a bar on a terminal, a line now and then in a log."""
+"""Progress display for a sweep: a bar on a terminal, periodic lines in a log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What of a result directory can go: runs the plan does not need, records of failures, leftovers of dead processes."""
+"""Removal of stale runs, failure records and partial files from a result directory."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Prunable:
 
 
 def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[Prunable]:
-    """What :func:`prune` would remove.
+    """List what :func:`prune` would remove.
 
     Raises InputError when the plan does not know the whole grid: then it cannot tell which finished runs are needed.
     """

@@ -17,7 +17,7 @@ from ksched.runs.run_spec import Outcome, RunSpec, Simulate
 
 _POLL_S = 0.2
 LOSSES_ALLOWED = 1
-"""How often the process that computes a run may die before the run counts as failed."""
+"""The number of worker crashes after which a run counts as failed."""
 
 
 class Interrupted(KschedError):
@@ -25,7 +25,7 @@ class Interrupted(KschedError):
 
 
 class Watcher(Protocol):
-    """Is told how a sweep goes on (see ksched.experiments.progress)."""
+    """A receiver of sweep progress (see ksched.experiments.progress)."""
 
     def running(self, run_id: str, done: int, total: int) -> None: ...
     def finished(self, outcome: Outcome) -> None: ...
@@ -44,7 +44,7 @@ class Silent:
 
 @dataclass
 class SweepResult:
-    """What became of the runs of one invocation, by run id; ``failed`` holds one message a run."""
+    """The outcomes of the runs of one invocation, by run id; ``failed`` holds one message per run."""
 
     done: list[str] = field(default_factory=list)
     kept: list[str] = field(default_factory=list)

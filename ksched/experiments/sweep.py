@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, repr=False)
 class Sweep:
-    """What :func:`run_experiment` did: where the results are, the plan, and what became of each run.
+    """The result of :func:`run_experiment`: its directory, its plan and each run's outcome.
 
     ``sweep.table("pods")`` is a result table of all runs, ``sweep.results`` what :func:`ksched.open_results` opens.
     """
@@ -69,7 +69,7 @@ class Sweep:
 
 
 def default_output(name: str) -> Path:
-    """Where results go unless told otherwise."""
+    """Return the default result directory."""
     return Path("results") / name
 
 
@@ -85,15 +85,23 @@ def run_experiment(
     progress: bool = True,
     profile_plugins: bool = False,
 ) -> Sweep:
-    """Run every run of an experiment (a file, or a mapping with its keys) that is not finished yet.
+    """Execute the unfinished runs of an experiment. Scripts need no ``if __name__ == "__main__":`` guard.
 
-    ``output`` is the result directory (default ``results/<name>``), ``only`` selects runs as ``axis=value``, ``data``
-    is the folder of outside traces (default $KSCHED_DATA), ``jobs`` the number of processes (default: one per CPU, at
-    most one per run; 1 works in this process), ``executor`` where runs are computed: "processes" or "dask://HOST:PORT".
-    ``profile_plugins`` measures the time of every plugin (see :func:`ksched.timing`). Raises InputError for bad input;
-    a run whose policy fails is in ``result.failed`` instead.
+    The experiment is a file or a mapping with the same keys.
 
-    In a script it needs no ``if __name__ == "__main__":``.
+    Args:
+        output: The result directory (default: ``results/<name>``).
+        only: Run selectors of the form ``axis=value``.
+        data: The folder of public traces (default: $KSCHED_DATA).
+        jobs: The number of worker processes (default: one per CPU, at most one per run; 1 runs in this process).
+        executor: "processes" or "dask://HOST:PORT".
+        profile_plugins: Whether to time every plugin (see :func:`ksched.timing`).
+
+    Returns:
+        The sweep. Runs whose policy failed are listed in its ``result.failed``.
+
+    Raises:
+        InputError: The experiment or an argument is invalid.
     """
     check_no_plugin_import()
     if isinstance(experiment, Mapping):

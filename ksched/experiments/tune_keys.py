@@ -20,9 +20,9 @@ def _one(given: Any) -> Any:
 
 
 class SearchedArgument(Options):
-    """Where an argument is searched: between two numbers, or in a list of ``choices`` (which may stand alone).
+    """An argument's search space: a numeric range or a list of ``choices`` (which may be given directly).
 
-    Two whole numbers mean a whole number.
+    Integer bounds define an integer argument.
     """
 
     model_config = ConfigDict(populate_by_name=True)
@@ -73,7 +73,7 @@ class SearchedArgument(Options):
 
 
 class TuneKeys(Options):
-    """What `ksched tune` searches."""
+    """Settings of `ksched tune`."""
 
     arguments: dict[str, Annotated[SearchedArgument, BeforeValidator(_choices)]] = Field(
         description="name -> search space; the policy refers to the value as `${name}`", min_length=1

@@ -1,4 +1,4 @@
-"""What happens to one run: it is claimed, simulated and committed. Imports no chart and no statistics library."""
+"""Claim, simulate and commit one run. Imports no chart and no statistics library."""
 
 from __future__ import annotations
 

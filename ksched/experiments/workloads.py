@@ -45,7 +45,7 @@ class TraceFragment(Options):
 
 @dataclass(frozen=True)
 class TraceSummary:
-    """What a plan needs of a trace. The trace itself is dropped: a grid may have more of them than fit in memory."""
+    """The trace facts that a plan needs. The trace itself is dropped: a grid may have more of them than fit in memory."""
 
     source: str
     edits: str

@@ -123,7 +123,7 @@ class Cycle:
         self.attempt = attempt
         self.incarnation = incarnation
         self.objects = objects if objects is not None else Listers()
-        """Services, claims and all other objects beside nodes and pods."""
+        """Services, claims and all other objects except nodes and pods."""
         self.api: Api | None = None
         """The api-server writer for PreBind, if available."""
         self.others: OtherPods | None = None

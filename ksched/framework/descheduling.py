@@ -32,13 +32,13 @@ class DeschedulingCycle(Protocol):
 
     @property
     def objects(self) -> Listers:
-        """Services, budgets and all other objects beside nodes and pods."""
+        """Services, budgets and all other objects except nodes and pods."""
 
     def age_s(self, pod: PodView) -> float:
         """Return seconds since the pod was created."""
 
     def may_evict(self, pod: PodView) -> bool:
-        """Return whether the pod would be evicted if it were named."""
+        """Return whether the evictor's rules allow evicting the pod."""
 
     def fits(self, pod: PodView) -> BoolArray:
         """Return where else the scheduler's filters would let the pod run, bool[n]."""
@@ -47,7 +47,7 @@ class DeschedulingCycle(Protocol):
         """Return a node's unfinished pods in arrival order."""
 
     def failed_pods(self) -> Sequence[PodView]:
-        """Return pods that have failed and are still there."""
+        """Return failed pods that have not been deleted."""
 
 
 @runtime_checkable

@@ -146,7 +146,7 @@ def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | 
     return None
 
 
-def blamed(plugin: Any, method: str, args: tuple[Any, ...], error: Exception) -> PluginError:
+def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: Exception) -> PluginError:
     """Build the error for a plugin whose ``method(*args)`` raised ``error``."""
     pod = next((arg for arg in args if isinstance(arg, PodView)), None)
     of_pod = f" for pod {pod.pod.metadata.namespace}/{pod.pod.metadata.name}" if type(pod) is PodView else ""

@@ -38,10 +38,10 @@ QUEUE_COLUMNS = ("cpu", "memory", "gpu", "pods")
 def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Array]:
     """Return the observation for placing ``pod``, as arrays of numbers between 0 and 1.
 
-    ``nodes`` float32[n, 8]: free cpu, memory and GPU, then what the node has of each, how much of its freest GPU is
-    free, and how many GPUs are wholly free. ``pod`` float32[4]: the cpu, memory and GPU it asks for, and the part of a
-    single GPU. Amounts are shares of the most that a node of the cluster has. ``queue`` float32[4]: the cpu, memory and
-    GPU that other pods wait for, as shares of what the cluster has, and how many they are.
+    ``nodes`` float32[n, 8]: free cpu, memory and GPU, the capacity of each, the free share of the least used GPU, and
+    the number of idle GPUs. ``pod`` float32[4]: requested cpu, memory and GPU, and the share of a single GPU. Amounts
+    are relative to the largest node capacity. ``queue`` float32[4]: the cpu, memory and GPU requested by other pending
+    pods, relative to cluster capacity, and their number.
     """
     return {"nodes": of_nodes(cycle, nodes), "pod": of_pod(cycle, pod), "queue": of_queue(cycle)}
 

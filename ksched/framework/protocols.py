@@ -47,7 +47,7 @@ Scores: TypeAlias = npt.NDArray[np.int64] | npt.NDArray[np.float64]
 class Reject:
     """Rows rejected for one reason. ``resolvable=False``: evicting pods from the node would not help.
 
-    ``error=True``: something is wrong with the pod or its objects. Where such a node is looked at, the attempt ends.
+    ``error=True``: the pod or its objects are invalid. Evaluating such a node ends the attempt.
     """
 
     mask: BoolArray
@@ -101,8 +101,8 @@ class PreEnqueuePlugin(Protocol):
 class QueueSortPlugin(Protocol):
     """Orders the active queue: the pod with the smallest key is next. Exactly one per configuration.
 
-    A key is asked for when a pod enters the active queue. ``order_changes = True`` in the class says that keys may
-    change while pods wait there, as under fair share: then all are asked for again before each pod is taken.
+    A key is computed when a pod enters the active queue. ``order_changes = True`` in the class declares that keys may
+    change while pods wait there, as under fair share: then all are recomputed before each pod is taken.
     """
 
     def queue_sort_key(self, pod: PodView, queued_at: int) -> Any: ...
@@ -141,14 +141,13 @@ class PreFilterExtensions(Protocol):
 
 @runtime_checkable
 class PlacePlugin(Protocol):
-    """Plans where several pods go at once: in place of scores. At most one in a profile.
+    """Places a batch of pods at once, replacing scoring. At most one per profile.
 
-    ``pods`` are those that may be placed now, the one whose turn it is first, at most ``batch_size`` of them (an
-    attribute of the plugin, 100 without one); a pod of a PodGroup comes alone. The answer has the row of a node for
-    each, or -1 for none yet: that pod waits for free capacity (a pod ends, a node is added or changes) or an event
-    from ``events_to_register``, and it is in every plan until then. Each planned pod has its own cycle after that,
-    in which the filters are asked about the planned node alone; if they reject it, a new plan is made. A pod that no
-    node can run is treated as without a plan: it may preempt others.
+    ``pods`` holds the schedulable pods, the current one first, up to the plugin's ``batch_size`` attribute (default
+    100); a pod of a PodGroup is passed alone. Return a node row per pod, or -1 to defer it. A deferred pod waits for
+    free capacity (a pod ends, a node is added or changes) or an event from ``events_to_register``, and is part of every
+    plan until then. Each planned pod then gets its own cycle, which filters only the planned node; a rejection triggers
+    a new plan. A pod without a feasible node follows the normal path and may preempt others.
     """
 
     def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray: ...
@@ -167,8 +166,8 @@ class FilterPlugin(Protocol):
 class RemedyPlugin(Protocol):
     """Suggests changes that would let the pod pass this plugin's Filter on ``node``, a single rejected row.
 
-    Asked for explanations only, after ``filter`` in the same cycle. A list of sentences with the numbers and names
-    needed to act: what is missing, which key, which value. Empty: nothing better than the filter's reason.
+    Called for explanations only, after ``filter`` in the same cycle. Returns sentences with the numbers and names
+    needed to act: what is missing, which key, which value. An empty list falls back to the filter's reason.
     """
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> Sequence[str]: ...
@@ -201,8 +200,8 @@ class Victims(NamedTuple):
 class Trials(NamedTuple):
     """The results of a preemption dry run, one per row.
 
-    ``verdicts`` int32 is why the pod does not fit even so, 0 if it does; ``evicted`` bool[rows, width] are then the
-    places in the row's eviction order whose pods cannot be spared.
+    ``verdicts`` int32 is why the pod still does not fit, 0 if it does; ``evicted`` bool[rows, width] are then the
+    positions in the row's eviction order whose pods must be evicted.
     """
 
     verdicts: Int32Array
@@ -272,7 +271,9 @@ class PreemptionHelper(Protocol):
         """Create an empty order for ``n`` rows, to be filled for :meth:`dry_run`."""
 
     def dry_run(self, rows: IntArray, order: EvictionOrder) -> Trials:
-        """Evict the pods in ``order`` from ``rows``; where the pod then fits, put back in turn those it can spare."""
+        """Simulate evicting the pods in ``order`` from ``rows``, then reprieve each victim that the pod still fits
+        with.
+        """
 
     def choose(self, rows: IntArray) -> int:
         """Choose among equally good rows with the profile's tie-break rule."""
@@ -343,8 +344,8 @@ class ReservePlugin(Protocol):
 class PermitPlugin(Protocol):
     """Approve (None), deny (a rejecting status) or hold (``Status.wait(timeout_s)``) a reserved pod.
 
-    ``cycle.waiting_pods()`` are the pods held already; this plugin lets one go with ``allow()`` or ``reject(why)``.
-    ``cycle.activate(uids)`` has pods tried next that wait in the queue. Both are there at every other point, too.
+    ``cycle.waiting_pods()`` are the pods held already; this plugin releases one with ``allow()`` or ``reject(why)``.
+    ``cycle.activate(uids)`` moves pending pods to the active queue. Both are available at every other point, too.
     """
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None: ...
@@ -354,7 +355,7 @@ class PermitPlugin(Protocol):
 class PreBindPlugin(Protocol):
     """Work that must be done before the binding, e.g. provisioning a volume; ``cycle.api`` writes to the api-server.
 
-    ``Status.wait(s)``: not done yet, ask again in ``s`` seconds of simulated time; ``Status.wait(0)``: as soon as the
+    ``Status.wait(s)``: not done yet, call again in ``s`` seconds of simulated time; ``Status.wait(0)``: as soon as the
     api-server has answered a call made through ``cycle.api``.
     """
 
@@ -386,7 +387,7 @@ class SignPlugin(Protocol):
     """Returns the pod data, beyond spec and labels, that this plugin's results depend on; None if pods are not
     comparable.
 
-    Of pods of a group that are alike, only the first that finds no node is looked at. Node-local plugins need not sign.
+    Once a pod of a group finds no node, its equivalent pods are skipped. Node-local plugins need not sign.
     """
 
     def sign_pod(self, pod: PodView) -> Hashable | None: ...
@@ -408,9 +409,10 @@ class RetrySignaturePlugin(Protocol):
 @runtime_checkable
 class PlacementFeasiblePlugin(Protocol):
     """Decides whether a group may start, before its first pod is tried and after each. A profile that has such a plugin
-    decides about pod groups as a whole, since v1.36; it is no point of the configuration.
+    schedules pod groups as a unit, since v1.36; this extension point is not configurable.
 
-    None: it may. ``Status.wait()``: not yet, go on with the next pod. A rejecting status: it cannot any more.
+    Return None: the group may start. ``Status.wait()``: not yet, continue with the next pod. A rejecting status: the
+    group is infeasible.
     """
 
     def placement_feasible(self, cycle: Cycle, group: PodGroupInfo, progress: PlacementProgress) -> Status | None: ...
@@ -420,7 +422,7 @@ class PlacementFeasiblePlugin(Protocol):
 class PlacementGeneratePlugin(Protocol):
     """Returns a group's candidate placements: name -> bool[n] over ``nodes``. At most one per profile.
 
-    A group is tried on the nodes of one placement after the other, as if there were no others; an empty mapping
+    A group is tried on each placement in turn, restricted to its nodes; an empty mapping
     rejects it.
     """
 
@@ -432,7 +434,7 @@ class PlacementScorePlugin(Protocol):
     """Scores a feasible placement of a group; called only if there are several.
 
     ``normalize_placement_score(cycle, group, scores)``, if the plugin has it, turns the scores of all placements into
-    0..100, where they must be otherwise.
+    0..100. Without it, raw scores must be in that range.
     """
 
     def score_placement(self, cycle: Cycle, group: PodGroupInfo, placement: PodGroupAssignments) -> float: ...
@@ -454,9 +456,9 @@ class PodEndedPlugin(Protocol):
 class SkippingPlugin(Protocol):
     """Declares that a plugin which is not node-local always skips pods with this signature.
 
-    ``point`` is "preFilter" or "preScore", which would answer ``Status.skip()`` each time; then they are not asked.
+    ``point`` is "preFilter" or "preScore", which would return ``Status.skip()`` each time; then they are not called.
     A plugin without PreScore that skips it has 0 points for every node.
-    Or it is "preEnqueue", "reserve" or "preBind", which would answer None: whether they do must follow from the spec.
+    Or it is "preEnqueue", "reserve" or "preBind", which would return None: whether they do must follow from the spec.
     """
 
     def skips(self, point: str, pod: PodView) -> bool: ...

@@ -43,16 +43,18 @@ def make(
     cluster: Mapping[str, Any] | None = None,
     data: Path | str | None = None,
 ) -> SchedulingEnv:
-    """An environment whose episodes are runs of ``source``: a trace (a folder or a name) or an experiment file.
+    """Create a Gymnasium environment in which each episode is one run.
 
-    For a trace ``policy``, ``replay`` and ``cluster`` are what an experiment file says under these keys; the policy's
-    filters say which nodes the agent may choose. Of an experiment file ``policy`` is the name of one (default: the
-    first), and ``only`` chooses runs as ``axis=value``: each episode draws one of them.
-
-    ``reward``: "waiting" (after every step; over an episode minus the mean seconds that a pod waited), a function of a
-    :class:`Step` (after every step), or a metric of the report such as "pending_p99" or "imbalance_mean.gpu" (at the
-    end, from the result tables; negative where less is better). ``candidates``: let the agent choose among so many
-    nodes, those that the policy's scores like best, instead of all.
+    Args:
+        source: A trace (folder or name) or an experiment file.
+        policy: For a trace, a policy as in an experiment file; its filters define the action mask. For an experiment, a
+            policy's name (default: the first).
+        replay: Replay options for a trace.
+        cluster: Cluster options for a trace.
+        only: ``axis=value`` selectors for an experiment; each episode samples one matching run.
+        reward: "waiting" (per step; sums to minus the mean wait in seconds), a function of a :class:`Step`, or a metric
+            such as "pending_p99" or "imbalance_mean.gpu" (at the end; negated if lower is better).
+        candidates: Limit the choice to this many nodes with the policy's highest scores.
     """
     return _gymnasium.make(
         ID,

@@ -23,7 +23,7 @@ from ksched.units import SECOND
 
 State = dict[str, npt.NDArray[np.float32]]
 ID = "ksched/Scheduling-v0"
-"""What ``gymnasium.make`` and ``make_vec`` know the environment by, once :mod:`ksched.gym` is imported."""
+"""The environment id, registered with Gymnasium when :mod:`ksched.gym` is imported."""
 _NOT_CHOSEN = Status.unschedulable("the agent chose a node that cannot run the pod").by("Agent")
 
 
@@ -57,20 +57,20 @@ class _Question:
 
 
 class SchedulingEnv(gymnasium.Env[State, np.int64]):
-    """An episode is one run. The agent is asked about every pod for which some node passes the policy's filters. The
-    scheduler decides about the others, preemption included, and about PodGroups.
+    """A Gymnasium environment with one run per episode. The agent places every pod that has a feasible node. The
+    scheduler handles the others, preemption included, and PodGroups.
 
     **State**: ``nodes`` float32[slots, 8], ``pod`` and ``queue`` float32[4], all between 0 and 1, as
-    :func:`ksched.framework.observation.observe` makes them. **Action**: a slot. Slots are the nodes in the order of
-    the scheduler's table, or with ``candidates`` those that the policy's own scores like best, best first; slots
+    :func:`ksched.framework.observation.observe` builds them. **Action**: a slot. Slots are the nodes in the order of
+    the scheduler's table, or with ``candidates`` those with the policy's highest scores, best first; slots
     without a node are 0.
-    ``action_masks()`` and ``info["action_mask"]`` say which slots can take the pod.
+    ``action_masks()`` and ``info["action_mask"]`` mark the feasible slots.
 
-    **An action whose mask is False** places the pod nowhere: it goes back to the queue as one that fits no node, waits
-    there as long as Kubernetes lets it, and ``info["invalid_action"]`` is True.
+    **An action whose mask is False** places the pod nowhere: it goes back to the queue as unschedulable, is retried by
+    the usual rules, and ``info["invalid_action"]`` is True.
 
     ``info`` also has ``time_s``, ``pod`` (its name) and ``preferred``, the slot that the policy's own scores would
-    choose; at the end ``run_seed``. :meth:`node_names` says which nodes the slots are.
+    choose; at the end ``run_seed``. :meth:`node_names` maps slots to nodes.
     """
 
     metadata = {"render_modes": []}  # noqa: RUF012  Gymnasium's own declaration
@@ -109,7 +109,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
     # -- an episode -----------------------------------------------------------------------------------------
 
     def reset(self, *, seed: int | None = None, options: dict[str, Any] | None = None) -> tuple[State, dict[str, Any]]:
-        """Begin a run. With ``seed`` it is the run that an experiment has with that seed; without, one of another."""
+        """Start an episode. ``seed`` reproduces the experiment's run with that seed; by default a new seed is drawn."""
         super().reset(seed=seed)
         self._end()
         self._spec = self._episodes.choose(seed, self.np_random)
@@ -123,7 +123,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
         return self._state(simulation), self._info(simulation)
 
     def step(self, action: np.int64) -> tuple[State, float, bool, bool, dict[str, Any]]:
-        """Place the pod on the node of slot ``action``, and let time pass until there is something to choose again."""
+        """Place the pod on the node in slot ``action`` and advance to the agent's next decision."""
         simulation = self._simulation
         if simulation is None:
             raise gymnasium.error.ResetNeeded("the episode is over: call reset()")
@@ -148,18 +148,18 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
         return state, reward, over, False, info
 
     def action_masks(self) -> npt.NDArray[np.bool_]:
-        """Which slots can take the pod, bool[slots], as sb3-contrib's MaskablePPO asks; all True after the end."""
+        """Return the feasible slots, bool[slots], for sb3-contrib's MaskablePPO; all True after the episode."""
         return np.ones(self._slots, dtype=np.bool_) if self._question is None else self._question.mask
 
     def node_names(self) -> list[str]:
-        """The nodes of the first slots, as long as there is something to choose."""
+        """Return the node names of the occupied slots for the pending decision."""
         if self._simulation is None or self._question is None:
             return []
         nodes = self._simulation.scheduler.cache.table.nodes
         return [nodes[row].metadata.name or "" for row in self._question.rows.tolist()]
 
     def close(self) -> None:
-        """Let go of the run; may be called more than once."""
+        """Release the run; safe to call repeatedly."""
         self._end()
 
     def _end(self) -> None:
@@ -191,7 +191,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
                 return
 
     def _step(self, simulation: Simulation, decision: Decision) -> Step:
-        """What happened since the last choice."""
+        """Build the transition since the last action."""
         scheduler, now = simulation.scheduler, simulation.cluster.kernel.now
         elapsed, waited = now - self._since, self._waited
         self._since, self._waited = now, 0

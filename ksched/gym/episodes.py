@@ -1,4 +1,4 @@
-"""Which run an episode is."""
+"""Selection of each episode's run."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ksched.runs.run_spec import RunSpec
 from ksched.runs.source import trace_of
 
 _DRAWN_SEEDS = (2**32, 2**33)
-"""Where the seeds of episodes come from that are given none: an experiment file will hardly be judged on these."""
+"""The seed range of unseeded episodes, chosen to avoid the usual evaluation seeds."""
 
 
 class Episodes:

@@ -1,4 +1,4 @@
-"""What an agent is rewarded with: something after every choice, or a metric of the finished run."""
+"""Rewards: per step, or a metric of the finished run."""
 
 from __future__ import annotations
 
@@ -21,12 +21,16 @@ WAITING = "waiting"
 
 @dataclass(frozen=True)
 class Step:
-    """What happened from an agent's choice up to the next one, for a reward function of one's own.
+    """The transition between two actions, passed to a custom reward function.
 
-    ``number`` counts the choices of the episode from 1. ``decision`` is what came of the choice: ``decision.pod``,
-    ``decision.node``. ``elapsed_s`` is virtual time. ``waited_s`` sums up how long pods waited in it, all together.
-    ``waiting`` pods wait now, of the ``pods`` that the run has in all. ``nodes`` are all nodes as they are now; read
-    them at once, they change with the run.
+    Attributes:
+        number: The step's number in the episode, from 1.
+        decision: The action's result, with ``pod`` and ``node``.
+        elapsed_s: Virtual time elapsed.
+        waited_s: Wait accumulated by all pods during the step.
+        waiting: The number of pending pods.
+        pods: The total number of pods in the run.
+        nodes: A live view of all nodes; read it before the next step.
     """
 
     number: int
@@ -39,13 +43,13 @@ class Step:
 
 
 class Reward(Protocol):
-    """What the environment asks after every step and at the end."""
+    """The interface for step and terminal rewards."""
 
     def after(self, step: Step) -> float:
         """The reward for one choice."""
 
     def at_end(self, spec: RunSpec, output: Callable[[], RunOutput]) -> float:
-        """What is added once the run is over."""
+        """Return the terminal reward."""
 
 
 @dataclass(frozen=True)
@@ -122,7 +126,7 @@ def _metric_named(name: str) -> tuple[Metric, str]:
 
 
 def _finished_run(spec: RunSpec, output: RunOutput) -> Run:
-    """What metrics read of a run, from memory."""
+    """Wrap a run's in-memory tables for metrics."""
     return InMemoryRun(
         path=Path(spec.run_id),
         run_id=spec.run_id,

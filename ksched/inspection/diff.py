@@ -36,7 +36,7 @@ _OUTCOME = ["pod", "outcome", "node", "t_scheduled_us"]
 class DecisionDiff:
     """One decision that differs; ``b`` is None where the other run never made it (and then nothing was asked).
 
-    ``numbers`` are the decisions' ``seq`` in a and b. ``rows`` hold the nodes as both policies judged them, a first
+    ``numbers`` are the decisions' ``seq`` in a and b. ``rows`` hold the nodes as both policies evaluated them, a first
     (as ``policy``), each in its own run's state. ``state``: node -> what was free there in a and in b.
     If a side is answered from its stored tables, ``state`` is empty and ``notes`` say why.
     """
@@ -103,9 +103,9 @@ def diff(
 
         ksched.diff({"policy": "default"}, {"policy": "free-memory"}, results="results/weights").pods
 
-    ``a`` and ``b`` are folders of runs, or, of one result directory ``results``, run ids or axis -> value. Axes named
-    for neither agree, and have the first values for which both runs are finished. ``count`` decisions are explained,
-    as by :func:`explain_run`. Raises InputError if a run is missing or the two replayed different traces.
+    ``a`` and ``b`` are folders of runs, or, of one result directory ``results``, run ids or axis -> value. Unspecified
+    axes take the first values for which both runs are finished. ``count`` decisions are explained, as by
+    :func:`explain_run`. Raises InputError if a run is missing or the two replayed different traces.
     """
     first, second = _chosen(a, b, results)
     traces = [run.facts.get("trace", {}) for run in (first, second)]

@@ -102,9 +102,9 @@ def divergences(
 ) -> list[dict[str, Any]]:
     """Find each policy's first divergence from the baseline, per workload, on the first seed both finished.
 
-    ``baseline`` (axis -> value) is by default the experiment's own, and then the answer is kept in
-    ``divergence.json`` until other runs are there. The entries are described above. ``jobs`` is the number of processes
-    that look at several workloads; 1 works in this one.
+    ``baseline`` (axis -> value) is by default the experiment's own, and then the result is cached in
+    ``divergence.json`` until the runs change. The entries are described above. ``jobs`` is the number of processes
+    that analyse workloads; 1 runs in this one.
     """
     directory = results if isinstance(results, ResultDirectory) else ResultDirectory(Path(results))
     pairs = list(_pairs(directory, baseline))

@@ -100,7 +100,7 @@ class RunSession:
 
     @property
     def nodes(self) -> pd.DataFrame:
-        """The scheduler's present picture of the nodes, one row each; see :func:`ksched.inspection.frames.nodes`."""
+        """The scheduler's current view of the nodes, one row each; see :func:`ksched.inspection.frames.nodes`."""
         from ksched.inspection import frames
 
         return frames.nodes(self._scheduler.cache.table)
@@ -115,7 +115,7 @@ class RunSession:
     # -- going on -------------------------------------------------------------------------------------------
 
     def step(self) -> Decision:
-        """Make the next decision, let time pass up to the one after it, and return what was decided."""
+        """Make the next decision, advance to just before the following one, and return the decision."""
         self._held()
         self._scheduler.decide()
         self._to_next_decision()
@@ -130,11 +130,18 @@ class RunSession:
         attempt: int | None = None,
         time: float | str | None = None,
     ) -> RunSession:
-        """Go to just before a decision, back to an earlier one too (the run is then simulated again).
+        """Move to just before a decision and return the session. Moving backwards re-simulates the run.
 
-        One of: ``decision``, its number; ``pod`` ("namespace/name", a bare name is in "default"), whose next
-        decision is meant, or with ``attempt`` that one; ``time``, the first decision at or after it (seconds, or a
-        text such as "1h30m"). Returns the session. InputError if there is no such decision.
+        Give exactly one of ``decision``, ``pod`` and ``time``.
+
+        Args:
+            decision: The decision's number.
+            pod: "namespace/name" or a name in "default"; selects its next decision.
+            attempt: With ``pod``, selects this scheduling attempt.
+            time: Seconds or a duration such as "1h30m"; selects the first decision at or after it.
+
+        Raises:
+            InputError: There is no such decision.
         """
         if sum(given is not None for given in (decision, pod, time)) != 1:
             raise InputError("run_to needs one of decision=, pod= and time=")
@@ -160,13 +167,13 @@ class RunSession:
         return self._run_until(lambda: now.now >= wanted, f"there is no decision at or after {time}")
 
     def finish(self) -> dict[str, pd.DataFrame]:
-        """Run to the end; the result tables by name."""
+        """Run to the end and return the result tables by name."""
         from ksched.result_directory.frames import to_pandas
 
         return {name: to_pandas(table) for name, table in self.output().tables.items()}
 
     def output(self) -> RunOutput:
-        """Run to the end; what a simulation hands over, tables as Arrow."""
+        """Run to the end and return the simulation's output, with Arrow tables."""
         with rare_collections():
             while not self._over:
                 self.step()
@@ -175,7 +182,7 @@ class RunSession:
         return self._output
 
     def close(self) -> None:
-        """Let go of the simulated cluster at once; the session cannot be used afterwards."""
+        """Release the simulated cluster; the session cannot be used afterwards."""
         self._simulation.cluster.close()
 
     def _run_to_number(self, number: int) -> RunSession:
@@ -290,14 +297,14 @@ def open_run(
     data: Path | str | None = None,
     **axes: Any,
 ) -> RunSession:
-    """Open a recorded run, standing before its first decision::
+    """Open a recorded run, paused before its first decision::
 
         session = ksched.open_run("results/weights", policy="free-memory", weight=5, seed=42)
         session.run_to(pod="default/web-3").explain().ranking()
 
-    ``results`` is a result directory or one run's folder in it; the run is chosen by id (or its beginning), by ``only``
-    (``axis=value``) or by axes given by name; of several seeds the first. ``experiment`` and ``data`` say where the
-    experiment file and the outside traces are now, if they were moved. The run is re-simulated with its recorded
+    ``results`` is a result directory or one run's folder in it; the run is chosen by id (or a prefix), by ``only``
+    (``axis=value``) or by axes given by name; the first seed is the default. ``experiment`` and ``data`` locate the
+    experiment file and the public traces if they were moved. The run is re-simulated with its recorded
     settings. Raises InputError if its trace or a plugin is missing, and at a decision that differs from the record.
     """
     found = find_run(results, run, only=only, axes=axes)

@@ -15,12 +15,14 @@ _SUMS = ["calls", "seconds", "rows", "rows_needed", "rows_computed"]
 
 
 def timing(results: Path | str) -> pd.DataFrame:
-    """Time per run, plugin and extension point of runs made with ``ksched run --profile-plugins``.
+    """Return the plugin timings recorded by ``ksched run --profile-plugins``.
 
-    One row each: the run's axes and ``run_id``; ``profile``, ``plugin``, ``point``; ``calls``; wall-clock ``seconds``
-    without what other plugins took inside; ``rows`` of nodes it was asked about. Where results are cached (node-local
-    Filter and Score): ``rows_needed`` by decisions, ``rows_computed``, and ``reused``, the share that was not computed
-    again, else null. InputError if no run has such figures.
+    There is one row per run, plugin and extension point, with the run's axes, ``run_id``, ``profile``, ``plugin``,
+    ``point``, ``calls``, wall-clock ``seconds`` (excluding nested plugins) and node ``rows`` evaluated. Cached plugins
+    (node-local Filter and Score) also have ``rows_needed``, ``rows_computed`` and the hit rate ``reused``.
+
+    Raises:
+        InputError: No run was profiled.
     """
     directory, only = open_directory(Path(results))
     frames = []

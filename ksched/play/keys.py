@@ -49,7 +49,7 @@ def _as_in_experiments(key: str) -> Any:
 
 @with_feature_keys
 class PlayKeys(Options):
-    """The keys of the document that begins a file for ``ksched play``."""
+    """The keys of the first document of a ``ksched play`` scenario."""
 
     nodes: Nodes | None = Field(
         None, description="a number of nodes with 4 cpu and 16Gi each (3), or name -> node settings"

@@ -1,4 +1,4 @@
-"""What machines draw: published power curves, and the options that say which node is which machine."""
+"""Power models: published power curves and their assignment to nodes."""
 
 from ksched.power.draw import GpuPower, MachinePower, NodePower
 from ksched.power.options import EnergyOptions

@@ -21,7 +21,7 @@ UNKNOWN_GPU = "G1"
 
 @dataclass(frozen=True)
 class MachinePower:
-    """What a machine without its GPUs draws: ``curve`` from idle to full load, of one thread if ``per_thread``."""
+    """Machine power without GPUs: ``curve`` from idle to full load, of one thread if ``per_thread``."""
 
     curve: Curve
     per_thread: bool = False
@@ -35,7 +35,7 @@ class MachinePower:
 
 @dataclass(frozen=True)
 class GpuPower:
-    """What one device draws; a device of which half is used draws half of what being busy adds."""
+    """GPU power, interpolated between idle and busy by the share in use."""
 
     curve: Curve
 
@@ -45,7 +45,7 @@ class GpuPower:
 
 
 class NodePower:
-    """What nodes draw, by their name and GPU model."""
+    """Node power by node name and GPU model."""
 
     def __init__(self, options: EnergyOptions) -> None:
         self.options = options

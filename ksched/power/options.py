@@ -15,7 +15,7 @@ from ksched.errors import nearest
 HOURS = 24
 Watts = Annotated[float, Field(ge=0)]
 Curve = tuple[Watts, ...]
-"""What is drawn from idle to full load, at equal steps of load; at least two figures."""
+"""Watts from idle to full load at equal steps; at least two values."""
 
 
 @cache
@@ -53,7 +53,7 @@ Rate = Annotated[Annotated[float, Field(ge=0)] | tuple[float, ...] | None, After
 
 
 class EnergyOptions(Options):
-    """What nodes draw, for the report: no run changes or is done again for it."""
+    """The report's power model. Changing it neither affects nor repeats any run."""
 
     machines: dict[str, Machine] = Field(
         {},

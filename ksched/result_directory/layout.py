@@ -38,7 +38,7 @@ TABLES = (
 )
 """From ``fragmentation`` on they are there only where the experiment uses what they tell of."""
 POLICIES_FILE = "policies.json"
-"""What each policy is, in a line (ksched.inspection.policy_ideas)."""
+"""One-line policy descriptions (ksched.inspection.policy_ideas)."""
 EXPORTS = ("load-curves",)
 """Files an experiment may ask for beside its results (ksched.report.export.exports)."""
 RUN_COLUMNS = (

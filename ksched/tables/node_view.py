@@ -77,7 +77,7 @@ class NodeView:
 
     @property
     def rows(self) -> IntArray:
-        """Row numbers in the table, intp[n]; for keeping per-node state of one's own."""
+        """Row numbers in the table, intp[n]; for indexing a plugin's per-node state."""
         self.reads |= SPECIFIC
         if isinstance(self._rows, np.ndarray):
             return self._rows

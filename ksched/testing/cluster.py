@@ -52,8 +52,8 @@ class Cluster(AssembledCluster):
     ``profile`` is a KubeSchedulerConfiguration: a file, a mapping or loaded; ``plugins``, classes or references, are
     enabled on top of it. ``options`` are the keys of ``cluster`` in an experiment file, such as latencies, and
     ``kubernetes``, the version ("1.36").
-    ``decisions`` holds what the scheduler decided, in order, ``faults.records`` what has failed. :meth:`connect` asks
-    which pod answers for a Service.
+    ``decisions`` holds the scheduler's decisions, in order, ``faults.records`` the injected faults. :meth:`connect`
+    routes a connection through a Service.
     """
 
     def __init__(
@@ -87,9 +87,10 @@ class Cluster(AssembledCluster):
     def until(self, condition: str | Callable[[Cluster], Any], within: str = "1h") -> Any:
         """Advance virtual time until the condition holds at the end of an instant.
 
-        A text says "NAME is STATE", for a pod, or "KIND NAME is STATE": "default/web-0 is Running", "Job train is
-        Complete", "web-0 is Deleted". A state is a phase, a condition that is true, or a condition's reason, such as
-        Unschedulable. Returns the object; for a function its result. :class:`NeverHappenedError` after ``within``.
+        A string condition has the form "NAME is STATE", for a pod, or "KIND NAME is STATE": "default/web-0 is Running",
+        "Job train is Complete", "web-0 is Deleted". A state is a phase, a condition that is true, or a condition's
+        reason, such as Unschedulable. Returns the object; for a function its result. Raises :class:`NeverHappenedError`
+        after ``within``.
         """
         holds = self._parse_condition(condition) if isinstance(condition, str) else condition
         deadline = self.kernel.now + parse_duration(within)

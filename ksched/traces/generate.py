@@ -141,7 +141,7 @@ def _nodes(config: GeneratorConfig, pools: tuple[Pool, ...]) -> pa.Table:
 
 @dataclass(frozen=True)
 class _Template:
-    """What one user submits again and again."""
+    """A job that one user submits repeatedly."""
 
     work_class: WorkClass
     user: int

@@ -1,4 +1,4 @@
-"""What the generator can be told, and its defaults: a mixed cluster of 150 nodes and four classes of work.
+"""Generator settings and their defaults: a mixed cluster of 150 nodes and four classes of work.
 
 Defaults follow published shapes: lognormal bodies with sigma 1.5 to 2.9 and Pareto tails with alpha 0.7 to 1.5,
 Zipf users, a third of the GPU pods bound to models, fractional GPU shares around .2, .3, .47, .65 and .81.
@@ -21,7 +21,7 @@ Share = Annotated[float, Field(ge=0, le=1)]
 
 
 class Taint(Options):
-    """A taint, or what a pod tolerates, with ``key``, ``value`` and ``effect`` as in Kubernetes."""
+    """A taint or toleration, with ``key``, ``value`` and ``effect`` as in Kubernetes."""
 
     key: str
     value: str = ""
@@ -81,10 +81,10 @@ class Replicas(Options):
 
 
 class WorkClass(Options):
-    """A class of work: what it asks for, how long it runs, how it arrives.
+    """A workload class: its requests, run times and arrivals.
 
-    ``name``: begins the workloads' names. ``kind``: a job ends by itself, a service is deleted. ``tail_alpha``:
-    exponent of the Pareto tail. ``killed``, ``failed``: share of pods that end so in the trace.
+    ``name``: prefix of the workloads' names. ``kind``: a job ends by itself, a service is deleted. ``tail_alpha``:
+    exponent of the Pareto tail. ``killed``, ``failed``: share of pods with that outcome in the trace.
     """
 
     name: str = Field(pattern=r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?$")

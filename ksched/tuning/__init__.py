@@ -1,4 +1,4 @@
-"""A policy's arguments and weights, searched for a goal and judged on what the search did not see (extra ``tune``)."""
+"""Tuning of a policy's arguments and weights, with held-out evaluation (extra ``tune``)."""
 
 from ksched.tuning.tuned import Tuned, tune
 

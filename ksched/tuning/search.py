@@ -1,7 +1,7 @@
-"""The search itself: Optuna proposes values, runs judge them.
+"""The search loop: Optuna proposes values and runs evaluate them.
 
-Values are proposed so many at a time, whatever the number of processes, and results are told in the same order. So
-equal seeds try equal values; a search that is started again finds its finished runs and goes on where it was.
+Batch size and reporting order do not depend on the number of processes. Equal seeds therefore try equal values, and a
+restarted search reuses its finished runs.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""``tune``: from an experiment file with a key ``tune`` to a policy that was judged on what the search did not see."""
+"""``tune``: search a policy's arguments and evaluate the best on held-out runs."""
 
 from __future__ import annotations
 
@@ -39,13 +39,16 @@ TRIALS = "trials.csv"
 
 @dataclass(frozen=True, repr=False)
 class Tuned:
-    """What :func:`tune` found.
+    """The result of :func:`tune`.
 
-    ``best``: the arguments that did best for the goal; with several goals, each that no other beats in all.
-    ``policies`` are the policies with these arguments, by name, as an experiment file writes them. ``trials`` has one
-    row a trial: its arguments, and per goal the mean difference to the baseline on what the search looked at. ``sweep``
-    are the runs that judge the best, ``search`` the result directory of the trials. ``remarks`` say what to know of it.
-    A trial that did less work than the baseline (column ``less_work``) is never among the best.
+    Attributes:
+        best: The best arguments; with several goals, the Pareto front. Trials that did less work than the baseline
+            (column ``less_work``) are excluded.
+        policies: The tuned policies by name, in the format of an experiment file.
+        trials: One row per trial: its arguments and, per goal, the mean training difference from the baseline.
+        sweep: The evaluation runs.
+        search: The result directory of the trials.
+        remarks: Warnings about the search.
     """
 
     best: tuple[dict[str, Any], ...]
@@ -56,13 +59,13 @@ class Tuned:
     remarks: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
-        found = "; ".join(_said(values) for values in self.best)
+        found = "; ".join(_format_values(values) for values in self.best)
         return f"<Tuned: {found} after {len(self.trials)} trials; evaluated in {self.sweep.directory}>"
 
 
 @dataclass(frozen=True)
 class Progress:
-    """How far a search is: trials ``done`` of ``total``, and the best so far by the first ``goal``."""
+    """Search progress: trials ``done`` of ``total``, and the best so far by the first ``goal``."""
 
     done: int
     total: int
@@ -71,12 +74,10 @@ class Progress:
     baseline: str
 
     def __str__(self) -> str:
-        said = f"{self.done} of {self.total} trials"
+        trial_count = f"{self.done} of {self.total} trials"
         if self.best is None:
-            return f"{said}, none had a usable result"
-        return (
-            f"{said}; best {self.goal}: {self.best.differences[0]:+.4g} to {self.baseline}, {_said(self.best.values)}"
-        )
+            return f"{trial_count}, none had a usable result"
+        return f"{trial_count}; best {self.goal}: {self.best.differences[0]:+.4g} to {self.baseline}, {_format_values(self.best.values)}"
 
 
 def tune(
@@ -89,12 +90,15 @@ def tune(
     executor: str = PROCESSES,
     progress: Callable[[Progress], object] = lambda progress: None,
 ) -> Tuned:
-    """Search the arguments that the key ``tune`` of an experiment file names, and judge the best with the others.
+    """Tune the arguments listed under an experiment's ``tune`` key and evaluate the best values.
 
-    The search looks at the seeds and traces under ``train`` only; its runs go to ``<output>-search``. The policy with
-    the best arguments is then run on the file's own seeds and traces, beside the file's other policies, and
-    ``output`` (default ``results/<name>``) is an ordinary result directory of that. Finished runs are found again.
-    ``trials`` goes before the file's number; ``data``, ``jobs`` and ``executor`` are as in :func:`run_experiment`.
+    The search uses only the seeds and traces under ``train`` and stores its runs in ``<output>-search``. The tuned
+    policy then runs with the other policies on the experiment's own seeds and traces. Finished runs are reused.
+    ``data``, ``jobs`` and ``executor`` are as in :func:`run_experiment`.
+
+    Args:
+        output: The result directory of the evaluation (default: ``results/<name>``).
+        trials: The number of trials, overriding the file's.
     """
     return _Tuning(load_experiment(experiment), output, trials, data, jobs, executor).run(progress)
 
@@ -139,18 +143,18 @@ class _Tuning:
                 else axis
                 for name, axis in self.experiment.axes.items()
             }
-            judging = make_plan(replace(self.experiment, axes=axes), data=self.data)
+            evaluation_plan = make_plan(replace(self.experiment, axes=axes), data=self.data)
         first = {name: argument.first for name, argument in self.keys.arguments.items()}
         training = make_plan(for_search(self.experiment, self.policy, {"first": first}), data=self.data)
         where = self.experiment.document.where(("tune", "train"))
-        judged = {spec.group for spec in judging.selected}
-        if any(spec.group in judged for spec in training.selected):
+        held_out = {spec.group for spec in evaluation_plan.selected}
+        if any(spec.group in held_out for spec in training.selected):
             raise InputError(
                 "the training and evaluation runs overlap",
                 where=where,
                 hint="name seeds or traces that the experiment itself does not have",
             )
-        arrivals = {_arrivals(spec) for spec in judging.selected}
+        arrivals = {_arrivals(spec) for spec in evaluation_plan.selected}
         if any(spec.trace["mode"] != "inflate" and _arrivals(spec) in arrivals for spec in training.selected):
             return (
                 "the same trace is used for training and evaluation, and in a timed replay seeds only break ties. "
@@ -192,11 +196,11 @@ class _Tuning:
             )
         names = [self.policy] if len(best) == 1 else [f"{self.policy}-{trial.number}" for trial in best]
         chosen = {name: trial.values for name, trial in zip(names, best, strict=True)}
-        judged = with_candidates(self.experiment, self.policy, chosen)
+        held_out = with_candidates(self.experiment, self.policy, chosen)
         sweep = run_plan(
-            make_plan(judged, data=self.data), self.output, jobs=self.jobs, executor=self.executor, progress=False
+            make_plan(held_out, data=self.data), self.output, jobs=self.jobs, executor=self.executor, progress=False
         )
-        policies = {name: judged.document.data["axes"]["policy"][name] for name in names}
+        policies = {name: held_out.document.data["axes"]["policy"][name] for name in names}
         return Tuned(tuple(trial.values for trial in best), policies, table, sweep, self.directory, self.remarks)
 
     # -- trials ---------------------------------------------------------------------------------------------
@@ -297,5 +301,5 @@ def _name(number: int) -> str:
     return f"trial-{number:03}"
 
 
-def _said(values: Mapping[str, Any]) -> str:
+def _format_values(values: Mapping[str, Any]) -> str:
     return ", ".join(f"{name}={value}" for name, value in values.items())

@@ -192,7 +192,7 @@ def test_a_directory_of_another_experiment(folder: Path, ksched: Ksched) -> None
 
 def test_results_of_something_else(folder: Path, ksched: Ksched) -> None:
     code, text = ksched("results", "trace")
-    assert (code, "no result directory" in text) == (2, True), text
+    assert (code, "not a result directory" in text) == (2, True), text
 
 
 @pytest.mark.slow

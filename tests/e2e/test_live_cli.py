@@ -21,7 +21,7 @@ current-context: c
     ("content", "message"),
     [
         (None, "there is no such file"),
-        ("", "it is no kubeconfig"),
+        ("", "valid kubeconfig"),
         ("a: [", "while parsing a flow node"),
         ("clusters: []", "Expected key current-context"),
         (NOBODY_THERE, "http://127.0.0.1:1 does not answer"),
@@ -43,7 +43,7 @@ def test_pods_of_the_clusters_own_scheduler_are_not_bound_unasked(cli: Cli) -> N
 
 def test_a_lease_has_a_namespace(cli: Cli) -> None:
     said = cli("scheduler", "--kubeconfig", "kubeconfig", "--bind", "--scheduler-name", "mine", "--lease", "mine")
-    assert said.complains("'mine' is no Lease", "kube-system/my-scheduler")
+    assert said.complains("'mine'", "Lease", "kube-system/my-scheduler")
 
 
 def test_one_of_several_profiles_is_chosen_by_its_name(cli: Cli, tmp_path: Path) -> None:

@@ -68,7 +68,7 @@ def test_the_same_as_json_by_run_id_with_what_would_have_to_change(cli: Cli, rec
 def test_two_policies_are_told_apart(cli: Cli, recorded: Path) -> None:
     done = cli("diff", str(recorded / "out"), "--a", "policy=default", "--b", "policy=random")
     assert done.code == 0, done.err
-    assert "Decision that differs, 1 of" in done.out
+    assert "decision 1 of" in done.out
     assert "free on" in done.out
     assert "What followed:" in done.out
     runs = sorted(str(p) for p in (recorded / "out" / "runs").iterdir())
@@ -83,15 +83,15 @@ def test_the_time_of_plugins_is_shown(cli: Cli, recorded: Path) -> None:
     assert done.code == 0, done.err
     assert "Time of plugins, 2 runs" in done.out
     assert "NodeResourcesFit" in done.out
-    assert "finished runs are kept" in cli(*words).out
+    assert "reused" in cli(*words).out
 
 
 WRONG = {
-    "neither results nor manifests": (("explain", "--pod", "a"), "one of them"),
-    "both": (("explain", "OUT", "-f", "x.yaml", "--pod", "a"), "one of them"),
+    "neither results nor manifests": (("explain", "--pod", "a"), "either"),
+    "both": (("explain", "OUT", "-f", "x.yaml", "--pod", "a"), "either"),
     "no pod": (("explain", "OUT"), "which pod?"),
     "a profile for recorded results": (("explain", "OUT", "--pod", "a", "--profile", "p"), "its own profile"),
-    "no results": (("explain", ".", "--pod", "a"), "no result directory"),
+    "no results": (("explain", ".", "--pod", "a"), "not a result directory"),
     "a policy left open": (("explain", "OUT", "--pod", "a"), "which policy is meant"),
     "an unknown pod": (("explain", "OUT", "--only", "policy=random", "--pod", "a"), "no decision was made about"),
     "an unknown axis": (("explain", "OUT", "--only", "polcy=random", "--pod", "a"), "did you mean 'policy'"),

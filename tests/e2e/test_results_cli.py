@@ -116,8 +116,8 @@ def test_a_run_is_the_same_run_wherever_it_is(wide, made):
 
 
 MISTAKES = {
-    "no directory": (("results", "nowhere"), "no result directory"),
-    "a directory of something else": (("results", "trace"), "no result directory"),
+    "no directory": (("results", "nowhere"), "not a result directory"),
+    "a directory of something else": (("results", "trace"), "not a result directory"),
     "an unknown axis": (("results", "one", "--only", "polciy=x"), "did you mean 'policy'?"),
     "an unknown value": (("results", "one", "--only", "policy=radnom"), "did you mean 'random'?"),
     "an unknown status": (("results", "one", "--status", "dnoe"), "did you mean 'done'?"),
@@ -127,7 +127,7 @@ MISTAKES = {
     "several runs": (("results", "diff", "one/policy=random", "one/seed=1"), "2 runs match"),
     "no run": (("results", "diff", "one/zzz", "one/seed=1"), "no run matches"),
     "an unknown kind": (("results", "prune", "one", "--what", "x"), "nothing called 'x'"),
-    "pruning no results": (("results", "prune", "trace"), "no result directory"),
+    "pruning no results": (("results", "prune", "trace"), "not a result directory"),
 }
 
 

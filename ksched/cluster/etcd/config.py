@@ -16,13 +16,14 @@ from ksched.sim.network import LinkQuality
 class EtcdConfig(Options):
     """Sizes, latencies and limits of etcd; times default to zero and limits to etcd's.
 
-    ``members``: how many vote. ``network``: one way between a client (the api-server) and a member. ``commit`` and
-    ``read``: a member's own work on a write and on a read. On top of them a write waits for the disks (``disk``) and
-    the links between members (``peers``) of a majority, and a linearizable read for a round to a majority.
+    ``members``: the number of voters. ``network``: one-way latency between a client (the api-server) and a member.
+    ``commit`` and ``read``: a member's processing time per write and read. On top of them a write waits for the disks
+    (``disk``) and the links between members (``peers``) of a majority, and a linearizable read for a round to a
+    majority.
 
-    ``heartbeat`` is also the members' tick; an election starts one to two ``election`` after the last sign of the
+    ``heartbeat`` is also the members' tick; an election starts one to two ``election`` after the last message from the
     leader. ``snapshot_count``: entries applied between two snapshots (etcd 3.6; before, 100000), ``catch_up``:
-    entries kept behind one for slow followers. ``lease_check``: how often expired leases are looked for.
+    entries kept behind one for slow followers. ``lease_check``: the interval of lease expiry checks.
     ``max_request_bytes``, ``max_append_bytes`` (of entries in one message between members; a single entry may be
     larger), ``min_lease_ttl`` (seconds).
 

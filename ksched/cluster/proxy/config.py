@@ -15,14 +15,14 @@ Scheduler = Literal["rr", "lc", "wrr", "sh"]
 
 
 class ProxyConfig(Options):
-    """How the kube-proxy of every node works.
+    """Options of kube-proxy on every node.
 
-    ``enabled``: whether pods have addresses and Services lead to them; a run with ``traffic`` and a served cluster have
-    that in any case. ``mode``: iptables chooses a pod at random, ipvs as its ``scheduler`` says: rr (round robin), lc
+    ``enabled``: whether pods have addresses and Services route to them; a run with ``traffic`` and a served cluster
+    have that in any case. ``mode``: iptables chooses a pod at random, ipvs by its ``scheduler``: rr (round robin), lc
     (least connections), sh (by the client's address); wrr is rr, since kube-proxy gives all pods the same weight.
-    ``min_sync_period``: the least time between two updates of the rules, in which connections still go to pods that are
-    gone. ``sync_period``: after so long the rules are written again even if nothing has changed. ``sync``: how long it
-    takes to write them.
+    ``min_sync_period``: the minimum time between two updates of the rules, in which connections still go to pods that
+    are gone. ``sync_period``: the interval at which the rules are written again even if nothing has changed. ``sync``:
+    how long it takes to write them.
     """
 
     enabled: bool = False

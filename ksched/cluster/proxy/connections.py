@@ -20,7 +20,7 @@ UDP_TIMEOUT = 120 * SECOND
 
 
 class Connection(NamedTuple):
-    """What became of a connection: ``pod`` (namespace/name) and ``node`` are where it was sent, "" for nowhere."""
+    """The outcome of a connection: ``pod`` (namespace/name) and ``node`` are where it was sent, "" for nowhere."""
 
     outcome: Outcome
     pod: str = ""

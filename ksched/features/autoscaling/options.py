@@ -37,7 +37,7 @@ class GroupTaint(Options):
 
 
 class NodeGroup(Options):
-    """Machines of one kind that can be had at any time: an instance type, or an autoscaling group of a cloud."""
+    """Identical nodes provisioned on demand: an instance type or a cloud autoscaling group."""
 
     like: str | None = Field(None, description="a node of the trace to copy resources, labels and taints from")
     resources: dict[str, str | int | float] = Field(

@@ -34,20 +34,20 @@ def cost(run: RunTables) -> float:
 
 @metric("cost_per_finished_pod", title="Cost per finished pod", unit="money", better="lower")
 def cost_per_finished_pod(run: RunTables) -> float:
-    """The cost over the number of replicas that ran to their end."""
+    """Cost divided by the number of completed replicas."""
     finished = int((run.replicas["state"] == states.COMPLETED).sum())
     return _total(run, priced=True) / finished if finished else math.nan
 
 
 @metric("node_hours", title="Node-hours", unit="h", better="lower")
 def node_hours(run: RunTables) -> float:
-    """Hours paid for, over all nodes of node groups."""
+    """Billed node-hours of all node groups."""
     return _total(run, priced=False)
 
 
 @metric("nodes_mean", title="Nodes, mean", unit="nodes", better="lower")
 def nodes_mean(run: RunTables) -> float:
-    """Nodes of node groups that were paid for, on average over the run."""
+    """Time-averaged number of billed nodes."""
     costs, (begin, end) = run.optional("node_costs"), run.interval_us
     if costs is None or begin == end:
         return math.nan

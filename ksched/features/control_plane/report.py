@@ -150,7 +150,7 @@ def api_requests(run: RunTables) -> float:
 
 @metric("etcd_write_mean", title="Write to etcd, mean", unit="s", better="lower")
 def etcd_write_mean(run: RunTables) -> float:
-    """Mean of the seconds from when the api-server sent a write to etcd until it was answered."""
+    """Mean latency of the api-server's writes to etcd, in seconds."""
     load = run.optional(CONTROL_PLANE.name)
     if load is None or not load["etcd_writes"].any():
         return math.nan

@@ -32,7 +32,7 @@ class NodeCrash(OfNodes):
 
 
 class KubeletStall(OfNodes):
-    """The kubelet hangs: no heartbeat, no status, nothing starts or is stopped. Containers run on."""
+    """The kubelet hangs: no heartbeat, no status, nothing starts or is stopped. Containers keep running."""
 
     def begin(self, cluster: Cluster, part: str) -> None:
         cluster.kubelets.stall(part)
@@ -42,7 +42,7 @@ class KubeletStall(OfNodes):
 
 
 class Partition(OfClients):
-    """Nodes, or a component, do not reach the api-server. Pods run on; a scheduler stands still."""
+    """Nodes or a component cannot reach the api-server. Pods keep running; a scheduler stalls."""
 
     def begin(self, cluster: Cluster, part: str) -> None:
         if self.component is None:
@@ -64,7 +64,7 @@ class Partition(OfClients):
 
 
 class SlowNetwork(OfClients):
-    """All between the api-server and nodes, or a component, takes longer."""
+    """Extra latency between the api-server and nodes or a component."""
 
     delay: Delay = Field(description="each way")
 
@@ -78,7 +78,7 @@ class SlowNetwork(OfClients):
 
 
 class ApiserverRestart(Fault):
-    """The api-server ends, and serves again after `for`. Requests fail, watches break off; clients list again."""
+    """The api-server is down for the duration `for`. Requests fail, watches close and clients relist."""
 
     @property
     def target(self) -> str:
@@ -95,7 +95,7 @@ class ApiserverRestart(Fault):
 
 
 class EtcdCrash(OfMember):
-    """A member loses power, and what its disk had not synced."""
+    """A member loses power and its unsynced writes."""
 
     def begin(self, cluster: Cluster, part: str) -> None:
         cluster.etcd.crash(int(part))
@@ -105,7 +105,7 @@ class EtcdCrash(OfMember):
 
 
 class EtcdPause(OfMember):
-    """A member's process stands still; a lone one leaves the api-server without answers."""
+    """A member's process is paused. With a single member, the api-server gets no responses."""
 
     def begin(self, cluster: Cluster, part: str) -> None:
         cluster.etcd.pause(int(part))
@@ -137,7 +137,7 @@ class EtcdSlowDisk(OfMember):
 
 
 class SlowRegistry(Fault):
-    """Images come slowly, or not at all."""
+    """Image pulls slow down or fail."""
 
     bandwidth: float = Field(description="remaining fraction of the bandwidth; 0: pulls fail", ge=0, lt=1)
 

@@ -22,14 +22,14 @@ from ksched.report.views.series import Floats, bin_means, over_time
 
 @metric("used", title="Really used", unit="%", better="none")
 def used(run: RunTables) -> Mapping[str, float]:
-    """CPU and memory that pods used, mean over time, of the cluster's capacity. Defined for runs with `usage`."""
+    """Time-averaged CPU and memory usage as a share of cluster capacity. Requires `usage`."""
     found = {part: _time_mean(run, f"used_{part}") for part in ("cpu", "memory")}
     return {part: value for part, value in found.items() if not math.isnan(value)}
 
 
 @metric("overloaded_time", title="Time that nodes are overloaded", unit="%", better="lower")
 def overloaded_time(run: RunTables) -> float:
-    """Share of the nodes' time in which their pods wanted more CPU than they have. Defined for runs with `usage`."""
+    """Share of node time in which CPU demand exceeded capacity. Requires `usage`."""
     return _time_mean(run, "overloaded")
 
 

@@ -58,8 +58,8 @@ class Plugins(_Strict):
     """A profile's ``plugins``: one set per extension point, and ``multiPoint`` for all a plugin implements.
 
     ``place``, for a plugin that places several pods at once, is ksched's own; kube-scheduler does not know it.
-    ``placementGenerate`` and ``placementScore`` are about pod groups.
-    ``podGroupPostFilter``: read, and without effect here.
+    ``placementGenerate`` and ``placementScore`` apply to pod groups.
+    ``podGroupPostFilter``: accepted and ignored.
     """
 
     pre_enqueue: PluginSet = PluginSet()
@@ -118,7 +118,7 @@ class ProfileSpec(_Strict):
 
 class ManagedResource(_Strict):
     """An extended resource by ``name`` that only the extender knows about; with ``ignoredByScheduler``
-    NodeResourcesFit leaves it alone.
+    NodeResourcesFit ignores it.
     """
 
     name: str
@@ -179,13 +179,13 @@ class ExtenderSpec(_Strict):
 
 
 class ConfigurationSpec(_Strict):
-    """The whole file, as written.
+    """A KubeSchedulerConfiguration file.
 
-    ``apiVersion`` and ``kind`` must be what their defaults are. ``percentageOfNodesToScore``: the search ends when that
+    ``apiVersion`` and ``kind`` must have their default values. ``percentageOfNodesToScore``: the search ends when that
     share of the nodes was found feasible; 0 is upstream's adaptive sampling, upstream's own default.
-    ``podInitialBackoffSeconds``, ``podMaxBackoffSeconds``: wait of a pod that could not be placed, doubled each time.
+    ``podInitialBackoffSeconds``, ``podMaxBackoffSeconds``: back-off of an unschedulable pod, doubled each time.
     ``parallelism``, ``leaderElection``, ``clientConnection``, ``enableProfiling``, ``enableContentionProfiling``,
-    ``delayCacheUntilActive``: read, and without effect here.
+    ``delayCacheUntilActive``: accepted and ignored.
     """
 
     api_version: str = API_VERSION

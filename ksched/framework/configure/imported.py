@@ -45,7 +45,7 @@ def imported_sources(
     visited: set[Path] = set()
     pending: list[Name] = []
 
-    def look_at(path: Path, root: Path) -> None:
+    def visit(path: Path, root: Path) -> None:
         source = None if path in visited else read(path)
         visited.add(path)
         if source is None:
@@ -61,10 +61,10 @@ def imported_sources(
             if imports.data and (path.parent / "__init__.py").is_file():
                 for pattern in imports.data:
                     for data in path.parent.glob(pattern):
-                        look_at(data, root)
+                        visit(data, root)
 
     for file in files:
-        look_at(file, root)
+        visit(file, root)
     used: set[Name] = set()
     while pending:
         name = pending.pop()
@@ -73,7 +73,7 @@ def imported_sources(
             continue
         used.add(name)
         for place in _candidate_files(start, name):
-            look_at(place, start)
+            visit(place, start)
         if name in lazy:
             pending.append(lazy[name])
     return found

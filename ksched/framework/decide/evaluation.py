@@ -132,7 +132,7 @@ class Scored:
     parts: Sequence[PluginScores]
 
 
-class Kept:
+class CachedResults:
     """Per-node results that may be cached for later pods of the same signature.
 
     ``columns`` are verdicts of node-local filters, ``parts`` their scores; ``nominated`` are verdicts with nominated
@@ -162,7 +162,7 @@ class Evaluation(Protocol):
     """The result of :meth:`pre_filter`."""
 
     @property
-    def kept(self) -> Kept:
+    def kept(self) -> CachedResults:
         """Cached results; initially empty in an uncached evaluation."""
 
     def cache_key(self) -> Hashable | None:

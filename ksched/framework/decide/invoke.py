@@ -10,7 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import KschedError, PluginError
-from ksched.framework.mistakes import blamed, line_of, wrong_answer
+from ksched.framework.mistakes import line_of, plugin_error, wrong_answer
 from ksched.framework.normalizers import MAX_NODE_SCORE
 from ksched.tables import NodeView, PodView
 
@@ -40,13 +40,13 @@ class _IgnoreDivision:
 
     def __call__(self, method: Callable[P, T]) -> Callable[P, T]:
         @wraps(method)
-        def judged(*args: P.args, **kwargs: P.kwargs) -> T:
+        def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
             if self.entered:
                 return method(*args, **kwargs)
             with self:
                 return method(*args, **kwargs)
 
-        return judged
+        return wrapper
 
 
 ignoring_division_by_zero = _IgnoreDivision()
@@ -59,7 +59,7 @@ def call_plugin(plugin: Any, method: str, *args: Any) -> Any:
     except KschedError:
         raise
     except Exception as error:
-        raise blamed(plugin, method, args, error) from error
+        raise plugin_error(plugin, method, args, error) from error
 
 
 def always_skips(plugin: Any, point: str, pod: PodView) -> bool:

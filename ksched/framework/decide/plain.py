@@ -21,7 +21,7 @@ import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
-from ksched.framework.decide.evaluation import CallArgs, DecidingPlugins, Filtered, Kept, Scored, ScoresOfRows
+from ksched.framework.decide.evaluation import CachedResults, CallArgs, DecidingPlugins, Filtered, Scored, ScoresOfRows
 from ksched.framework.decide.invoke import call_plugin, check_bounds, raw_scores
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.verdicts import PASSES
@@ -43,7 +43,7 @@ class PlainEvaluation:
         self.pod = pod
         self.cycle = cycle
         self.outcome = PreFilterOutcome(frozenset())
-        self.kept = Kept()
+        self.kept = CachedResults()
         self._node_local: Mapping[str, CallArgs] = {
             name: (NodeLocalCycle(name), NodeLocalPod(pod, name, pod.labels)) for name in plugins.node_local
         }

@@ -13,9 +13,9 @@ import numpy as np
 
 from ksched.framework.decide.columns import FilterColumn, StateMemo, Watermark
 from ksched.framework.decide.evaluation import (
+    CachedResults,
     CallArgs,
     DecidingPlugins,
-    Kept,
     Scored,
     ScoresOfRows,
     counts_of,
@@ -30,7 +30,7 @@ from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
 from ksched.tables.changes import Rows
 
 
-class SignatureEntry(Kept):
+class SignatureEntry(CachedResults):
     """Cached results of the node-local plugins for one signature.
 
     ``node_local``: call arguments by plugin. ``pre_filter_answers``: their PreFilter results.

@@ -134,7 +134,7 @@ class Comparison:
 
     @property
     def replicate_name(self) -> str:
-        """What one pair of runs is called: seed, window or draw; replicate if that differs between workloads."""
+        """The term for one pair of runs: seed, window or draw; replicate if that differs between workloads."""
         kinds = {self.replicate_kinds.get(workload, "seed") for workload in self.workloads}
         return kinds.pop() if len(kinds) == 1 else "replicate"
 

@@ -75,17 +75,17 @@ DECISIONS = Table(
         time_column("t_us", "When it was made."),
         Column("pod", "text", "Namespace and name."),
         Column("workload", "text", "As in `pods`."),
-        Column("attempt", "integer", "Which attempt to place this pod, from 1."),
+        Column("attempt", "integer", "Scheduling attempt of this pod, from 1."),
         Column("result", "text", "scheduled, unschedulable or error."),
         Column("node", "text", "The node chosen; null: none."),
-        Column("evaluated", "integer", "Nodes the filters looked at.", "nodes"),
+        Column("evaluated", "integer", "Nodes evaluated by the filters.", "nodes"),
         Column("feasible", "integer", "Nodes that passed every filter.", "nodes"),
         Column("score", "integer", "Total of the chosen node; null where nothing was scored.", "points"),
         Column("tied", "integer", "Nodes that shared the best total, the chosen one included.", "nodes"),
         Column("top", "list", "The best nodes, each with `total` and `scores`: plugin to weighted points."),
         Column("rejections", "list", "`plugin`, `reason` and number of `nodes` it was the first to reject."),
-        Column("nominated_node", "text", "Where preemption makes room for the pod; null: it does not."),
-        Column("victims", "list", "Pods (namespace and name) that are evicted for that."),
+        Column("nominated_node", "text", "The node nominated by preemption; null: none."),
+        Column("victims", "list", "Preemption victims (namespace and name)."),
     ),
 )
 
@@ -97,11 +97,11 @@ _STATES = {
 }
 _RESOURCES = {"cpu": "CPU", "memory": "memory", "gpu": "GPU"}
 
-_ARRIVED = "Pods created so far; where times mean nothing (inflate, snapshot) those the scheduler tried to place."
+_ARRIVED = "Pods created so far; in untimed replays (inflate, snapshot) those the scheduler tried to place."
 
 SAMPLES = Table(
     "samples",
-    "The state of the cluster at some moments of the run.",
+    "One row per sample of the cluster's state.",
     (
         Column("seq", "integer", "Number of the sample, from 0."),
         time_column("t_us", "When it was taken."),
@@ -109,7 +109,7 @@ SAMPLES = Table(
         Column("pending_pods", "integer", "Pods that exist and have no node.", "pods"),
         Column("running_pods", "integer", "Pods that have a node and have not ended.", "pods"),
         Column("scheduled_pods", "integer", "Pods that ever got a node.", "pods"),
-        Column("failed_pods", "integer", "Pods given up after an attempt that failed (inflated replay).", "pods"),
+        Column("failed_pods", "integer", "Pods dropped after a failed attempt (mode inflate).", "pods"),
         *(
             Column(f"{state}_{resource}", "number", f"{meaning}: {word}.", "share of the cluster's capacity")
             for state, meaning in _STATES.items()
@@ -120,14 +120,14 @@ SAMPLES = Table(
 
 EVENTS = Table(
     "events",
-    "One row per event that was told of an object, in order of the first time.",
+    "One row per Kubernetes event, in order of first occurrence.",
     (
-        time_column("t_us", "When it was told first."),
+        time_column("t_us", "When it first occurred."),
         Column("kind", "text", "Kind of the object, for example Pod."),
         Column("object", "text", "Namespace and name of the object."),
         Column("reason", "text", "For example FailedScheduling."),
         Column("message", "text", "kube-scheduler's sentence."),
-        Column("count", "integer", "How often it was told."),
+        Column("count", "integer", "Number of occurrences."),
     ),
 )
 
@@ -152,7 +152,7 @@ RECORDED: dict[str, Table] = {
 
 RUNS = Table(
     "runs",
-    "One row a cell of the experiment's grid; joins the other tables under `tables/` by `run`.",
+    "One row per cell of the experiment's grid; joins the other tables under `tables/` by `run`.",
     (
         Column("<axis>", "text", "The value's name on this axis."),
         Column("run", "text", "The run, as the partitions under `tables/` call it."),
@@ -163,12 +163,12 @@ RUNS = Table(
 
 _LISTED = {
     "run_id": Column("run_id", "text", "The run's id."),
-    "status": Column("status", "text", "done, failed, missing, or stale (today's experiment file does not need it)."),
+    "status": Column("status", "text", "done, failed, missing, or stale (not in the current plan)."),
     "kubernetes": Column("kubernetes", "text", "The version whose scheduler and api-server were modelled."),
     "n_pods": Column("n_pods", "integer", "Rows of `pods`.", "pods"),
     "n_decisions": Column("n_decisions", "integer", "Rows of `decisions`."),
     "t_end_s": Column("t_end_s", "number", "When the run ended.", "s of virtual time"),
-    "wall_s": Column("wall_s", "number", "How long it took.", "s of wall clock"),
+    "wall_s": Column("wall_s", "number", "Elapsed time.", "s of wall clock"),
     "cpu_s": Column("cpu_s", "number", "CPU time of its process.", "s"),
     "max_rss_mib": Column("max_rss_mib", "number", "Peak memory of its process.", "MiB"),
     "error": Column("error", "text", "The error's first line if it failed."),
@@ -176,7 +176,7 @@ _LISTED = {
 
 LISTING = Table(
     "ksched.results(DIR)",
-    "One row a run; also what `ksched results DIR` shows.",
+    "One row per run; also what `ksched results DIR` shows.",
     (Column("<axis>", "text", "The value's name on this axis."), *(_LISTED[name] for name in RUN_COLUMNS)),
 )
 
@@ -189,12 +189,12 @@ TIMING = Table(
         Column("profile", "text", "The profile's schedulerName."),
         Column("plugin", "text", "The plugin."),
         Column("point", "text", "Extension point, as KubeSchedulerConfiguration names it."),
-        Column("calls", "integer", "How often it was called."),
-        Column("seconds", "number", "Time in it, without what other plugins took inside.", "s of wall clock"),
-        Column("rows", "integer", "Nodes it was asked about, summed over calls.", "nodes"),
-        Column("rows_needed", "integer", "Results that decisions needed, where results are kept.", "nodes"),
+        Column("calls", "integer", "Number of calls."),
+        Column("seconds", "number", "Time spent, excluding nested calls of other plugins.", "s of wall clock"),
+        Column("rows", "integer", "Nodes evaluated, summed over calls.", "nodes"),
+        Column("rows_needed", "integer", "Results needed by decisions, for cached plugins.", "nodes"),
         Column("rows_computed", "integer", "Results that had to be computed.", "nodes"),
-        Column("reused", "number", "Share of the needed results that was not computed again.", "0 to 1"),
+        Column("reused", "number", "Cache hit rate.", "0 to 1"),
     ),
 )
 
@@ -219,26 +219,26 @@ REPORT: dict[str, Table] = {
                 Column("value", "number", "The policy's mean over the pairs.", "`unit`"),
                 Column("baseline", "number", "The baseline's mean over the same pairs.", "`unit`"),
                 Column("diff", "number", "Mean paired difference.", "`unit`"),
-                Column("lo", "number", "Lower end of its 95 % interval.", "`unit`"),
-                Column("hi", "number", "Upper end of its 95 % interval.", "`unit`"),
+                Column("lo", "number", "Lower bound of its 95% confidence interval.", "`unit`"),
+                Column("hi", "number", "Upper bound of its 95% confidence interval.", "`unit`"),
                 Column("relative", "number", "diff over the baseline's mean.", "%"),
-                Column("relative_lo", "number", "Lower end of its 95 % interval (Fieller).", "%"),
-                Column("relative_hi", "number", "Upper end of its 95 % interval (Fieller).", "%"),
+                Column("relative_lo", "number", "Lower bound of its 95% confidence interval (Fieller).", "%"),
+                Column("relative_hi", "number", "Upper bound of its 95% confidence interval (Fieller).", "%"),
                 Column("effect", "number", "Hedges' g of the paired differences.", "standard deviations"),
                 Column("rank_biserial", "number", "Matched-pairs rank-biserial correlation.", "-1 to 1"),
                 Column("p", "number", "p of the paired t test.", "0 to 1"),
                 Column("p_wilcoxon", "number", "p of Wilcoxon's signed-rank test.", "0 to 1"),
                 Column("p_permutation", "number", "p of the sign-flip permutation test.", "0 to 1"),
-                Column("p_holm", "number", "p corrected over the primary metrics (Holm); else not a number.", "0 to 1"),
+                Column("p_holm", "number", "Holm-adjusted p over the primary metrics; NaN for others.", "0 to 1"),
                 Column("n", "integer", "Pairs.", "pairs"),
-                Column("method", "text", "How the interval was made."),
-                Column("family", "text", "primary: tested with the metrics the experiment is about; else secondary."),
+                Column("method", "text", "Method of the confidence interval."),
+                Column("family", "text", "primary (part of the tested family of metrics) or secondary."),
                 Column(
                     "verdict",
                     "text",
                     "better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable.",
                 ),
-                Column("note", "text", "What to know before quoting the row."),
+                Column("note", "text", "Caveats for this row."),
                 Column("comparable", "yes or no", "False if the difference favours the side that did less work."),
             ),
         ),
@@ -305,14 +305,14 @@ REPORT: dict[str, Table] = {
         *(table for module in features.modules("report") for table in getattr(module, "REPORT_TABLES", ())),
         Table(
             "censoring",
-            "One row a run: what it did not get to see.",
+            "One row per run: its censored observations.",
             (
                 POLICY,
                 WORKLOAD,
                 _SEED,
                 Column("created", "integer", "Replicas: a pod and its replacements count once.", "pods"),
                 Column("never_scheduled", "integer", "Pods that never got a node.", "pods"),
-                Column("unfinished", "integer", "Pods that still lived at the end.", "pods"),
+                Column("unfinished", "integer", "Pods still active at the end.", "pods"),
                 Column("horizon_s", "number", "When the run ended.", "s of virtual time"),
                 Column("never_scheduled_cpu", "number", "Share of the CPU demand that never got a node.", "0 to 1"),
                 Column("never_scheduled_memory", "number", "The same for memory.", "0 to 1"),
@@ -322,7 +322,7 @@ REPORT: dict[str, Table] = {
         ),
         Table(
             "runs",
-            "One row a run, failed ones included.",
+            "One row per run, failed ones included.",
             (
                 Column("<axis>", "text", "The value's name on this axis."),
                 Column("run_id", "text", "The run's id."),
@@ -339,7 +339,7 @@ REPORT: dict[str, Table] = {
                 POLICY,
                 _SEED,
                 Column("time_s", "number", "Middle of the span.", "s of virtual time"),
-                Column("owner", "text", "Whose pods; `all others` where there are many owners."),
+                Column("owner", "text", "The owner; `all others` where there are many owners."),
                 Column("share", "number", "Their dominant share of the cluster, mean over the span.", "%"),
             ),
         ),
@@ -351,24 +351,24 @@ REPORT: dict[str, Table] = {
                 Column("baseline", "text", "The baseline."),
                 WORKLOAD,
                 _SEED,
-                Column("decision", "integer", "Its `seq`; null: they never part."),
+                Column("decision", "integer", "Its `seq`; null: they never diverge."),
                 Column("time_s", "number", "When.", "s of virtual time"),
                 Column("pod", "text", "The pod about which they differ."),
-                Column("attempt", "integer", "Which attempt to place it."),
+                Column("attempt", "integer", "Scheduling attempt of this pod, from 1."),
                 Column("node", "text", "The policy's choice; null: none."),
                 Column("baseline_node", "text", "The baseline's choice; null: none."),
             ),
         ),
         Table(
             "divergence_scores",
-            "At that decision, one row per node, judge and plugin.",
+            "One row per node, evaluating policy and plugin at that decision.",
             (
                 POLICY,
                 WORKLOAD,
-                Column("node", "text", "The node judged."),
-                Column("judge", "text", "Who says so: the policy or the baseline."),
+                Column("node", "text", "The evaluated node."),
+                Column("judge", "text", "The evaluating side: policy or baseline."),
                 Column("plugin", "text", "The plugin; null where the node was rejected."),
-                Column("raw", "number", "What the plugin returned."),
+                Column("raw", "number", "The plugin's raw score."),
                 Column("normalized", "integer", "The same after normalisation.", "0 to 100"),
                 Column("weight", "integer", "Its weight."),
                 Column("points", "integer", "normalized times weight.", "points"),

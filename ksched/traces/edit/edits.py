@@ -45,11 +45,11 @@ Names = Annotated[tuple[str, ...], BeforeValidator(lambda given: (given,) if isi
 
 
 class TraceEdits(Options):
-    """What to do to a trace, in this order. Run times are never changed, and jobs stay whole.
+    """Edits of a trace, applied in this order. Run times are unchanged and jobs are never split.
 
-    ``join``: other traces, whose jobs come beside its own. ``begin``, ``to``: a stretch of time, shifted to begin at 0,
-    with what was running at its beginning. ``where``: which jobs to keep. ``sample``: a share of them, drawn by
-    ``seed``. ``load``: how much faster jobs come. ``nodes``: how many nodes, or which.
+    ``join``: traces whose jobs are added. ``begin``, ``to``: a time window, shifted to 0, including jobs running at its
+    start. ``where``: a job filter. ``sample``: the share of jobs to keep, drawn by ``seed``. ``load``: the arrival rate
+    multiplier. ``nodes``: a node count or node list.
     """
 
     model_config = ConfigDict(populate_by_name=True)

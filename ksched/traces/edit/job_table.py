@@ -1,4 +1,4 @@
-"""What an expression can say of a job: a column each, one entry a workload."""
+"""The job columns available to filter expressions, with one entry per workload."""
 
 from __future__ import annotations
 

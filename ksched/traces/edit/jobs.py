@@ -28,7 +28,7 @@ def chosen(tables: Tables, expression: str) -> Change:
 
 
 def _values(expression: str, jobs: Mapping[str, Array]) -> str | None:
-    """Which texts there are in the first such column that the expression names."""
+    """List the values of the first string column in the expression."""
     for name, values in jobs.items():
         if values.dtype == object and re.search(rf"\b{name}\b", expression.lower()):
             texts = {value for value in values if value is not None}

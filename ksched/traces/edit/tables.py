@@ -15,7 +15,7 @@ Array = np.ndarray[Any, np.dtype[Any]]
 
 
 class Change(NamedTuple):
-    """What an edit made of a trace, in words too, and by how much its zero is later now (us)."""
+    """An edit's result, its description and the shift of the time origin (us)."""
 
     tables: Tables
     said: str
@@ -83,7 +83,7 @@ def keep_pods(tables: Tables, keep: Array) -> Tables:
 
 
 def _logical(row: Array, pods: pa.Table, workloads: int) -> Array:
-    """How many logical pods each workload has among ``pods``, however often each was tried."""
+    """Count each workload's logical pods among ``pods``, ignoring retries."""
     pairs = np.unique(np.stack([row, column(pods, "index")]), axis=1)
     return np.bincount(pairs[0], minlength=workloads)
 

@@ -29,9 +29,9 @@ ENDLESS = 2**62
 
 
 def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | None) -> Change:
-    """What runs or waits at ``begin`` and what is submitted before ``end``, with times from ``begin`` on.
+    """Keep pods that are active at ``begin`` or submitted before ``end``, and shift ``begin`` to 0.
 
-    What was running goes on at 0 for as long as it was still to run; what was waiting is submitted at 0.
+    Running pods resume at 0 with their remaining run time; pending pods are submitted at 0.
     """
     if manifest.time_quality == "none":
         raise InputError("the trace has no times to cut it by")

@@ -11,7 +11,7 @@ from ksched_plugins.plugin_args import PluginArgs
 
 
 class HighNodeUtilizationArgs(PluginArgs):
-    """A node at or below all ``thresholds`` (percentages of what it offers, by resource) is underutilized.
+    """A node at or below all ``thresholds`` (percentages of allocatable, by resource) is underutilized.
 
     ``numberOfNodes``: act only if more nodes than this are underutilized.
     """

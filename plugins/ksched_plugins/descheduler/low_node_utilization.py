@@ -11,7 +11,7 @@ from ksched_plugins.plugin_args import PluginArgs
 
 
 class LowNodeUtilizationArgs(PluginArgs):
-    """Percentages of what a node offers, by resource: a node at or below all ``thresholds`` is underutilized, one above
+    """Percentages of allocatable, by resource: a node at or below all ``thresholds`` is underutilized, one above
     any of ``targetThresholds`` overutilized. ``numberOfNodes``: nothing is done unless more nodes are underutilized.
     """
 

@@ -20,7 +20,7 @@ class PowerAwareArgs(PluginArgs):
 
 
 class PowerAware:
-    """The node on which the pod adds the fewest watts, by published power curves.
+    """Prefers the node where the pod adds the least power, according to published power curves.
 
     Source: after PWR of Lettich et al., CCGrid 2025
     Claimed: less power than FGD alone for little more fragmentation, where both score

@@ -8,10 +8,10 @@ from ksched.tables.arrays import Int64Array
 
 
 class FreeMemory:
-    """The node with the largest share of its memory free; the incoming pod is not counted.
+    """Prefers the node with the largest share of free memory; the incoming pod is not counted.
 
     Source: an example, the shortest useful score
-    Measured: beside NodeResourcesFit, no significant difference in mean wait from the default profile
+    Measured: combined with NodeResourcesFit, no significant difference in mean wait from the default profile
         (experiments/quickstart)
     Use: score: {FreeMemory: 5, NodeResourcesFit: 1}
     """

@@ -18,10 +18,10 @@ class RequireLabelArgs(PluginArgs):
 
 
 class RequireLabel:
-    """All pods go to nodes with a given label only, SSD nodes for instance.
+    """Restricts all pods to nodes with a given label, such as SSD nodes.
 
     Source: an example, a filter with arguments
-    Claimed: no gain; it shows what a rule costs
+    Claimed: no gain; it shows the cost of a constraint
     Use: filter: [RequireLabel], args: {RequireLabel: {key: disktype, value: ssd}}
     """
 

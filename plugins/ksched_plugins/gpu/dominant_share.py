@@ -21,7 +21,7 @@ from ksched_plugins.gpu.machine_shares import demand_shares, free_shares
 
 
 class DominantShareFit:
-    """The node on which the largest share of any one resource that remains free is smallest.
+    """Prefers the node with the smallest dominant share of remaining capacity.
 
     Source: best fit by the dominant share of Ghodsi et al., NSDI 2011
     Measured: ahead of best fit only where many pods ask for a model of GPU, by 3 to 5 points of GPUs

@@ -21,7 +21,7 @@ from ksched_plugins.gpu.largest_node import LargestNode
 
 
 class DotProd:
-    """The node whose free cpu and GPU, as a vector, point least in the direction of what the pod asks for.
+    """Prefers the node with the smallest dot product of free and requested CPU and GPU.
 
     Source: Weng et al., USENIX ATC 2023, after Grandl et al. (Tetris), SIGCOMM 2014
     Measured: 9.3 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)

@@ -29,7 +29,7 @@ Situation = tuple[DeviceState, int, int]
 
 
 class FGD:
-    """The node and device where the pod adds the least fragmentation for the workload's typical pods.
+    """Prefers the node and device where the pod adds the least fragmentation for the workload's typical pods.
 
     Source: Weng et al., Beware of Fragmentation, USENIX ATC 2023
     Measured: first of six, 4.7 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)

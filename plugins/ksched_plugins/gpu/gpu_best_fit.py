@@ -25,7 +25,7 @@ _HUNDRED = np.array(100.0)
 
 
 class GpuBestFit:
-    """The node on which the least cpu and GPU, summed, remains free once the pod is there.
+    """Prefers the node with the least remaining CPU plus GPU after placement.
 
     Source: the BestFit of Weng et al., USENIX ATC 2023
     Measured: second to FGD: 7.1 % of all GPUs left as fragments at full demand (experiments/fgd-atc23)

@@ -18,7 +18,7 @@ from ksched_plugins.gpu.largest_node import LargestNode
 
 
 class GpuClustering:
-    """Pods that request the same number of devices go to the same nodes.
+    """Co-locates pods that request the same number of GPUs.
 
     Source: Xiao et al. (Gandiva), OSDI 2018, as in Weng et al., USENIX ATC 2023
     Measured: 8.2 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)

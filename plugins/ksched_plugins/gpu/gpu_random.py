@@ -13,7 +13,7 @@ from ksched_plugins.packing.random_choice import Random
 
 
 class GpuRandom(Random):
-    """A uniformly random feasible node, and a uniformly random feasible device on it.
+    """Picks a feasible node, and a feasible device on it, uniformly at random.
 
     Source: the baseline of Weng et al., USENIX ATC 2023
     Measured: last of six, 13.6 % of all GPUs left as fragments at full demand (experiments/fgd-atc23)

@@ -32,7 +32,7 @@ class GpuShare:
     """Fits GPU requests on individual devices, not on a node's total; shares go to the fullest device.
 
     Source: Alibaba's gpushare-scheduler-extender; Weng et al., USENIX ATC 2023
-    Claimed: needed wherever pods ask for GPUs: two half-free devices make no room for a whole one
+    Claimed: needed wherever pods ask for GPUs: two half-free devices cannot serve a whole-GPU request
     """
 
     name = "GpuShare"

@@ -21,7 +21,7 @@ from ksched_plugins.gpu.machine_shares import demand_shares, free_shares
 
 
 class Tetris:
-    """The node whose free resources, as a vector, point most in the direction of what the pod asks for.
+    """Prefers the node whose free resource vector is best aligned with the pod's requests.
 
     Source: Grandl et al., Multi-resource Packing for Cluster Schedulers, SIGCOMM 2014
     Measured: binds more pods than FGD on ten of 17 GPU workloads, but leaves more GPUs idle on all

@@ -33,7 +33,7 @@ _TOO_FEW = "waiting for minCount pods from a gang to appear in scheduling queue"
 
 
 class GangScheduling:
-    """The pods of a PodGroup or Workload start together or not at all, as Kubernetes has it since v1.35.
+    """Schedules a PodGroup or Workload all-or-nothing (gang scheduling), as in Kubernetes 1.35 and later.
 
     Source: gangscheduling of kube-scheduler (KEP-4671)
     Claimed: no part of a group starts, and nothing is reserved for groups that cannot start

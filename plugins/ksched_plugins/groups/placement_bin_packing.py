@@ -12,7 +12,7 @@ from ksched.objects import CPU, MEMORY
 
 
 class PlacementBinPacking:
-    """Of several racks or zones for a PodGroup, the one that is fullest with it.
+    """Prefers the rack or zone that is fullest after placing the PodGroup.
 
     Source: ScorePlacement of kube-scheduler's NodeResourcesFit (KEP-5732)
     Claimed: emptier racks stay free for larger groups

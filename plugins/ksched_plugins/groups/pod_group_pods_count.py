@@ -11,7 +11,7 @@ from ksched.tables.arrays import Int64Array
 
 
 class PodGroupPodsCount:
-    """Of several racks or zones for a PodGroup, the one that fits most of its pods.
+    """Prefers the rack or zone that fits the most pods of the PodGroup.
 
     Source: podgrouppodscount of kube-scheduler (KEP-5732)
     Claimed: fewer pods of a group are left waiting

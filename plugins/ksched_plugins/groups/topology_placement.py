@@ -25,7 +25,7 @@ class TopologyPlacementArgs(PluginArgs):
 
 
 class TopologyPlacementGenerator:
-    """All pods of a PodGroup run in one rack, zone or other domain, where the group asks for that.
+    """Keeps a PodGroup in one rack, zone or other topology domain if it requests that.
 
     Source: topologyaware of kube-scheduler (KEP-5732)
     Claimed: pods of a distributed job reach each other over the fastest links

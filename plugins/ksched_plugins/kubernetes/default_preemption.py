@@ -102,7 +102,7 @@ class _Potential:
         self.priority: Int64Array = np.zeros((n, 0), dtype=np.int64)
         self.start: Int64Array = np.zeros((n, 0), dtype=np.int64)
 
-    def look_at(self, rows: IntArray, helper: PreemptionHelper, priority: int, budgets: _Budgets) -> None:
+    def evaluate_rows(self, rows: IntArray, helper: PreemptionHelper, priority: int, budgets: _Budgets) -> None:
         """Order the lower-priority pods on ``rows``: budget violations first, then by importance."""
         for row in rows.tolist():
             lower = [placed for placed in helper.pods_on(row) if placed.pod.priority < priority]
@@ -212,7 +212,7 @@ class _Search:
 
 
 class DefaultPreemption:
-    """PostFilter: the node whose victims matter least, and these victims."""
+    """Preempts lower-priority pods on the node where that causes the least disruption."""
 
     name = "DefaultPreemption"
     Args = DefaultPreemptionArgs
@@ -297,7 +297,7 @@ class DefaultPreemption:
             new = order[start:end]
             new = new[~memory.known[new]]
             unseen = new[~lines.known[new]]
-            potential.look_at(unseen, helper, pod.priority, budgets)
+            potential.evaluate_rows(unseen, helper, pod.priority, budgets)
             lines.known[unseen] = True
             _try(helper, new, potential, findings)
             memory.known[new] = True

@@ -22,7 +22,7 @@ MAX_CONTAINER_THRESHOLD = 1000 * MIB
 
 
 class ImageLocality:
-    """Scores each distinct set of images once; containers and init containers count alike."""
+    """Prefers nodes that already have the images of the pod's containers and init containers."""
 
     name = "ImageLocality"
     node_local = True

@@ -146,7 +146,7 @@ def missing_claim(objects: Listers, pod: PodView) -> str | None:
 
 
 class EBSLimits(InTreeVolumeLimits):
-    """At most 39 EBS disks a node, 25 on Nitro instances."""
+    """Allows at most 39 EBS disks per node, 25 on Nitro instances."""
 
     name = "EBSLimits"
     source = EBS
@@ -163,7 +163,7 @@ class EBSLimits(InTreeVolumeLimits):
 
 
 class GCEPDLimits(InTreeVolumeLimits):
-    """At most 16 GCE persistent disks a node."""
+    """Allows at most 16 GCE persistent disks per node."""
 
     name = "GCEPDLimits"
     source = GCE_PD
@@ -172,7 +172,7 @@ class GCEPDLimits(InTreeVolumeLimits):
 
 
 class AzureDiskLimits(InTreeVolumeLimits):
-    """At most 16 Azure disks a node."""
+    """Allows at most 16 Azure disks per node."""
 
     name = "AzureDiskLimits"
     source = AZURE_DISK
@@ -181,7 +181,7 @@ class AzureDiskLimits(InTreeVolumeLimits):
 
 
 class CinderLimits(InTreeVolumeLimits):
-    """At most 256 Cinder disks a node. Not in the default profile."""
+    """Allows at most 256 Cinder disks per node. Not in the default profile."""
 
     name = "CinderLimits"
     source = CINDER

@@ -40,7 +40,7 @@ class NodeResourcesBalancedAllocationArgs(PluginArgs):
 
 
 class NodeResourcesBalancedAllocation:
-    """The balance is 100 * (1 - standard deviation of the requested fractions), truncated."""
+    """Prefers balanced resource use: 100 * (1 - standard deviation of the requested fractions), truncated."""
 
     name = "NodeResourcesBalancedAllocation"
     node_local = True

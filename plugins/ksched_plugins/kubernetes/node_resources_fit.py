@@ -81,7 +81,7 @@ class ScoringStrategy(PluginArgs):
 
 
 class NodeResourcesFitArgs(PluginArgs):
-    """``ignoredResources`` and ``ignoredResourceGroups`` name extended resources the filter does not look at."""
+    """``ignoredResources`` and ``ignoredResourceGroups`` name extended resources the filter ignores."""
 
     ignored_resources: tuple[str, ...] = ()
     ignored_resource_groups: tuple[str, ...] = ()
@@ -109,7 +109,7 @@ class Needs(NamedTuple):
 
 
 class NodeResourcesFit:
-    """Filter: every requested resource fits. Score: the configured strategy over the configured resources."""
+    """Rejects nodes with insufficient resources and scores the rest by the configured strategy."""
 
     name = "NodeResourcesFit"
     node_local = True

@@ -35,7 +35,7 @@ _RESOURCE_NAME_LIMIT = 63
 
 
 class NodeVolumeLimits:
-    """Rejects nodes where the pod's CSI volumes would be too many; evicting pods helps.
+    """Rejects nodes where the pod's CSI volumes would exceed the attach limit; evicting pods helps.
 
     The limit is the driver's allocatable count in the CSINode; until v1.31 else what the node declares. Without either
     there is none. In-tree disks count where the node has a CSINode, because there the CSI driver attaches them.

@@ -12,7 +12,7 @@ from ksched.tables import PodView
 
 
 class PrioritySort:
-    """Higher priority first, among equals the one that has waited longer."""
+    """Orders the queue by priority, then by time in the queue."""
 
     name = "PrioritySort"
     node_local = True

@@ -13,7 +13,7 @@ from ksched.tables import PodView
 
 
 class SchedulingGates:
-    """PreEnqueue: not while ``spec.schedulingGates`` is non-empty."""
+    """Keeps a pod out of the active queue while it has ``spec.schedulingGates``."""
 
     name = "SchedulingGates"
     node_local = True

@@ -41,7 +41,7 @@ _CONDITIONS = {
 
 
 class TaintToleration:
-    """Evaluated once per distinct taint list: clusters have few of them, however many nodes."""
+    """Rejects nodes with untolerated taints and prefers those with fewer untolerated PreferNoSchedule taints."""
 
     name = "TaintToleration"
     node_local = True

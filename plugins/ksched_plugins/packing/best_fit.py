@@ -13,10 +13,10 @@ from ksched_plugins.packing.remaining import FitArgs, remaining
 
 
 class BestFit:
-    """The node on which the least remains free once the pod is there.
+    """Prefers the node with the least remaining capacity after placement.
 
     Source: Johnson et al., SIAM J. Comput. 3(4), 1974; Panigrahy et al., Heuristics for Vector Bin Packing, 2011
-    Measured: pods wait 66 s on average where the default profile has them wait 183 s (experiments/quickstart); on a
+    Measured: mean wait 66 s, against 183 s with the default profile (experiments/quickstart); on a
         full GPU cluster it strands more than the default (experiments/openb)
     """
 

@@ -14,7 +14,7 @@ from ksched.tables.arrays import Int64Array
 
 
 class Random:
-    """Any node that can run the pod, drawn at random: the baseline every policy should beat.
+    """Picks a feasible node at random: the baseline every policy should beat.
 
     Source: the usual baseline of scheduling papers
     Measured: last of six on an overbooked GPU cluster, 87.9 % of GPUs allocated (experiments/openb)

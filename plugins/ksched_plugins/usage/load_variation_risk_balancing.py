@@ -23,7 +23,7 @@ class LoadVariationRiskBalancingArgs(PluginArgs):
 
 
 class LoadVariationRiskBalancing:
-    """Balance the risk that nodes run out of CPU or memory: the mean and variation of their usage.
+    """Balances the risk of CPU or memory overload, from the mean and variation of node usage.
 
     Source: Trimaran, kubernetes-sigs/scheduler-plugins
     Claimed: fewer nodes overloaded by bursts than with equal averages

@@ -33,10 +33,10 @@ class LowRiskOverCommitmentArgs(PluginArgs):
 
 
 class LowRiskOverCommitment:
-    """Prefer nodes on which pods are least likely to use more than they request: by their limits, and as measured.
+    """Prefers nodes with the lowest overcommitment risk, from pod limits and measured usage.
 
     Source: Trimaran, kubernetes-sigs/scheduler-plugins
-    Claimed: burstable pods find the room that their limits promise
+    Claimed: burstable pods can burst up to their limits
     """
 
     name = "LowRiskOverCommitment"

@@ -33,10 +33,10 @@ class TargetLoadPackingArgs(PluginArgs):
 
 
 class TargetLoadPacking:
-    """Fill nodes until they really use a target share of their CPU, and avoid those beyond it.
+    """Packs nodes up to a target CPU utilisation and avoids those above it.
 
     Source: Trimaran, kubernetes-sigs/scheduler-plugins
-    Claimed: fewer nodes in use, with room for bursts on each
+    Claimed: fewer nodes in use, with headroom for bursts on each
     """
 
     name = "TargetLoadPacking"

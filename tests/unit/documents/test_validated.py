@@ -72,7 +72,7 @@ WRONG = [
         "3: unknown key 'tracks[0].lenght'\n  did you mean 'length'?",
     ),
     ("a misspelt value", "kind: trem", "kind: must be 'metro' or 'tram', not the text 'trem'\n  did you mean 'tram'?"),
-    ("a duration without a unit", "every: 30", "1: every: 30 of what? Write a number with a unit, for example 30s"),
+    ("a duration without a unit", "every: 30", "1: every: 30 has no unit: write for example 30s"),
     ("a delay without a unit", "late: {kind: uniform, high: 2}", "1: late.high: 2 of what?"),
     (
         "a misspelt kind",

@@ -85,7 +85,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(tmp_path):
 
 def test_workers_that_cannot_start_are_one_message(tmp_path, monkeypatch):
     monkeypatch.setattr("ksched.experiments.executors._serve", os.abort)
-    with pytest.raises(InputError, match="worker processes die while they start"):
+    with pytest.raises(InputError, match="worker processes crashed"):
         run_all([spec(n) for n in range(5)], open_store(tmp_path / "r"), simulate, Processes(1))
 
 

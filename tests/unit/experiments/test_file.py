@@ -187,7 +187,7 @@ BAD = {
     ),
     "an axis of fragments without target": (
         "name: x\naxes:\n  speed: {fast: {a: 1}}\n" + TRACE,
-        ":3: axes.speed: the values of axis 'speed' are fragments, but of what?",
+        ":3: axes.speed: the values of axis 'speed' are fragments",
         "target: policy|trace|cluster|replay",
     ),
     "a mistyped target": (
@@ -197,7 +197,7 @@ BAD = {
     ),
     "an empty axis": ("name: x\naxes: {policy: {}}\n" + TRACE, "axis 'policy' has no values", None),
     "a value twice": ("name: x\naxes: {seed: [1, 2, 1]}\n" + TRACE, "seed[2]: axis 'seed' has the value '1'", None),
-    "a seed that is no number": ("name: x\nseed: many\n" + TRACE, "a seed is a whole number", None),
+    "a seed that is no number": ("name: x\nseed: many\n" + TRACE, "integer", None),
     "a backward range": ("name: x\naxes: {seed: {range: [3, 1]}}\n" + TRACE, "a range is [first, last]", None),
     "a baseline of an unknown policy": (
         "name: x\nbaseline: {policy: defalt}\naxes: {policy: {default: {}}}\n" + TRACE,

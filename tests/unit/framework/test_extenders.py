@@ -212,7 +212,7 @@ def test_an_extender_nobody_answers_for_is_an_error_and_does_not_stay_one(server
     server.close()
     gone = framework(filtering(server, nodeCacheCapable=True)).schedule(pod("b"))
     assert gone.outcome is Outcome.ERROR
-    assert "cannot be asked" in gone.rejections[0].reason
+    assert "cannot be reached" in gone.rejections[0].reason
 
 
 def test_scores_that_cannot_be_had_are_done_without_also_if_the_extender_is_not_ignorable(server: Server) -> None:

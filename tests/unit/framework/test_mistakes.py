@@ -145,7 +145,7 @@ def test_a_class_without_extension_points_is_told_which_method_was_to_be_one() -
     [
         ([1, 2], "np.array(...)"),
         ((1.0, 2.0), "np.array(...)"),
-        (pd.DataFrame({"a": [1, 2]}), "return one column of it"),
+        (pd.DataFrame({"a": [1, 2]}), "one column"),
         (pd.Series([1, 2]), "add .to_numpy()"),
         ({"a": 1, "b": 2}, "np.array([scores[name] for name in nodes.names.tolist()])"),
         (50.0, "np.full(len(nodes), 50.0)"),

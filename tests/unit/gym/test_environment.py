@@ -166,8 +166,8 @@ def test_episodes_of_an_experiment_are_its_runs_of_one_policy(trace: Path) -> No
     ("keys", "message"),
     [
         ({"reward": "pending_men"}, "did you mean 'pending_mean'"),
-        ({"reward": "nodes_used"}, "whether more of it is better"),
-        ({"candidates": 0}, "one at least"),
+        ({"reward": "nodes_used"}, "lower or higher"),
+        ({"candidates": 0}, "at least 1"),
         ({"only": ["policy=a"]}, "experiment file"),
     ],
 )

@@ -101,5 +101,5 @@ def test_a_pod_that_its_node_refuses_is_followed_under_both_schedulers(tmp_path:
     lives = [ksched.life(tmp_path / "out", f"w{number}").table["event"].str.cat(sep="\n") for number in range(4)]
     assert all("1 of 1 nodes feasible" in life and "active: new" in life for life in lives)
     assert any("phase: Failed; reason: OutOfcpu" in life for life in lives)
-    with pytest.raises(InputError, match="2 schedulers decide in this run"):
+    with pytest.raises(InputError, match="2 schedulers"):
         ksched.open_run(tmp_path / "out")

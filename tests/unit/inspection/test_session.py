@@ -154,7 +154,7 @@ def test_weights_arguments_and_plugins_are_tried_on_the_forked_state(results: Pa
 
 BAD_WHAT_IFS = {
     "an unknown plugin": ({"weights": {"FreeMemery": 1}}, "did you mean 'FreeMemory'"),
-    "a negative weight": ({"weights": {"FreeMemory": -1}}, "a whole number of at least 0"),
+    "a negative weight": ({"weights": {"FreeMemory": -1}}, "at least 0"),
     "a weight for what does not score": ({"weights": {"GpuShare": 2}}, "does not score"),
     "arguments of a plugin that is not there": ({"args": {"BestFit": {}}}, "has no plugin 'BestFit'"),
     "a wrong argument": ({"args": {"NodeResourcesFit": {"nonsense": 1}}}, "nonsense"),
@@ -196,7 +196,7 @@ def test_a_run_that_is_not_meant_clearly_is_an_input_error(case: str, results: P
 
 
 def test_a_directory_without_runs_is_named(tmp_path: Path) -> None:
-    with pytest.raises(InputError, match="no result directory"):
+    with pytest.raises(InputError, match="not a result directory"):
         open_run(tmp_path)
 
 

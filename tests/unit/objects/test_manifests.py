@@ -383,7 +383,7 @@ BAD = [
         r"spec\.minAvailable: must be a whole number or",
     ),
     ("a number as kind", "kind: 5\n", r"has no kind"),
-    ("a foreign tag", "kind: !!python/name:os.system x\n", r"has no meaning here"),
+    ("a foreign tag", "kind: !!python/name:os.system x\n", r"unsupported tag"),
     ("a value containing itself", "kind: Pod\nspec: &a {x: *a}\n", r"^f\.yaml:2: .*contains itself"),
     ("an unknown alias", "kind: *nothing\n", r"undefined alias"),
     ("a control character", "kind: Pod\x00\n", r"malformed YAML"),

@@ -58,7 +58,7 @@ def test_each_combination_of_the_axes_is_a_cell_named_by_what_differs(tmp_path):
         ("for: 0s\n", "some.yaml:1: for: "),
         ("nodes: {a: {cpu: many}}\n", "some.yaml:1: nodes.a.cpu: "),
         (f"for: 1m\n---\n{POD % 'a'}---\nat: 2m\n", "a step comes after the end"),
-        (f"{POD % 'a'}---\nat: 3m\n---\nat: 2m\n", "some.yaml:8: at: steps stand in the order of time"),
+        (f"{POD % 'a'}---\nat: 3m\n---\nat: 2m\n", "some.yaml:8: at: steps must be in chronological order"),
         (f"{POD % 'a'}---\nat: 1m\ndelete: [pod a]\n", "write for example 'Pod a'"),
         (f"{POD % 'a'}---\nat: 1m\ndelete: [Pod]\n", "names no object"),
         ("axes: {trace: [quickstart]}\n", "no trace"),

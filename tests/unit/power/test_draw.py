@@ -37,8 +37,8 @@ def test_the_first_pattern_that_fits_counts_and_models_are_found_in_any_case() -
     ("written", "said"),
     [
         ({"machines": {"*": "Cascade Lak"}}, "did you mean 'Cascade Lake'?"),
-        ({"machines": {"*": [100]}}, "at least two figures"),
-        ({"price": [0.1, 0.2]}, "2 figures; write one number, or 24"),
+        ({"machines": {"*": [100]}}, "at least two"),
+        ({"price": [0.1, 0.2]}, "or 24"),
         ({"overhead": 0.5}, "greater than or equal to 1"),
     ],
 )

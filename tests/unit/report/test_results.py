@@ -182,7 +182,7 @@ BAD = [
     ("run.json is torn", lambda d: (_first_run(d) / "run.json").write_text('{"run_id": "x'), "cannot read this file"),
     ("run.json is gone", lambda d: (_first_run(d) / "run.json").unlink(), "has no run.json"),
     ("plan.json is torn", lambda d: (d / "plan.json").write_text("[1"), "cannot read this file"),
-    ("a plan of something else", lambda d: _edit_plan(d, runs=5), "this is no plan of an experiment"),
+    ("a plan of something else", lambda d: _edit_plan(d, runs=5), "invalid experiment plan"),
     ("two experiments mixed", _rename_experiment, "plan.json is of the experiment 'other', experiment.yaml of 'demo'"),
     ("runs of another experiment", _replan, "none of the 2 finished runs here belongs to the plan of 'demo'"),
     ("the folder of an experiment", _only_the_file, "this is the folder of an experiment, not of its results"),

@@ -208,10 +208,10 @@ def test_a_pod_that_fits_nowhere_does_not_keep_a_run_with_rates_going(tmp_path):
     [
         ({"schedule": [{"at": "1m", "node_crash": {"node": "n44"}}]}, "there is no node 'n44'"),
         ({"schedule": [{"at": "1m", "node_crash": {"zone": "zone-a"}}]}, "there is no zone 'zone-a'.*there are a, b"),
-        ({"schedule": [{"at": "1m", "node_crash": {"node": "n0", "zone": "b"}}]}, "no node is all of this at once"),
+        ({"schedule": [{"at": "1m", "node_crash": {"node": "n0", "zone": "b"}}]}, "no node matches"),
         ({"schedule": [{"at": "1m", "node_crash": {"labels": {"pool": "gpu"}}}]}, "no node with pool: 'gpu'"),
         ({"schedule": [{"at": "1m", "for": "1m", "slow_registry": {"bandwidth": 0}}]}, "images have no size"),
-        ({"schedule": [{"at": "1m", "etcd_crash": {}}]}, "loses most of its members for good"),
+        ({"schedule": [{"at": "1m", "etcd_crash": {}}]}, "quorum"),
         (
             {"schedule": [{"at": "1m", "for": "1m", "etcd_crash": {"member": 2}}]},
             "there is one member of etcd, and no number 2",

@@ -405,7 +405,7 @@ CHEATS: list[tuple[type, str, str]] = [
     (ScoresByRow, "permutation", "another order"),
     (FirstRowWins, "permutation", "another order"),
     (ComparesWithNeighbours, "subset", "only some of the nodes"),
-    (UsesTheBackDoor, "cached", "results are kept"),
+    (UsesTheBackDoor, "cached", "results are cached"),
     (ForgetsMemory, "signature", "signature.. is equal"),
     (ForgetsLabels, "signature", "signature.. is equal"),
     (ForgetsPriority, "signature", "signature.. is equal"),
@@ -485,7 +485,7 @@ def test_all_violations_are_listed_at_once() -> None:
     [
         pytest.param(Nameless, "has no name", id="a class without a name"),
         pytest.param(Idle, "implements no extension point", id="a class without any method"),
-        pytest.param(BreaksWhenMade, "making it raised RuntimeError: no licence", id="a constructor that fails"),
+        pytest.param(BreaksWhenMade, "the constructor raised RuntimeError: no licence", id="a constructor that fails"),
     ],
 )
 def test_what_is_no_plugin_at_all_is_one_clear_message(plugin: type, words: str) -> None:
@@ -667,7 +667,7 @@ class DividesByZero(Scores):
         (ReadsAnAttribute, "read by name: nodes.free('cpu')"),
         (MissesALetter, "did you mean nodes.free?"),
         (KnowsTheFuture, "they are pod.estimated_run_s"),
-        (TakesEveryPodToHaveAGpu, "what is not known of a pod is None"),
+        (TakesEveryPodToHaveAGpu, "pod.gpu"),
         (GoesThroughNodes, "nodes is a table"),
         (DividesByZero, "Divide by np.maximum(..., 1)"),
     ],

@@ -88,7 +88,7 @@ def test_what_never_comes_about_is_said_with_the_state_of_all_pods() -> None:
 
 @pytest.mark.parametrize(
     ("wrong", "message"),
-    [("web-0 Running", "is no condition"), ("Jobb a is Complete", "did you mean Job?")],
+    [("web-0 Running", "valid condition"), ("Jobb a is Complete", "did you mean Job?")],
 )
 def test_a_condition_that_makes_no_sense_is_said_at_once(wrong: str, message: str) -> None:
     with pytest.raises(InputError) as refused:

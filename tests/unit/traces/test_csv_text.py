@@ -91,7 +91,7 @@ REFUSED = {
     "a Parquet file": (b"PAR1\x15\x04", "is a Parquet file, not CSV"),
     "nothing": ("", ":1: column job is missing; the header is empty"),
     "a missing column": ("job;cores\na;1\n", ":1: column cpu_cores is missing; the header is job,cores"),
-    "a column twice": ("job,cpu cores,CPU_cores\na,1,2\n", ":1: column cpu cores is there twice"),
+    "a column twice": ("job,cpu cores,CPU_cores\na,1,2\n", ":1: column cpu cores appears twice"),
     "a short row": ("job,cpu_cores,model\na,1,\nb,2\n", ":3: 2 cells, the header has 3 columns"),
     "an open quote": ('job,cpu_cores\n"a,1\nb,2\n', ":2: a quote is opened and not closed"),
     "an open quote in the last cell": ('job,cpu_cores\na,"1\nb,2\n', ":2: a quote is opened and not closed"),

@@ -140,7 +140,7 @@ FAULTS = [
     ("another header", changed("name,cpu_milli", "id,cpu_milli"), ":1: column name is missing"),
     ("a header and no rows", OPENB_PODS.splitlines()[0] + "\n", ": has no rows"),
     ("an empty file", "", ":1: column name is missing; the header is empty"),
-    ("a cut gzip file", gzip.compress(OPENB_PODS.encode())[:60], ": damaged or cut gzip file"),
+    ("a cut gzip file", gzip.compress(OPENB_PODS.encode())[:60], ": damaged or truncated gzip file"),
     ("bytes that are no text", gzip.compress(b"name,cpu\xff"), ":1: not UTF-8 text: byte 8 is 0xff"),
 ]  # fmt: skip
 

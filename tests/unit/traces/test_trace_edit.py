@@ -59,7 +59,7 @@ def test_a_window_begins_with_what_was_running_for_as_long_as_it_was_still_to_ru
 def test_a_window_may_be_dated_in_the_trace_s_own_zone() -> None:
     dated = small(epoch_unix_us=1_700_000_000 * S, tz="Asia/Shanghai")
     assert jobs(edited(dated, **{"from": "2023-11-15 06:18:21"})) == [2, 3]  # 301 s after its zero
-    with pytest.raises(InputError, match="does not say when"):
+    with pytest.raises(InputError, match="no start date"):
         edited(**{"from": "2023-11-15"})
 
 
@@ -83,17 +83,17 @@ def test_an_expression_keeps_whole_jobs(expression: str, left: list[int]) -> Non
 
 
 WRONG = [
-    ({"where": "usr = ann"}, "usr is no column of jobs\n  did you mean user"),
-    ({"where": "user = carl"}, "no job is so\n  user is ann, bob"),
+    ({"where": "usr = ann"}, "usr is not a job column\n  did you mean user"),
+    ({"where": "user = carl"}, "no job matches\n  user is ann, bob"),
     ({"where": "user = ann and"}, "expected a column, but it ends"),
     ({"where": "gpus >= many"}, "gpus is a number, 'many' is not"),
     ({"where": "user < b"}, "user is a text"),
     ({"where": "(" * 99 + "user = a"}, "nested too deeply"),
-    ({"where": "__import__('os')"}, "__import__ is no column of jobs"),
-    ({"sample": "10 jobs"}, "no share of the jobs"),
+    ({"where": "__import__('os')"}, "__import__ is not a job column"),
+    ({"sample": "10 jobs"}, "share of the jobs"),
     ({"from": "2h", "to": "1h"}, "ends before it begins"),
     ({"from": "999h"}, "submitted from 0h to 0.08333h"),
-    ({"from": "noon-ish"}, "'noon-ish' is no time"),
+    ({"from": "noon-ish"}, "'noon-ish'.*time"),
     ({"nodes": "0"}, "leaves no node"),
     ({"nodes": "no/such/list.csv"}, "no such folder"),
 ]

@@ -142,7 +142,7 @@ WRONG = [
     ("fewer nodes than pools", {"nodes": 2}, "fewer than the 6 pools"),
     ("a share of two GPUs", {"classes": [{"name": "a", "weight": 1, "median_s": 1, "sigma": 1, "shapes": [
         {"cpu": 1, "memory_gib": 1, "gpus": 2, "gpu_milli": 500}]}]}, "gpu_milli below 1000"),
-    ("two pools of one name", {"pools": [DEFAULT_POOLS[0], DEFAULT_POOLS[0]]}, "two are called cpu"),
+    ("two pools of one name", {"pools": [DEFAULT_POOLS[0], DEFAULT_POOLS[0]]}, "duplicate name cpu"),
     ("GPUs of no model", {"pools": [{"name": "a", "count": 1, "cpu": 1, "memory_gib": 1, "gpus": 2}]}, "go together"),
     ("load on nothing", {"load": {}}, "load"),
 ]  # fmt: skip

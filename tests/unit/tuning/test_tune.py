@@ -98,7 +98,7 @@ def test_several_goals_give_the_policies_that_no_other_beats(folder: Path) -> No
     [
         ({"goal": "pending_men"}, r"tuned.yaml:\d+: tune.goal: there is no metric 'pending_men'"),
         ({"goal": "nodes_used"}, r"tuned.yaml:\d+: tune.goal: .* neither better nor worse"),
-        ({"train": {"seed": [42]}}, r"tuned.yaml:\d+: tune.train: the search would look at what"),
+        ({"train": {"seed": [42]}}, r"tuned.yaml:\d+: tune.train: .*overlap"),
         ({"train": {"colour": [42]}}, r"tuned.yaml:\d+: tune.train.colour: 'colour' is no axis"),
         ({"arguments": {"pack": {"from": 3, "to": 1}}}, r"tuned.yaml:\d+: tune.arguments.pack.* no range"),
         ({"arguments": {"pack": [1, 2]}}, r"\$\{kind\} is not an axis"),

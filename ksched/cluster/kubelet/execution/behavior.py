@@ -92,7 +92,7 @@ Probed = Literal["startup", "readiness", "liveness"]
 
 
 class Behavior(Options):
-    """What a container does each time it is started."""
+    """A container's behaviour on each start."""
 
     run: Duration | None = Field(None, description="run time; default: until stopped")
     exit: int | tuple[int, ...] = Field(

@@ -20,7 +20,7 @@ from ksched.sim.kernel import Kernel
 
 
 class Checkpoints(Options):
-    """Some workloads, and how often they write a checkpoint: those to which all that is given here applies."""
+    """A checkpoint rule for the workloads that match all given selectors."""
 
     every: Duration = Field(description="checkpoint interval, in run time at full speed; 0: no work is lost")
     kind: str | None = Field(None, description="kind of the pods' controller, such as `Job`; `Pod` has none")

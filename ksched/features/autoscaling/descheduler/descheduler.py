@@ -17,7 +17,7 @@ from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.listers import Listers
-from ksched.framework.mistakes import blamed
+from ksched.framework.mistakes import plugin_error
 from ksched.objects.apis.scheduling import SYSTEM_CLASSES
 from ksched.objects.core.pod import Pod
 from ksched.objects.wellknown import FAILED
@@ -134,7 +134,7 @@ class Descheduler:
         except KschedError:
             raise
         except Exception as error:
-            raise blamed(strategy, method, (nodes, cycle), error) from error
+            raise plugin_error(strategy, method, (nodes, cycle), error) from error
 
 
 class Round:

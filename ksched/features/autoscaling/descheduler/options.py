@@ -34,7 +34,7 @@ class EvictorOptions(Options):
 
 
 class DeschedulerOptions(Options):
-    """The descheduler's policy: every ``interval`` the strategies look at the cluster, one after the other."""
+    """The descheduler's policy: every ``interval`` the strategies run in order."""
 
     interval: Duration = Field(5 * MINUTE, gt=0, description="interval between rounds")
     strategies: dict[str, dict[str, Any] | None] = Field(

@@ -184,9 +184,15 @@ BAD_ARGS = [
         "Needy",
         None,
         PluginError,
-        "plugin Needy: making it raised TypeError",
+        "plugin Needy: the constructor raised TypeError",
     ),
-    ("a constructor that raises", "Fussy", None, PluginError, "plugin Fussy: making it raised ValueError: not today"),
+    (
+        "a constructor that raises",
+        "Fussy",
+        None,
+        PluginError,
+        "plugin Fussy: the constructor raised ValueError: not today",
+    ),
 ]
 
 

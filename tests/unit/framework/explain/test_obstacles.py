@@ -43,7 +43,7 @@ def test_a_plugin_that_knows_nothing_better_leaves_its_reason() -> None:
 def test_a_pod_that_pre_filter_rejects_is_told_so() -> None:
     (said,) = obstacles(pre_filtering(lambda pod: Status.unschedulable("nowhere"), name="Pre"))
     assert (said.plugin, said.reasons) == ("Pre", ("nowhere",))
-    assert "filters were not asked" in said.remedies[-1]
+    assert "PreFilter" in said.remedies[-1]
 
 
 def test_a_remedy_that_is_no_list_of_sentences_is_the_plugins_error() -> None:

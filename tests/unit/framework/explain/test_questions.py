@@ -498,7 +498,7 @@ def test_a_new_budget_counts_the_pods_that_run(rule: str, broken: bool) -> None:
 
 def test_devices_that_the_profile_does_not_know_are_remarked() -> None:
     claiming = pod("p", spec="resourceClaims: [{name: gpu, resourceClaimName: one}]")
-    remark = "whether a node has devices for the pod's resourceClaims (gpu) was not looked at"
+    remark = "whether a node has devices for the pod's resourceClaims (gpu) was not checked"
     assert remark in ask("p", node("n1"), claiming, kubernetes="1.30").remarks
 
 

@@ -53,8 +53,8 @@ def test_a_runtime_of_the_users_own_is_one_class_in_a_file(file: Path) -> None:
     [
         ("contaierd", "unknown container runtime 'contaierd'; did you mean 'containerd'?"),
         ("{file}:Slo", "has no class 'Slo'; did you mean 'Slow'?"),
-        ("{file}:Half", "is no container runtime: it has no create_container, "),
-        ("{file}:Picky", "making it raised TypeError"),
+        ("{file}:Half", "is not a container runtime: it has no create_container, "),
+        ("{file}:Picky", "the constructor raised TypeError"),
         ("nowhere.py:Slow", "does not exist"),
     ],
 )
