@@ -121,7 +121,7 @@ def select(path: Path, tags: Iterable[str] = ()) -> list[dict[str, Any]]:
         if not wanted or wanted & set(case.get("tags", ())):
             lines.append(line)
     if not lines:
-        what = f"no case has tag {' or '.join(sorted(wanted))}" if wanted else "there is no case in it"
+        what = f"no case has tag {' or '.join(sorted(wanted))}" if wanted else "the file contains no cases"
         raise InputError(what, where=str(path), hint=f"tags there: {', '.join(sorted(known))}" if known else None)
     return lines
 

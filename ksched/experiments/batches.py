@@ -40,7 +40,7 @@ def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[P
 
 
 def _whole(sweep: Sweep, done: list[str]) -> Sweep:
-    """The last batch, which holds the ones before it, as one sweep."""
+    """Combine the batches into one sweep; the last includes the earlier ones."""
     before = set(done)
     kept = [run_id for run_id in sweep.result.kept if run_id not in before]
     return Sweep(sweep.directory, sweep.plan, SweepResult(done, kept, sweep.result.failed))

@@ -51,7 +51,7 @@ class Executor(Protocol):
 
 
 def default_jobs() -> int:
-    """One worker for every CPU this process may use."""
+    """Return one worker for every CPU this process may use."""
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
@@ -212,7 +212,7 @@ CLUSTERS: dict[str, Callable[[str], Executor]] = {"dask": DaskCluster}
 
 
 def make_executor(name: str, jobs: int) -> Executor:
-    """The executor a user asks for: "processes", of which there are ``jobs`` (1: this one), or "dask://HOST:PORT"."""
+    """Create an executor: "processes" with ``jobs`` workers (1: in this process), or "dask://HOST:PORT"."""
     if name == PROCESSES:
         return Processes(jobs) if jobs > 1 else ThisProcess()
     scheme, _, address = name.partition("://")

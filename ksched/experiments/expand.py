@@ -72,7 +72,7 @@ def count_cells(experiment: Experiment) -> int:
 
 
 def expand(experiment: Experiment) -> list[Cell]:
-    """All cells, in the order of the file with the last axis varying fastest.
+    """List all cells, in the order of the file with the last axis varying fastest.
 
     Raises InputError for a placeholder of an unknown axis and for an axis that changes nothing.
     """
@@ -93,7 +93,7 @@ def expand(experiment: Experiment) -> list[Cell]:
 
 
 def _place_of(document: Document, axis: Axis) -> KeyPath:
-    """Where an axis is written: an argument that is searched stands elsewhere."""
+    """Locate an axis or a tuned argument in the file."""
     written: KeyPath = ("axes", axis.name)
     return written if document.has(written) else axis.values[0].at
 
@@ -116,7 +116,7 @@ def _cell(experiment: Experiment, chosen: Mapping[str, AxisValue], used: set[str
 
 
 def _merge_order(axes: Mapping[str, Any], kind: str) -> Iterator[str]:
-    """The axis named like the kind is the ground; the others are merged over it in the order of the file."""
+    """Order axes for merging: the one named after the kind first, then file order."""
     targets = (kind, *(target for target, whole in _MOUNTED.items() if whole == kind))
     if kind in axes:
         yield kind
@@ -124,7 +124,7 @@ def _merge_order(axes: Mapping[str, Any], kind: str) -> Iterator[str]:
 
 
 def merge(ground: Any, over: Any) -> Any:
-    """``over`` laid on ``ground``: mappings are merged key by key, everything else is replaced."""
+    """Merge ``over`` into ``ground``: mappings key by key, other values by replacement."""
     if not (isinstance(ground, dict) and isinstance(over, dict)):
         return over
     merged = dict(ground)

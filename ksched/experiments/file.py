@@ -170,7 +170,7 @@ def load_experiment(path: Path | str, *, replicate: bool = False, data: Path | N
 
 
 def read_experiment(document: Document, file: Path) -> Experiment:
-    """The experiment in ``document``, which is or stands for the text of ``file``."""
+    """Read the experiment in ``document``, which represents ``file``."""
     if not isinstance(document.data, dict):
         raise InputError("an experiment file is a mapping with the keys name, axes, trace, ...", where=str(file))
     check_place(document, ExperimentKeys)
@@ -204,7 +204,7 @@ def read_experiment(document: Document, file: Path) -> Experiment:
 
 
 def _searched(document: Document, tune: TuneKeys, axes: dict[str, Axis]) -> dict[str, Axis]:
-    """The arguments that are searched, as axes with the one value that they begin with."""
+    """Convert tuned arguments to axes that hold their initial values."""
     found = {}
     for name, argument in tune.arguments.items():
         at: KeyPath = ("tune", "arguments", name)
@@ -267,7 +267,7 @@ def _known(document: Document, key: str, names: list[str], known: Iterable[str])
 
 
 def read_axes(document: Document, top: Any) -> dict[str, Axis]:
-    """The axes of a file, among them the top-level keys of ``top`` that have one value; policy and seed always."""
+    """Read the axes, including single-valued top-level keys; policy and seed are always present."""
     axes = {name: _axis(document, name, raw, ("axes", name)) for name, raw in top.axes.items()}
     for name in ("policy", "trace", "cluster", SEED, "kubernetes", *LATER_TARGETS):
         raw = getattr(top, name, None)
@@ -301,7 +301,7 @@ def _replicate_count(axes: dict[str, Axis]) -> int:
 
 
 def _single(document: Document, name: str, raw: Any) -> Axis:
-    """An axis with one value, from a top-level key."""
+    """Build an axis with one value, from a top-level key."""
     at: KeyPath = (name,)
     if name == SEED:
         return Axis(SEED, None, (_scalar_value(document, raw, at, seed=True),))
@@ -413,7 +413,7 @@ def _scalar_value(document: Document, item: Any, at: KeyPath, *, seed: bool) -> 
 
 
 def _version(document: Document, item: Any, at: KeyPath) -> AxisValue:
-    """A version of Kubernetes as it was typed: YAML reads 1.30 as the number 1.3."""
+    """Read a version of Kubernetes as it was typed: YAML reads 1.30 as the number 1.3."""
     if isinstance(item, (list, dict)):
         raise InputError(
             "'kubernetes' is one version, such as 1.36",
@@ -425,7 +425,7 @@ def _version(document: Document, item: Any, at: KeyPath) -> AxisValue:
 
 
 def _short_value(document: Document, name: str, item: Any, at: KeyPath) -> AxisValue:
-    """A trace or profile given by its path alone, named by its file name."""
+    """Read a trace or profile given by its path alone, named by its file name."""
     if not isinstance(item, str):
         raise InputError(
             f"a value in this list is a path; give fragments as a mapping name -> fragment, not {item!r}",
@@ -435,7 +435,7 @@ def _short_value(document: Document, name: str, item: Any, at: KeyPath) -> AxisV
 
 
 def _fragment(document: Document, target: str, raw: Any, at: KeyPath) -> dict[str, Any]:
-    """A fragment as a mapping; a bare text is a trace's path or name, or a policy's profile file."""
+    """Read a fragment as a mapping; a bare string is a trace's path or name, or a policy's profile file."""
     if raw is None:
         return {}
     if isinstance(raw, str) and target == "trace":
@@ -450,7 +450,7 @@ def _fragment(document: Document, target: str, raw: Any, at: KeyPath) -> dict[st
 
 
 def is_trace_name(text: str) -> bool:
-    """``openb:default`` names a trace in the data directory; everything else is a path."""
+    """Return whether this is a trace name such as ``openb:default`` rather than a path."""
     return re.fullmatch(r"[a-z][a-z0-9-]*:[\w.@-]+", text) is not None
 
 
@@ -466,7 +466,7 @@ def _checked(document: Document, axis: Axis, at: KeyPath) -> Axis:
 
 
 def _baseline(document: Document, raw: dict[str, str], axes: dict[str, Axis]) -> dict[str, str]:
-    """The baseline as axis -> value name; without one, the first policy of the file."""
+    """Return the baseline as axis -> value name; without one, the first policy of the file."""
     if not raw:
         return {"policy": axes["policy"].values[0].name}
     baseline = {}
@@ -477,12 +477,12 @@ def _baseline(document: Document, raw: dict[str, str], axes: dict[str, Axis]) ->
 
 
 def find_axis(axes: dict[str, Axis], name: str, *, where: str) -> Axis:
-    """The axis called ``name``, or an InputError with the nearest name."""
+    """Find the axis called ``name``, or raise InputError with the nearest name."""
     check_axis(axes, name, where=where)
     return axes[name]
 
 
 def find_value(axis: Axis, name: str, *, where: str) -> AxisValue:
-    """The value called ``name`` of an axis, or an InputError with the nearest name."""
+    """Find the value called ``name`` of an axis, or raise InputError with the nearest name."""
     check_value(axis.name, axis.names, name, where=where)
     return axis.values[axis.names.index(name)]

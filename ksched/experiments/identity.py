@@ -20,7 +20,7 @@ ID_LENGTH = 16
 
 
 def canonical_json(value: Any) -> str:
-    """The one spelling of a JSON value: sorted keys, no spaces, no NaN."""
+    """Serialise JSON canonically: sorted keys, no spaces, no NaN."""
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
 
 
@@ -48,10 +48,10 @@ def run_identity(
 
 
 def run_id(identity: Mapping[str, Any]) -> str:
-    """The first 16 hexadecimal digits of the identity's hash."""
+    """Return the first 16 hexadecimal digits of the identity's hash."""
     return sha256(canonical_json(identity))[:ID_LENGTH]
 
 
 def installed_ksched() -> dict[str, str]:
-    """The ksched this process runs: version, and hash of the source that runs execute."""
+    """Return the ksched this process runs: version, and hash of the source that runs execute."""
     return {"version": ksched.__version__, "source": run_digest()}

@@ -113,7 +113,7 @@ def make_plan(
 
 
 def _shared(cells: list[dict[str, str]]) -> dict[str, str]:
-    """The axis values all cells of a run agree on; the other axes make no difference to it."""
+    """Return the axis values shared by all cells of a run."""
     first, *others = cells
     return {axis: value for axis, value in first.items() if all(cell[axis] == value for cell in others)}
 

@@ -73,7 +73,7 @@ class PolicyFragment(Options):
 def scheduler_source(
     fragment: PolicyFragment, folder: Path, *, where: str, kubernetes: str | None = None
 ) -> SchedulerSource:
-    """The genuine configuration a fragment stands for in a version of ``kubernetes``.
+    """Expand a fragment into a scheduler configuration for a version of ``kubernetes``.
 
     ``folder`` is what its paths are relative to.
     """
@@ -103,7 +103,7 @@ def scheduler_source(
 
 
 def keeping_gangs_whole(source: SchedulerSource) -> SchedulerSource:
-    """``source`` for a trace with gangs: with the plugin for them in profiles that have no Permit plugin.
+    """Add gang scheduling to the profiles of ``source`` that have no Permit plugin.
 
     One that disables it is left as it is.
     """
@@ -138,7 +138,7 @@ def _check_form(fragment: PolicyFragment, where: str) -> None:
 
 
 def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, Any]:
-    """``plugins`` of a profile for the short form.
+    """Expand the short form into a profile's ``plugins``.
 
     Named plugins are enabled through multiPoint, so that one that scores may also prepare (PreScore) and one that
     filters may also reserve; the Score point alone says whose scores count. One that orders the queue does so in place
@@ -187,7 +187,7 @@ def _profile_file(path: Path, where: str) -> dict[str, Any]:
 
 
 def _with_args(profile: dict[str, Any], args: dict[str, dict[str, Any]]) -> dict[str, Any]:
-    """A fragment's arguments laid over those of the profile, plugin by plugin and key by key."""
+    """Merge a fragment's arguments over the profile's, key by key."""
     written = profile.get("pluginConfig") or []
     entries = {entry["name"]: dict(entry) for entry in written if isinstance(entry, dict) and "name" in entry}
     for name, extra in args.items():
@@ -197,7 +197,7 @@ def _with_args(profile: dict[str, Any], args: dict[str, dict[str, Any]]) -> dict
 
 
 def canonical_policy(loaded: SchedulerConfiguration) -> dict[str, Any]:
-    """The effective configuration with plugins called by their own names, wherever their files are.
+    """Return the effective configuration with plugin names instead of file references.
 
     Files that plugins are given are called by their content.
     """

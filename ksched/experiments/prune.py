@@ -20,7 +20,7 @@ _OLD_S = 60.0
 
 
 def known_kinds(names: Iterable[str]) -> tuple[Kind, ...]:
-    """The kinds a user named; all for none. InputError for one that does not exist."""
+    """Validate the selected kinds; none selects all."""
     chosen = set(names)
     for name in sorted(chosen.difference(KINDS)):
         raise InputError(f"unknown prune category {name!r}", where="--what", hint=f"one of: {', '.join(KINDS)}")

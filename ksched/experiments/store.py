@@ -224,7 +224,7 @@ def _remove(path: Path) -> None:
 
 
 def _lock(handle: int) -> bool:
-    """Whether the lock is ours; False where there are no locks, Claimed when another process has it."""
+    """Take the lock; return False if locks are unsupported, raise Claimed if another process holds it."""
     if fcntl is None:
         return False
     try:

@@ -50,7 +50,7 @@ class Task:
 
 
 def at_most_every(seconds: float, on_progress: OnProgress) -> OnProgress:
-    """``on_progress`` for messages to another process: the first, the last, and between them not too many."""
+    """Throttle ``on_progress``, always passing on the first and last update."""
     last = float("-inf")
 
     def progress(run_id: str, done: int, total: int) -> None:
@@ -87,7 +87,7 @@ def record_failure(spec: RunSpec, store: ResultStore, message: str, details: str
 
 
 def _check_same_ksched(spec: RunSpec) -> None:
-    """A run's id names the ksched that planned it; another one must not compute it."""
+    """Check that this is the ksched version that planned the run, which its id depends on."""
     here = installed_ksched()
     if spec.ksched and spec.ksched["source"] != here["source"]:
         raise InputError(
@@ -146,7 +146,7 @@ def _peak_memory_kib() -> int | None:
 
 
 def describe(error: BaseException) -> str:
-    """One message for an error: a KschedError's own words, else its type, text and innermost place."""
+    """Format an error: a KschedError's message, otherwise its type, text and innermost frame."""
     if isinstance(error, KschedError):
         return str(error)
     frames = traceback.extract_tb(error.__traceback__)

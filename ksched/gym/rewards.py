@@ -101,7 +101,7 @@ def waiting(step: Step) -> float:
 
 
 def reward_of(given: str | Callable[[Step], float]) -> Reward:
-    """The reward that ``given`` names; InputError for an unknown one or a metric that is no merit."""
+    """Resolve a reward; raise InputError if it is unknown or a metric without a direction."""
     if callable(given) and not isinstance(given, Metric):
         return PerStep(given)
     if given == WAITING:
@@ -117,7 +117,7 @@ def reward_of(given: str | Callable[[Step], float]) -> Reward:
 
 
 def _metric_named(name: str) -> tuple[Metric, str]:
-    """A metric and the part of it that is meant: ``imbalance_mean.gpu``, or ``file.py:function``."""
+    """Resolve a metric and its part: ``imbalance_mean.gpu``, or ``file.py:function``."""
     if ":" in name:
         return find_metric(name, where="reward"), ""
     known = all_metrics()

@@ -83,7 +83,7 @@ class NodePower:
 
 @lru_cache(maxsize=1 << 16)
 def _first_fitting(patterns: tuple[str, ...], node: str) -> int:
-    """The number of the first pattern that fits a node; kept, since PowerAware asks about every node for every pod."""
+    """Find the first pattern that matches a node; cached because PowerAware calls it per node and pod."""
     return next(number for number, pattern in enumerate(patterns) if fnmatchcase(node, pattern))
 
 

@@ -68,7 +68,7 @@ def write_kubeconfig(path: Path, url: str, certificate: Certificate | None, toke
     """Write a kubeconfig for this server. Raise InputError rather than overwrite one for other clusters."""
     if path.exists() and not _is_ours(path):
         raise InputError(
-            "there is a file already that is not a kubeconfig written by ksched",
+            "the file exists and is not a kubeconfig written by ksched",
             where=str(path),
             hint="choose another name with --kubeconfig",
         )

@@ -49,7 +49,7 @@ Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def generate(config: GeneratorConfig) -> Trace:
-    """The trace of ``config``. InputError when a shape fits no pool or the load cannot be met."""
+    """Generate the trace of ``config``. Raise InputError when a shape fits no pool or the load cannot be met."""
     pools = _scaled(config)
     draws = _Draws(config.seed)
     templates = _templates(config, pools, draws)
@@ -94,7 +94,7 @@ def _choose(weights: list[float] | Array, uniform: Array) -> Array:
 
 
 def _scaled(config: GeneratorConfig) -> tuple[Pool, ...]:
-    """The pools with counts that add up to ``config.nodes`` (largest remainder, at least one each)."""
+    """Scale the pools to a total of ``config.nodes`` (largest remainder, at least one each)."""
     if config.nodes is None:
         return config.pools
     total = sum(p.count for p in config.pools)

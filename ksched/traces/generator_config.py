@@ -222,7 +222,7 @@ class GeneratorConfig(Options):
 
 
 def read_settings(path: Path | None, options: Mapping[str, Any], *, name: str) -> GeneratorConfig:
-    """The settings of a file, if there is one, with ``options`` in the place of those of the same name.
+    """Read the optional settings file and override it with ``options``.
 
     ``name`` is the trace's where neither says it. InputError names file, line and value of what is wrong.
     """

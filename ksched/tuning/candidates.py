@@ -17,7 +17,7 @@ Values = Mapping[str, Any]
 
 
 def searched_policy(experiment: Experiment) -> str:
-    """The policy that has the searched arguments. InputError where none has all, or there is none to compare with."""
+    """Find the policy that uses all tuned arguments; raise InputError if it or a baseline is missing."""
     assert experiment.tune is not None
     document, wanted = experiment.document, experiment.tune.arguments.keys()
     policies = experiment.axes["policy"]
@@ -60,7 +60,7 @@ def _placeholders(data: Any) -> set[str]:
 
 
 def filled(data: Any, values: Values) -> Any:
-    """``data`` with ``values`` in the place of their placeholders; one that stands alone gives the value its type."""
+    """Substitute ``values`` in ``data``; a placeholder on its own keeps the value's type."""
     if isinstance(data, dict):
         return {filled(key, values): filled(value, values) for key, value in data.items()}
     if isinstance(data, list):
@@ -74,7 +74,7 @@ def filled(data: Any, values: Values) -> Any:
 
 
 def with_candidates(experiment: Experiment, policy: str, candidates: Mapping[str, Values]) -> Experiment:
-    """The experiment with policies of these names in the place of ``policy``, each with its values."""
+    """Replace ``policy`` with named candidates, each with its own values."""
     data = _plain(experiment)
     policies: dict[str, Any] = {}
     for value in experiment.axes["policy"].values:
@@ -90,7 +90,7 @@ def with_candidates(experiment: Experiment, policy: str, candidates: Mapping[str
 
 
 def for_search(experiment: Experiment, policy: str, candidates: Mapping[str, Values]) -> Experiment:
-    """The same on what the search may look at, without the other policies but the baseline."""
+    """Build the training experiment, with only the candidates and the baseline."""
     assert experiment.tune is not None
     made = with_candidates(experiment, policy, candidates)
     data, kept = _plain(made), {experiment.baseline["policy"], *candidates}
@@ -119,7 +119,7 @@ def check_train(experiment: Experiment) -> None:
 
 
 def _plain(experiment: Experiment) -> dict[str, Any]:
-    """The file's data without what is searched. YAML reads the version 1.30 as a number, so versions are texts here."""
+    """Return the file's data without tuning settings. Versions are strings, since YAML reads 1.30 as a number."""
     data: dict[str, Any] = {k: v for k, v in experiment.document.data.items() if k not in ("tune", "policy")}
     versions = experiment.axes.get("kubernetes")
     if versions is not None and "kubernetes" in data:

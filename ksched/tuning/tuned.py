@@ -77,7 +77,8 @@ class Progress:
         trial_count = f"{self.done} of {self.total} trials"
         if self.best is None:
             return f"{trial_count}, none had a usable result"
-        return f"{trial_count}; best {self.goal}: {self.best.differences[0]:+.4g} to {self.baseline}, {_format_values(self.best.values)}"
+        best = f"{self.best.differences[0]:+.4g} to {self.baseline}, {_format_values(self.best.values)}"
+        return f"{trial_count}; best {self.goal}: {best}"
 
 
 def tune(
@@ -264,7 +265,7 @@ class _Tuning:
 
 
 def _goals(experiment: Experiment, keys: TuneKeys) -> tuple[dict[str, Metric], list[Key]]:
-    """All metrics of the experiment, and those that are goals. InputError for one that is unknown or no merit."""
+    """Return all metrics and the goals; raise InputError for a goal that is unknown or has no direction."""
     document = experiment.document
     where = document.where(("metrics",))
     known = all_metrics(

@@ -70,7 +70,7 @@ def test_two_policies_are_told_apart(cli: Cli, recorded: Path) -> None:
     assert done.code == 0, done.err
     assert "decision 1 of" in done.out
     assert "free on" in done.out
-    assert "What followed:" in done.out
+    assert "pods differ" in done.out
     runs = sorted(str(p) for p in (recorded / "out" / "runs").iterdir())
     found = json.loads(cli("diff", runs[0], runs[0], "-o", "json").out)
     assert (found["differing_decisions"], found["pods"]) == (0, [])

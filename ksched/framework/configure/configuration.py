@@ -135,12 +135,11 @@ class ManagedResource(_Strict):
 class ExtenderSpec(_Strict):
     """A scheduler extender webhook (upstream: Extender in config/v1/types.go).
 
-    ``urlPrefix`` is ``http://host:port/path`` or ``python:module:function``. ``httpTimeout`` as Go writes durations;
-    0 means 5 s. ``filterVerb``, ``prioritizeVerb`` and ``bindVerb`` are appended to the prefix; an empty one is not
-    called. ``weight`` multiplies what it prioritises. ``nodeCacheCapable``: it receives node names instead of nodes.
-    ``ignorable``: a pod can be placed when it does not answer. ``managedResources``: it is asked about pods that
-    name one of them only. ``preemptVerb``, ``enableHTTPS`` and ``tlsConfig`` are refused: there is no support for
-    them.
+    ``urlPrefix`` is ``http://host:port/path`` or ``python:module:function``. ``httpTimeout`` is a Go duration;
+    0 means 5 s. ``filterVerb``, ``prioritizeVerb``, ``preemptVerb`` and ``bindVerb`` are appended to the prefix; an
+    empty one is not called. ``weight`` multiplies its scores. ``nodeCacheCapable``: it receives node names instead of
+    nodes. ``ignorable``: a pod can be placed when it does not answer. ``managedResources``: it is called only for pods
+    that request one of them. ``enableHTTPS`` and ``tlsConfig`` are not supported.
     """
 
     url_prefix: str

@@ -87,7 +87,7 @@ class TraceEdits(Options):
 
 
 def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> Trace:
-    """``trace`` with ``edits``; each is named in the manifest, with what it left."""
+    """Apply ``edits`` to ``trace`` and record each with its effect in the manifest."""
     tables, manifest = trace.tables(), trace.manifest
     said: list[str] = []
     for name, make in _steps(edits, data):
@@ -114,7 +114,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
 
 
 def _steps(edits: TraceEdits, data: Path | None) -> Iterator[tuple[str, Callable[[Tables, Manifest], Change]]]:
-    """The edits that are asked for: a name and what makes them."""
+    """List the requested edits as names and functions."""
     for source in edits.join:
         yield f"join {Path(source).name}", partial(_join, source, data)
     if edits.begin is not None or edits.to is not None:

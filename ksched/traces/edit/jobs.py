@@ -19,7 +19,7 @@ MOST_NAMED = 10
 
 
 def chosen(tables: Tables, expression: str) -> Change:
-    """The jobs for which ``expression`` holds."""
+    """Keep the jobs that match ``expression``."""
     jobs = job_table(tables)
     found = holds(expression, jobs)
     if not found.any():
@@ -39,7 +39,7 @@ def _values(expression: str, jobs: Mapping[str, Array]) -> str | None:
 
 
 def sampled(tables: Tables, share: str, by: str, seed: int) -> Change:
-    """A share of all jobs or users, drawn by ``seed``. Jobs that belong together or wait for each other stay so.
+    """Sample jobs or users by ``seed``, keeping related and dependent jobs together.
 
     What a small share draws is part of what a larger one does.
     """

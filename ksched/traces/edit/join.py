@@ -25,7 +25,7 @@ NUMBERED = {"workload_id": "workloads", "pod_id": "pods", "constraint_set": "con
 
 
 def joined(tables: Tables, manifest: Manifest, other: Trace) -> Change:
-    """The jobs of ``other`` beside those of ``tables``, on the nodes of ``tables``.
+    """Add the jobs of ``other`` to ``tables``, keeping the nodes of ``tables``.
 
     Parts of one recording keep their distance, as their dates tell; other traces begin together.
     """
@@ -76,7 +76,7 @@ def _depending(workloads: pa.Table, above: int) -> pa.Table:
 
 
 def _renamed(there: pa.Table, added: pa.Table, trace: str) -> pa.Table:
-    """The added workloads, those whose names are taken called after their trace too."""
+    """Qualify conflicting workload names with their trace's name."""
     taken = set(there.column("name").to_pylist())
     names: list[Any] = []
     for name in added.column("name").to_pylist():

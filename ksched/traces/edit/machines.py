@@ -45,13 +45,13 @@ def _listed(name: str, data: Path | None) -> pa.Table:
 
 
 def _on(tables: Tables, nodes: pa.Table) -> Tables:
-    """The trace on nodes that have nothing to do with its own."""
+    """Replace the trace's nodes with unrelated ones."""
     none = keep_nodes(tables, tables["nodes"].slice(0, 0))
     return {**none, "nodes": nodes}
 
 
 def _scaled(tables: Tables, wanted: int) -> Tables:
-    """``wanted`` nodes, each kind in proportion (largest remainder): the first of a kind, or more like them."""
+    """Scale to ``wanted`` nodes, keeping each type's proportion (largest remainder)."""
     nodes = tables["nodes"]
     count = column(nodes, "count").astype(np.int64)
     kind = _kinds(nodes)

@@ -27,14 +27,14 @@ WORKLOAD_TIMES = ("t_submit", "t_end", "deadline")
 
 
 def with_column(table: pa.Table, name: str, values: Any) -> pa.Table:
-    """The table with other values in one of its columns."""
+    """Replace one column of the table."""
     field = table.schema.field(name)
     array = values.cast(field.type) if isinstance(values, pa.Array) else pa.array(values, field.type)
     return table.set_column(table.schema.get_field_index(name), field, array)
 
 
 def moved(table: pa.Table, names: tuple[str, ...], by: Array | int) -> pa.Table:
-    """The table with ``by`` us added to the times ``names``; none comes before 0, those that are unknown stay so."""
+    """Shift the time columns ``names`` by ``by`` us, clamping at 0 and keeping unknown values."""
     for name in names:
         there = valid(table, name)
         if there.any():
@@ -51,7 +51,7 @@ def row_of_workload(tables: Tables) -> Array:
 
 
 def keep_pods(tables: Tables, keep: Array) -> Tables:
-    """The trace with the pods of bool[pods] alone, and with the workloads that have any left."""
+    """Keep the pods selected by a mask, and their workloads."""
     pods, workloads = tables["pods"], tables["workloads"]
     row = row_of_workload(tables)
     first = column(pods, "attempt") == 0
@@ -89,7 +89,7 @@ def _logical(row: Array, pods: pa.Table, workloads: int) -> Array:
 
 
 def keep_nodes(tables: Tables, nodes: pa.Table) -> Tables:
-    """The trace on ``nodes``; where the source ran pods on others is forgotten."""
+    """Keep ``nodes`` and drop recorded placements on other nodes."""
     there = nodes.column("node_id").combine_chunks()
     pods = tables["pods"]
     placed = pods.column("node_id")
@@ -107,5 +107,5 @@ def keep_nodes(tables: Tables, nodes: pa.Table) -> Tables:
 
 
 def last_time(pods: pa.Table) -> int:
-    """The last time that is known of any pod (us)."""
+    """Return the last time that is known of any pod (us)."""
     return int(max((column(pods, "t_submit") + column(pods, "run_us")).max(), column(pods, "t_end").max()))

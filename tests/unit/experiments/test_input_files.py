@@ -57,5 +57,5 @@ def test_a_missing_or_damaged_file_is_named_with_the_place_that_names_it(folder:
     with pytest.raises(InputError, match=r"experiment.yaml.*weights: there is no file 'd.npz'"):
         planned(folder, "d.npz")
     (folder / "e.npz").write_bytes(b"no weights")
-    with pytest.raises(InputError, match=r"e\.npz: these are no weights"):
+    with pytest.raises(InputError, match=r"e\.npz: invalid.*weights"):
         planned(folder, "e.npz")

@@ -208,5 +208,5 @@ def test_an_unknown_version_is_refused_with_its_line(folder):
 def test_a_plugin_that_a_version_lacks_is_left_out_in_that_version_alone(folder):
     policy = {"filter": ["EBSLimits"]}
     plan(folder, kubernetes="1.30", policy=policy)
-    with pytest.warns(UserWarning, match=pattern("EBSLimits", "1.36", "left out")):
+    with pytest.warns(UserWarning, match=pattern("EBSLimits", "1.36", "ignored")):
         plan(folder, kubernetes="1.36", policy=policy)

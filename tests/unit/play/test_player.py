@@ -139,7 +139,7 @@ spec:
     with catch_warnings(record=True) as caught:
         simplefilter("always")
         play(read, read.cells[0])
-    assert ["Job default/sum runs on and on" in str(one.message) for one in caught] == [True] * warnings
+    assert ["Job default/sum" in str(one.message) for one in caught] == [True] * warnings
 
 
 def test_parts_of_ones_own_are_found_beside_the_file(tmp_path):

@@ -122,7 +122,7 @@ def test_what_cannot_be_connected_is_said():
         cluster.connect("web", node="n0", port=81)
     with pytest.raises(InputError, match="either a node or a pod"):
         cluster.connect("web", node="n0", pod="web-0")
-    with pytest.raises(InputError, match="lead nowhere"):
+    with pytest.raises(InputError, match="disabled"):
         cluster_without.Cluster().connect("web", node="n0")
 
 

@@ -493,7 +493,7 @@ def test_a_new_budget_counts_the_pods_that_run(rule: str, broken: bool) -> None:
     budget = f"---\nkind: PodDisruptionBudget\nmetadata: {{name: b}}\nspec: {{{spec}}}\n"
     two = [pod(name, "n1", meta=WEB) for name in ("one", "two")]
     said = ask("p", node("n1", 2), *two, budget, pod("p", spec="priority: 1"))
-    assert any("breaks PodDisruptionBudget" in remark for remark in said.remarks) == broken
+    assert any("violates PodDisruptionBudget" in remark for remark in said.remarks) == broken
 
 
 def test_devices_that_the_profile_does_not_know_are_remarked() -> None:

@@ -53,5 +53,5 @@ def test_arguments_are_laid_over_those_there_are() -> None:
 
 @pytest.mark.parametrize("weight", [-1, 1.5, "2", True])
 def test_a_weight_is_a_whole_number(weight) -> None:
-    with pytest.raises(InputError, match="whole number"):
+    with pytest.raises(InputError, match="integer"):
         with_weights(PROFILE, {"TaintToleration": weight})
