@@ -490,8 +490,12 @@ MOVED_NAMES = {
     "cluster.controllers.rollout": {"cluster.controllers.hashes": "template_hash"},
     "cluster.kubelet.cri": {"cluster.kubelet.config": "RuntimeConfig"},
     "cluster.scheduler": {"cluster.scheduler.scheduler": "SchedulerConfig=SchedulerModel"},
+    "framework.decide.evaluation": {"framework.decide.evaluation": "Kept=CachedResults"},
+    "framework.mistakes": {"framework.mistakes": "blamed=plugin_error"},
     "framework.explain": {"framework.explain.explanation": "Explanation Obstacle ScoreDetail"},
-    "framework.invoke": {"framework.decide.invoke": "guarded=call_plugin judging=ignoring_division_by_zero"},
+    "framework.invoke": {
+        "framework.decide.invoke": "blamed=plugin_error guarded=call_plugin judging=ignoring_division_by_zero"
+    },
     "framework.lineups": {"framework.eviction_order": "Lineups=EvictionOrder"},
     "framework.plugin_sources": {"framework.configure.plugin_sources": "source_digest"},
     "framework.preemption": {"framework.preempt.preemption": "Rejected=DryRuns"},

@@ -127,7 +127,10 @@ class InTreeVolumeLimits:
 
 def too_many(what: str, total: int, limit: int) -> str:
     """Format the remedy for volumes that exceed a node's limit."""
-    return f"{total - limit} of the {what} on the node must go: with the pod's there would be {total}, it takes {limit}"
+    return (
+        f"{total - limit} of the {what} on the node must be detached: with the pod's there would be {total}, and the "
+        f"limit is {limit}"
+    )
 
 
 def missing_claim(objects: Listers, pod: PodView) -> str | None:

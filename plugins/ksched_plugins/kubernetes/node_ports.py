@@ -54,7 +54,7 @@ class NodePorts:
                 holders = (
                     other for other in node.pods() if any(_conflict(port, taken) for taken in self._ports(other))
                 )
-                detail = ", which its hostNetwork makes of a containerPort," if pod.spec.host_network else ""
+                detail = ", a containerPort exposed by hostNetwork," if pod.spec.host_network else ""
                 remedies.append(f"host port {port.port}/{port.protocol}{detail} is taken by {first(holders)}")
         return remedies
 

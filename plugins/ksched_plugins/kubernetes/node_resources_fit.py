@@ -233,7 +233,7 @@ def _shortage(resource: str, wanted: int, node: NodeView) -> str:
         return f"{wants}, more than the node's {of_all}: only a smaller request or a larger node helps"
     free = shown(resource, max(allocatable - requested, 0))
     by = "pods on the node" if resource == PODS else _holders(resource, node)
-    return f"{wants}, free are {free} of {of_all} ({shown(resource, requested)} requested by {by})"
+    return f"{wants}, with {free} of {of_all} free ({shown(resource, requested)} requested by {by})"
 
 
 def _holders(resource: str, node: NodeView, limit: int = 3) -> str:

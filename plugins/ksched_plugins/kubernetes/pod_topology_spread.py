@@ -391,8 +391,8 @@ def _skew(constraint: Constraint, part: Part, domain: int, pod: PodView, node: N
     here = f"{key}={node.label(key)[0]} has {pods[domain]} matching pod(s)"
     if part.count < constraint.min_domains:
         return (
-            f"{here}, and with {part.count} domain(s) of minDomains {constraint.min_domains} the fewest count as 0: "
-            f"one more breaks maxSkew {constraint.max_skew}; it takes nodes with another {key}"
+            f"{here}, and with {part.count} domain(s) of minDomains {constraint.min_domains} the global minimum is 0: "
+            f"one more breaks maxSkew {constraint.max_skew}; add nodes with another {key}"
         )
     inhabited = np.arange(part.eligible.size)[part.inhabited]
     emptiest = int(inhabited[pods[inhabited].argmin()])

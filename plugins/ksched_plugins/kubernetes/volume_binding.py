@@ -305,9 +305,12 @@ class VolumeBinding:
         ]
         name, labels = str(node.names[0]), node.objects[0].metadata.labels
         if state.waiting.nodes - {name}:
-            return [*remedies, f"volumes for the pod are being made for {', '.join(sorted(state.waiting.nodes))}"]
+            return [
+                *remedies,
+                f"volumes for the pod are being provisioned for {', '.join(sorted(state.waiting.nodes))}",
+            ]
         return remedies + [
-            f"no PersistentVolume that the node can use fits claim {claim}, and none can be made there"
+            f"no PersistentVolume that the node can use fits claim {claim}, and none can be provisioned there"
             for claim in state.waiting.without(labels)
         ]
 

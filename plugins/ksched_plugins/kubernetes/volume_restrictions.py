@@ -100,7 +100,7 @@ class VolumeRestrictions:
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the disks and claims that another pod must release."""
         remedies = [
-            f"pods on the node must give up the {use.source} disk {use.identity}"
+            f"pods on the node must release the {use.source} disk {use.identity}"
             for use in pod.volume_uses
             if _conflicts([use], node)[0]
         ]
