@@ -81,7 +81,7 @@ def test_the_time_of_plugins_is_shown(cli: Cli, recorded: Path) -> None:
     words = ("run", experiment, "-o", "out", "-j", "1", "--only", "policy=random", "--profile-plugins")
     done = cli(*words)
     assert done.code == 0, done.err
-    assert "Time of plugins, 2 runs" in done.out
+    assert "timing, 2 runs" in done.out
     assert "NodeResourcesFit" in done.out
     assert "reused" in cli(*words).out
 
@@ -92,7 +92,7 @@ WRONG = {
     "no pod": (("explain", "OUT"), "which pod?"),
     "a profile for recorded results": (("explain", "OUT", "--pod", "a", "--profile", "p"), "its own profile"),
     "no results": (("explain", ".", "--pod", "a"), "not a result directory"),
-    "a policy left open": (("explain", "OUT", "--pod", "a"), "which policy is meant"),
+    "a policy left open": (("explain", "OUT", "--pod", "a"), "ambiguous policy"),
     "an unknown pod": (("explain", "OUT", "--only", "policy=random", "--pod", "a"), "no decision was made about"),
     "an unknown axis": (("explain", "OUT", "--only", "polcy=random", "--pod", "a"), "did you mean 'policy'"),
     "no axis": (("explain", "OUT", "--only", "random", "--pod", "a"), "axis=value"),

@@ -73,7 +73,7 @@ WRONG = [
     ),
     ("a misspelt value", "kind: trem", "kind: must be 'metro' or 'tram', not the text 'trem'\n  did you mean 'tram'?"),
     ("a duration without a unit", "every: 30", "1: every: 30 has no unit: write for example 30s"),
-    ("a delay without a unit", "late: {kind: uniform, high: 2}", "1: late.high: 2 of what?"),
+    ("a delay without a unit", "late: {kind: uniform, high: 2}", "1: late.high: 2 has no unit"),
     (
         "a misspelt kind",
         "late: {kind: unifrom, high: 2s}",

@@ -174,7 +174,7 @@ BAD = {
     "no name": ("axes: {}\n" + TRACE, "'name' is missing", None),
     "no trace": ("name: x\n", "the experiment has no trace", "trace: {path:"),
     "a name with a space": ("name: my x\n" + TRACE, ":1: name: 'my x' cannot be the name", "weight-sweep"),
-    "an axis nobody uses": ("name: x\naxes: {w: [1]}\n" + TRACE, ":2: axes.w: axis 'w' is used nowhere", "${w}"),
+    "an axis nobody uses": ("name: x\naxes: {w: [1]}\n" + TRACE, ":2: axes.w: axis 'w' is never used", "${w}"),
     "a placeholder of an unknown axis": (
         "name: x\naxes:\n  weight: [1]\n  policy:\n    p:\n      score:\n        A: ${wieght}\n" + TRACE,
         ":7: axes.policy.p.score.A: ${wieght} is not an axis",

@@ -32,4 +32,4 @@ def test_the_time_left_is_an_estimate_only_while_pods_arrive(said) -> None:
     assert " about " in last()
     watcher.running("b", 1000, 1000)
     watcher.running("c", 1000, 1000)
-    assert last() == Mentions("arrived", "wait")
+    assert last() == Mentions("submitted", "waiting")

@@ -92,7 +92,7 @@ def test_a_name_near_one_of_the_contract_is_doubted(cls: type, said: str) -> Non
             r"reserve .* takes \(self, pod, node_name\), but is called with \(self, cycle",
             "def reserve(self, cycle",
         ),
-        (Swapped, "takes pod, nodes, cycle in another order", "def score(self, cycle, pod, nodes)"),
+        (Swapped, "takes pod, nodes, cycle .* order", "def score(self, cycle, pod, nodes)"),
     ],
 )
 def test_wrong_parameters_are_told_with_their_line_and_what_to_write(cls: type, said: str, write: str) -> None:

@@ -158,7 +158,7 @@ def test_episodes_of_an_experiment_are_its_runs_of_one_policy(trace: Path) -> No
     assert env.node_names()
     with pytest.raises(InputError, match="axis"):
         ksched.gym.make(path, only=["colour=red"])
-    with pytest.raises(InputError, match="itself"):
+    with pytest.raises(InputError, match="experiment file"):
         ksched.gym.make(path, replay={"mode": "inflate"})
 
 

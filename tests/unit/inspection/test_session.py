@@ -180,7 +180,7 @@ def test_runs_are_found_by_id_by_folder_and_by_axes(results: Path) -> None:
 
 
 BAD_RUNS = {
-    "a policy left open": ({}, "which policy is meant"),
+    "a policy left open": ({}, "ambiguous policy"),
     "an unknown axis": ({"polcy": "free"}, "did you mean 'policy'"),
     "an unknown value": ({"policy": "fre"}, "did you mean 'free'"),
     "an unknown id": ({"run": "zz"}, "no finished run matches"),

@@ -59,7 +59,7 @@ async def test_a_pod_that_fits_nowhere_is_told_why_and_makes_room() -> None:
         assert condition["lastTransitionTime"]
         await here.create(PriorityClass(metadata=ObjectMeta(name="high"), value=10))
         await here.create(make_pod("important", cpu=2, priorityClassName="high"))
-        await here.says("default/first leaves n0 to default/important")
+        await here.says("default/first is preempted on n0 by default/important")
         await here.says("default/important -> n0")
 
 
@@ -72,7 +72,7 @@ async def test_a_rehearsal_writes_nothing_and_goes_on_as_if_it_had() -> None:
         here.schedule(writes=False)
         await here.says("default/first -> n0")
         await here.create(make_pod("important", cpu=1, priorityClassName="high"))
-        await here.says("default/first leaves n0 to default/important")
+        await here.says("default/first is preempted on n0 by default/important")
         await here.says("default/important -> n0")
         await here.create(make_pod("third", cpu=1))
         await here.says("default/third -> n0")

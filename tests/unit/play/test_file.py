@@ -61,9 +61,9 @@ def test_each_combination_of_the_axes_is_a_cell_named_by_what_differs(tmp_path):
         (f"{POD % 'a'}---\nat: 3m\n---\nat: 2m\n", "some.yaml:8: at: steps must be in chronological order"),
         (f"{POD % 'a'}---\nat: 1m\ndelete: [pod a]\n", "write for example 'Pod a'"),
         (f"{POD % 'a'}---\nat: 1m\ndelete: [Pod]\n", "names no object"),
-        ("axes: {trace: [quickstart]}\n", "no trace"),
+        ("axes: {trace: [quickstart]}\n", "axes.trace"),
         (POD.replace("kind: Pod", "kind: Pot") % "a", "did you mean Pod?"),
-        ("axes: {weight: [1, 2]}\n", "used nowhere"),
+        ("axes: {weight: [1, 2]}\n", "never used"),
     ],
 )
 def test_a_mistake_is_named_with_its_place(tmp_path, text, message):

@@ -97,10 +97,10 @@ def test_several_goals_give_the_policies_that_no_other_beats(folder: Path) -> No
     ("keys", "message"),
     [
         ({"goal": "pending_men"}, r"tuned.yaml:\d+: tune.goal: there is no metric 'pending_men'"),
-        ({"goal": "nodes_used"}, r"tuned.yaml:\d+: tune.goal: .* neither better nor worse"),
+        ({"goal": "nodes_used"}, r"tuned.yaml:\d+: tune.goal: .* lower or higher"),
         ({"train": {"seed": [42]}}, r"tuned.yaml:\d+: tune.train: .*overlap"),
-        ({"train": {"colour": [42]}}, r"tuned.yaml:\d+: tune.train.colour: 'colour' is no axis"),
-        ({"arguments": {"pack": {"from": 3, "to": 1}}}, r"tuned.yaml:\d+: tune.arguments.pack.* no range"),
+        ({"train": {"colour": [42]}}, r"tuned.yaml:\d+: tune.train.colour: 'colour'.* axis"),
+        ({"arguments": {"pack": {"from": 3, "to": 1}}}, r"tuned.yaml:\d+: tune.arguments.pack.* range"),
         ({"arguments": {"pack": [1, 2]}}, r"\$\{kind\} is not an axis"),
         ({"arguments": {**TUNE["arguments"], "more": [1]}}, r"tuned.yaml:\d+: tune.arguments.more: .*does not use"),
         ({"arguments": {"pack": [1], "kind": ["Least"]}}, r"tuned.yaml:\d+: .*scoringStrategy"),

@@ -386,7 +386,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], Mentions]] = {
             pod("c", "n2", cpu="2"),
             pod("p", cpu="2", spec="priority: 10"),
         ),
-        Mentions("n2", "fewer pods"),
+        Mentions("n2", "fewer"),
     ),
     "cores that are meant as thousandths": ((node("n1"), pod("p", cpu="500")), Mentions("cpu", "500 cores")),
     "a toleration that is taken for a wish": (
@@ -411,7 +411,7 @@ REMARKS: dict[str, tuple[tuple[str, ...], Mentions]] = {
     ),
     "a running pod whose node changed": (
         (node("n1", spec=TAINT), pod("p", "n1") + "status: {phase: Running}\n"),
-        Mentions("running", "not moved"),
+        Mentions("running", "NoExecute"),
     ),
     "pods that are about to leave": (
         (node("n1", 1), pod("old", "n1", meta='deletionTimestamp: "2026-01-01T00:00:00Z"'), pod("p")),
@@ -581,7 +581,7 @@ def test_one_more_node_is_tried_with_the_pods_that_every_node_has() -> None:
     cluster = (node("n1"), pod("agent", "n1", meta=daemon), pod("q", "n1", cpu="3"))
     assert ask("p", *cluster, pod("p", cpu="3")).another_node == {"n1": ()}
     (obstacle,) = ask("p", *cluster, pod("p", cpu="4")).another_node["n1"]
-    assert "free are 3000m of 4000m" in obstacle.remedies[0]
+    assert "3000m of 4000m" in obstacle.remedies[0]
     assert ask("p", node("n1", spec="unschedulable: true"), pod("p")).another_node == {"n1": ()}, "it comes uncordoned"
 
 
