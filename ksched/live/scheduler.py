@@ -56,7 +56,7 @@ class Lines:
         self._log(f"{decision.pod.key} waits: {message}")
 
     def preempted(self, victim: PodView, preemptor: PodView) -> None:
-        """Log ``default/web-1 leaves n3 to default/important``."""
+        """Log ``default/web-1 is preempted on n3 by default/important``."""
         self._log(f"{victim.key} is preempted on {victim.pod.spec.node_name} by {preemptor.key}")
 
 

@@ -207,7 +207,7 @@ def test_an_unknown_output_is_one_message(cli: Cli) -> None:
 def test_a_pod_of_another_scheduler_is_one_message(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "other.yaml").write_text(NODES + pod().replace("spec:", "spec:\n  schedulerName: mine"))
     said = explain(cli, file="other.yaml")
-    assert said.complains("wants scheduler 'mine'", "'default-scheduler'")
+    assert said.complains("scheduler 'mine'", "'default-scheduler'")
 
 
 BAD_PLUGINS = """

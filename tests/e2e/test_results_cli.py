@@ -126,7 +126,7 @@ MISTAKES = {
     "an axis not shared": (("results", "one", "two", "--by", "weight"), "there is no axis 'weight'"),
     "several runs": (("results", "diff", "one/policy=random", "one/seed=1"), "2 runs match"),
     "no run": (("results", "diff", "one/zzz", "one/seed=1"), "no run matches"),
-    "an unknown kind": (("results", "prune", "one", "--what", "x"), "nothing called 'x'"),
+    "an unknown kind": (("results", "prune", "one", "--what", "x"), "category 'x'"),
     "pruning no results": (("results", "prune", "trace"), "not a result directory"),
 }
 

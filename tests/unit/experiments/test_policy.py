@@ -66,7 +66,7 @@ SCORES = {
 }
 
 
-@pytest.mark.filterwarnings("ignore:.*does nothing but score")
+@pytest.mark.filterwarnings("ignore:.*only implements Score")
 @pytest.mark.parametrize("case", SCORES, ids=str)
 def test_who_scores(case):
     fragment, expected = SCORES[case]

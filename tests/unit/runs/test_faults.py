@@ -137,9 +137,9 @@ def test_after_any_fault_all_work_is_done(folder, fault):
 @pytest.mark.parametrize(
     ("fault", "message"),
     [
-        ({"at": "1m"}, "says nothing"),
-        ({"at": "1m", "node_crash": {}}, "which nodes"),
-        ({"at": "1m", "for": "1m", "slow_network": {"delay": "1s"}}, "which nodes"),
+        ({"at": "1m"}, "found nothing"),
+        ({"at": "1m", "node_crash": {}}, "no nodes"),
+        ({"at": "1m", "for": "1m", "slow_network": {"delay": "1s"}}, "no nodes"),
         ({"at": "1m", "for": "1m", "partition": {"component": "scheduler", "node": "n0"}}, "either nodes or"),
         ({"at": "soon", "node_crash": {"share": 1}}, "'soon' is not a duration"),
         ({"at": "1m", "node_crush": {"share": 1}}, "did you mean 'node_crash'"),
@@ -216,7 +216,7 @@ def test_a_pod_that_fits_nowhere_does_not_keep_a_run_with_rates_going(tmp_path):
             {"schedule": [{"at": "1m", "for": "1m", "etcd_crash": {"member": 2}}]},
             "there is one member of etcd, and no number 2",
         ),
-        ({"schedule": [{"at": "1m", "partition": {"node": "n0"}}]}, "how long does partition last"),
+        ({"schedule": [{"at": "1m", "partition": {"node": "n0"}}]}, "partition.*duration"),
         (
             {"rates": [{"mtbf": "1d", "repair": "1h", "together": "rack", "node_crash": {"share": 1}}]},
             "no node has the label rack",

@@ -143,7 +143,7 @@ WRONG = [
     ("a share of two GPUs", {"classes": [{"name": "a", "weight": 1, "median_s": 1, "sigma": 1, "shapes": [
         {"cpu": 1, "memory_gib": 1, "gpus": 2, "gpu_milli": 500}]}]}, "gpu_milli below 1000"),
     ("two pools of one name", {"pools": [DEFAULT_POOLS[0], DEFAULT_POOLS[0]]}, "duplicate name cpu"),
-    ("GPUs of no model", {"pools": [{"name": "a", "count": 1, "cpu": 1, "memory_gib": 1, "gpus": 2}]}, "go together"),
+    ("GPUs of no model", {"pools": [{"name": "a", "count": 1, "cpu": 1, "memory_gib": 1, "gpus": 2}]}, "together"),
     ("load on nothing", {"load": {}}, "load"),
 ]  # fmt: skip
 
