@@ -37,7 +37,7 @@ class TraceFragment(Options):
     name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")
     generate: GeneratorConfig | None = Field(None, description="generator settings, in place of a path or name")
     edit: TraceEdits = Field(
-        default_factory=TraceEdits, description="edits applied before the replay (see trace-edits)"
+        default_factory=TraceEdits, description="edits to apply first (see trace-edits)"
     )
     replicates: ReplicateOptions | None = Field(None, description="give each seed its own window or draw")
     replay: ReplayOptions = Field(default_factory=ReplayOptions, description="how its pods arrive")

@@ -260,7 +260,7 @@ UNREADABLE: list[tuple[str, bytes, str]] = [
     ("a line that is not JSON", gzip.compress(b"{}\nno\n"), ":1"),
     ("a file that was cut off", gzip.compress(b'{"case": {"pod": {}}}\n' * 50)[:-9], "gzip"),
     ("a line that is no case", gzip.compress(b'{"case": {"id": 1}}\n'), "not a conformance case"),
-    ("an empty file", gzip.compress(b""), "there is no case in it"),
+    ("an empty file", gzip.compress(b""), "no cases"),
     (
         "a session without answers",
         gzip.compress(b'{"id": "a", "steps": [{"method": "GET", "path": "/"}]}'),

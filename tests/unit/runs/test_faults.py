@@ -266,5 +266,5 @@ def test_a_rule_for_checkpoints_is_about_some_pods(folder, expand, rule, message
 
 
 def test_faults_need_times(folder):
-    with pytest.raises(InputError, match="timed.*snapshot"):
+    with pytest.raises(InputError, match=r"timed.*snapshot"):
         run_one(folder, {"mode": "snapshot"}, faults={"schedule": [{"at": "1m", "node_crash": {"node": "n0"}}]})
