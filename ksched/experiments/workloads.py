@@ -36,16 +36,14 @@ class TraceFragment(Options):
     path: str | None = Field(None, description="a trace's directory, relative to the experiment file")
     name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")
     generate: GeneratorConfig | None = Field(None, description="generator settings, in place of a path or name")
-    edit: TraceEdits = Field(
-        default_factory=TraceEdits, description="edits to apply first (see trace-edits)"
-    )
+    edit: TraceEdits = Field(default_factory=TraceEdits, description="edits to apply first (see trace-edits)")
     replicates: ReplicateOptions | None = Field(None, description="give each seed its own window or draw")
     replay: ReplayOptions = Field(default_factory=ReplayOptions, description="how its pods arrive")
 
 
 @dataclass(frozen=True)
 class TraceSummary:
-    """The trace facts that a plan needs. The trace itself is dropped: a grid may have more of them than fit in memory."""
+    """Trace metadata for planning. The trace itself is dropped: a grid may have more of them than fit in memory."""
 
     source: str
     edits: str
