@@ -59,7 +59,7 @@ CASES = {
         {"container": "resources: {requests: {cpu: 1500m, memory: 9Gi}}"},
         "NodeResourcesFit",
         [
-            Mentions("cpu", "500m more", "1500m", "1000m", "4000m", "3000m", "default/", "3000m"),
+            Mentions("cpu", "500m more", "1500m", "1000m", "4000m", "3000m", "default/other0 3000m"),
             Mentions("memory", "1Gi more", "9Gi", "8Gi", "larger node"),
         ],
     ),

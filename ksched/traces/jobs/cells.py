@@ -78,7 +78,8 @@ def _memory_unit(rows: Rows, taken: Taken, values: Array, cpu: Array | None) -> 
     if cpu is not None and (both := given & (cpu > 0)).any():
         per_core = np.median(values[both] / np.ceil(cpu[both] / 1000)) * UNITS["memory"][unit]
         low, high = _PLAUSIBLE_PER_CORE
-        if not low * (16 if taken.of_nodes else 1) <= per_core < high:
+        may_be_kib = unit == "bytes" and np.median(values[both] / cpu[both]) * 1000 * 1024 < high
+        if may_be_kib or not low * (16 if taken.of_nodes else 1) <= per_core < high:
             text = f"column {taken.column}: the unit of values around {median:,.12g} is ambiguous"
             raise InputError(text, where=rows.where, hint=taken.unit_hint("GiB", "MiB", "KiB", "bytes"))
     rows.note(taken.column, f"unit {unit} inferred from the magnitude; {taken.unit_hint('UNIT')} if that is wrong")
