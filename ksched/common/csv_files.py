@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
 Array = np.ndarray[Any, np.dtype[Any]]
+Repair = Callable[[Sequence[str], list[str]], list[str]]
 
 SEPARATORS = (",", ";", "\t", "|")
 HEADER_WITHIN = 50
@@ -61,7 +62,12 @@ class TextTable(NamedTuple):
 
 
 def read_text(
-    path: Path, required: Sequence[str], *, usual: Collection[str] = (), encoding: str | None = None
+    path: Path,
+    required: Sequence[str],
+    *,
+    usual: Collection[str] = (),
+    encoding: str | None = None,
+    repair: Repair | None = None,
 ) -> TextTable:
     """Read all columns of a CSV file as text. The table may have no rows.
 
@@ -70,6 +76,7 @@ def read_text(
         required: Columns that the header must have.
         usual: Column keys that identify the header row if none are required.
         encoding: A legacy code page, which cannot be detected.
+        repair: Given the column keys, rejoins a ``|``-separated row that has too many cells.
 
     Raises:
         InputError: The file is unreadable or not CSV, lacks a column, or has a row of the wrong width.
@@ -82,7 +89,7 @@ def read_text(
                     raise InputError(f"is {kind}, not CSV text", where=str(path), hint="save the table as CSV UTF-8")
             file.seek(0)
             with io.TextIOWrapper(file, encoding=encoding or json.detect_encoding(start), newline="") as lines:
-                return read_lines(path, lines, required, usual)
+                return read_lines(path, lines, required, usual, repair)
     except csv.Error as error:
         raise InputError(f"not CSV: {error}", where=str(path)) from None
     except UnicodeError as error:
@@ -103,7 +110,9 @@ def _not_text(path: Path, error: UnicodeError) -> InputError:
     return InputError(text, where=place, hint=hint)
 
 
-def read_lines(path: Path, lines: Iterator[str], required: Sequence[str], usual: Collection[str]) -> TextTable:
+def read_lines(
+    path: Path, lines: Iterator[str], required: Sequence[str], usual: Collection[str], repair: Repair | None = None
+) -> TextTable:
     """Read decoded lines like :func:`read_text`. Without ``required`` columns, they may be aligned with spaces."""
     head = list(islice(lines, HEADER_WITHIN))
     separator, above = _layout(head, [column_key(name) for name in required] or usual, exact=bool(required))
@@ -118,7 +127,7 @@ def read_lines(path: Path, lines: Iterator[str], required: Sequence[str], usual:
     if header == [END]:
         raise InputError("has no rows", where=str(path))
     names = {key: name.strip().strip("\ufeff") for key, name in zip(keys, header, strict=True)}
-    rows = _rows(reader, len(keys), path)
+    rows = _rows(reader, keys, path, repair if separator == "|" else None)
     chunks: list[list[pa.Array]] = []
     starts, blank = array("i"), 0
     while batch := list(islice(rows, BATCH)):
@@ -133,9 +142,9 @@ def read_lines(path: Path, lines: Iterator[str], required: Sequence[str], usual:
     return TextTable(columns, names, np.array(starts), separator, blank)
 
 
-def _rows(reader: Any, width: int, path: Path) -> Iterator[tuple[int, Sequence[str]]]:
+def _rows(reader: Any, keys: Sequence[str], path: Path, repair: Repair | None) -> Iterator[tuple[int, Sequence[str]]]:
     """Yield the line on which each row begins, and its cells; none for a blank row."""
-    line = reader.line_num + 1
+    line, width = reader.line_num + 1, len(keys)
     try:
         for row in reader:
             if row == [END]:
@@ -146,6 +155,8 @@ def _rows(reader: Any, width: int, path: Path) -> Iterator[tuple[int, Sequence[s
                 yield line, ()
             elif len(row) == width:
                 yield line, row
+            elif len(row) > width and repair and len(joined := repair(keys, row)) == width:
+                yield line, joined
             elif len(row) > width and not "".join(row[width:]).strip():
                 yield line, row[:width]
             else:

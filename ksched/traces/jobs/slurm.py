@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import product
-from math import prod
+from itertools import combinations_with_replacement, product
+from math import comb, prod
 
 import numpy as np
 import pandas as pd
@@ -37,7 +37,21 @@ _SOURCES = {
 """Each request's TRES name, then its fields in order of preference: an allocation may exceed the request."""
 SACCT_FIELDS = {key for _, *keys in _SOURCES.values() for key in keys} - {"ncpus"} | {"jobidraw", "elapsedraw"}
 """Fields that identify sacct output."""
-_AMOUNT = re.compile(r"(\d+(?:\.\d+)?)([KMGTP]?)(?:i?B?)[cn?]?(?:-\d+)?")
+_AMOUNT = re.compile(r"(\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)([KMGTP]?)(?:i?B?)[cn?]?(?:-\d+)?")
+_FREE_TEXT = ("jobname", "constraints", "comment", "admincomment", "systemcomment", "submitline", "workdir", "extra")
+_FIELD_SYNTAX = {
+    key: re.compile(pattern)
+    for keys, pattern in {
+        "jobid jobidraw elapsed elapsedraw nnodes ncpus alloccpus reqcpus exitcode": r"\d.*",
+        "submit start end": r"\d.*|Unknown|None",
+        "state": r"[A-Z_]{2,}( by \d+)?",
+        "alloctres reqtres": r"(.*=.*)?",
+        "reqmem uid": r"(\d.*)?",
+        "user account partition timelimit reqgres allocgres": r"\S*",
+    }.items()
+    for key in keys.split()
+}
+_MAX_ALIGNMENTS = 10_000
 
 
 @dataclass
@@ -67,9 +81,32 @@ class InputTable:
             self.columns.setdefault(meaning, self.rows.names[key])
 
 
+def rejoin_free_text(keys: Sequence[str], row: list[str]) -> list[str]:
+    """Rejoin fields such as ``Constraints``, in which sacct does not escape ``|``.
+
+    The row is returned unchanged unless all valid alignments agree on the fields that the import depends on.
+    """
+    free, surplus = [i for i, key in enumerate(keys) if key in _FREE_TEXT], len(row) - len(keys)
+    if SACCT_FIELDS.isdisjoint(keys) or comb(len(free) + surplus - 1, surplus) > _MAX_ALIGNMENTS:
+        return row
+    checked = [(i, _FIELD_SYNTAX[key]) for i, key in enumerate(keys) if key in _FIELD_SYNTAX]
+    valid = {}
+    for joins in combinations_with_replacement(free, surplus):
+        cells = row.copy()
+        for i in joins:
+            cells[i] += "|" + cells.pop(i + 1)
+        if all(syntax.fullmatch(cells[i]) for i, syntax in checked):
+            valid[tuple(cells[i] for i, _ in checked)] = cells
+    return valid.popitem()[1] if len(valid) == 1 else row
+
+
 def is_sacct(rows: Rows) -> bool:
     """Recognize sacct output by its field names or its job steps."""
-    if not SACCT_FIELDS.isdisjoint(rows.columns) or {"jobid", "ncpus", "submit"} <= rows.columns.keys():
+    if (
+        not SACCT_FIELDS.isdisjoint(rows.columns)
+        or "alloc_tres" in rows
+        or {"jobid", "ncpus", "submit"} <= rows.columns.keys()
+    ):
         return True
     return "jobid" in rows and bool(matches(rows.text("jobid"), r"^\d[\d_+]*\.(ba|ex)").any())
 
@@ -78,6 +115,10 @@ def translate_sacct(table: InputTable) -> None:
     """Reduce sacct output to one row per job that ran, with one pod per allocated node."""
     if not table.first("submit", "start") and not {"submit", "start"} & table.columns.keys():
         raise InputError("this sacct output has neither Submit nor Start", where=table.rows.where, hint=SACCT_HINT)
+    for key, cells in table.rows.columns.items():  # headers retyped as "Req Mem"
+        if "_" in key and key.replace("_", "") in SACCT_FIELDS - table.rows.columns.keys():
+            table.rows = table.rows.with_columns({key.replace("_", ""): cells})
+            table.consumed.add(key)
     identity = table.first("jobid", "jobidraw", "job_id")
     table.rows = _allocations(table.rows, identity, table.first("elapsedraw", "elapsed"))
     if identity and "job" not in table.columns:

@@ -15,9 +15,10 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.common.csv_files import HEADER_WITHIN, column_key, known_columns, opened, read_lines
+from ksched.common.csv_files import HEADER_WITHIN, column_key, known_columns, opened, read_lines, read_text
 from ksched.errors import InputError
-from ksched.traces.rows import Rows, file_rows, read_csv
+from ksched.traces.jobs.slurm import rejoin_free_text
+from ksched.traces.rows import Rows, file_rows
 from ksched.traces.schema import SourceFile
 
 Table: TypeAlias = pd.DataFrame | pa.Table | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str
@@ -59,7 +60,7 @@ def _file(path: Path, usual: Collection[str]) -> Rows:
         if re.search(pattern, start, re.MULTILINE):
             hint = "convert it to CSV with the columns job, submit, start, end, pods, cpu, memory and gpu"
             raise InputError(f"is {kind}, which ksched does not read", where=str(path), hint=hint)
-    return read_csv(path, (), usual=usual)
+    return file_rows(path, read_text(path, (), usual=usual, repair=rejoin_free_text))
 
 
 def _workbook(path: Path, usual: Collection[str]) -> Rows:

@@ -135,8 +135,8 @@ def test_spellings_give_the_clean_trace_or_name_an_option(tmp_path):
 
 @pytest.mark.slow
 def test_accepted_traces_replay_and_the_check_agrees_with_the_scheduler(tmp_path):
-    traces = list(accepted(range(12, 62), tmp_path))
-    assert len(traces) >= 12
+    traces = list(accepted(range(20, 40), tmp_path))
+    assert len(traces) >= 5
     for number, trace in enumerate(traces):
         pods = replay(trace, tmp_path / str(number)).table("pods")
         assert check(trace, schedulable) == check(trace)

@@ -80,6 +80,15 @@ def test_refusals(tmp_path, jobs, nodes, named):
         imported(tmp_path, jobs, nodes)
 
 
+def test_unescaped_separators_in_sacct_fields(tmp_path):
+    text = "JobID|JobName|NNodes|Constraints|Submit|NCPUS\n1|a|b|2|x|y|z|2026-03-02T09:00:00|8\n"
+    trace = imported(tmp_path, text)
+    assert trace.workloads["app"].to_pylist() == ["a|b"]
+    assert trace.pods["cpu_milli"].to_pylist() == [4000, 4000]
+    with pytest.raises(InputError, match="jobs:2"):
+        imported(tmp_path, text.replace("|b|", "|3|"))
+
+
 def test_ignored_columns_and_implausible_values_are_named():
     trace = from_jobs([{"submit": 0, "run": 1.77e9, "colour": "red"}], [{"name": "idle", "sockets": 2}])
     notes = " ".join(trace.manifest.notes)
@@ -115,6 +124,7 @@ def test_one_workbook_holds_jobs_and_nodes(tmp_path):
     assert trace.nodes["count"].to_pylist() == [3]
 
 
+@pytest.mark.slow
 def test_a_real_audit_log_replays(tmp_path):
     trace = read_format("audit-log", "", Path(__file__).parent / "recorded" / "audit.log.gz")
     names = [name.removeprefix("default/") for name in trace.workloads["name"].to_pylist()]
