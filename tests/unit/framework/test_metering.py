@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 from ksched.framework.metering import Meter
 
 from .build import filtering, framework, pod, pre_filtering, scoring, table_of
@@ -30,22 +28,25 @@ def test_cached_columns_are_needed_for_all_rows_and_computed_for_those_that_chan
     assert (found["S", "score"]["rows_needed"], found["S", "score"]["rows_computed"]) == (12, 4), "reads no pods"
 
 
-def test_time_inside_another_plugin_counts_once() -> None:
+def test_time_inside_another_plugin_counts_once(monkeypatch) -> None:
+    elapsed_ms = []
+    monkeypatch.setattr("ksched.framework.metering.perf_counter_ns", lambda: sum(elapsed_ms) * 10**6)
+
     class Outer:
         name = "Outer"
 
         def post_filter(self, cycle, pod, rejected):
-            time.sleep(0.002)
+            elapsed_ms.append(2)
             inner.filter(cycle, pod, cycle.cluster)
 
     def slow(pod, nodes):
-        time.sleep(0.02)
+        elapsed_ms.append(20)
 
     fw = framework(table_of("a"), Outer, filtering(slow, name="Inner", local=False))
     meter, inner = Meter(fw), fw.plugins["Inner"]
     fw.plugins["Outer"].post_filter(fw.new_cycle(pod()), pod(), None)
     found = cells(meter)
-    assert found["Inner", "filter"]["seconds"] >= 0.02 > found["Outer", "postFilter"]["seconds"] >= 0.002
+    assert (found["Inner", "filter"]["seconds"], found["Outer", "postFilter"]["seconds"]) == (0.02, 0.002)
 
 
 def test_a_plugin_without_a_dictionary_and_its_errors_are_measured_too() -> None:
