@@ -7,13 +7,11 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from functools import cache
 from pathlib import Path
 from unittest.mock import patch
 
 import ksched
 from ksched.errors import InputError
-from ksched.framework.configure import plugin_sources, registry
 from ksched.report.metrics import outcomes
 from ksched.runs import drivers
 from ksched.sim.kernel import SECOND, Kernel
@@ -118,9 +116,6 @@ def _observe(scenario: Scenario, run, comparison) -> Observed:
     )
 
 
-_source_digest = cache(plugin_sources.source_digest)
-
-
 @contextmanager
 def _less_overhead(scenario: Scenario) -> Iterator[None]:
     """Skip fixed costs that dominate a tiny run and that no invariant depends on."""
@@ -128,7 +123,6 @@ def _less_overhead(scenario: Scenario) -> Iterator[None]:
     with (
         patch.object(outcomes, "BUILT_IN", metrics),
         patch.object(drivers, "SAMPLES", 20),
-        patch.object(registry, "source_digest", lambda module, file, read: _source_digest(module, file)),
     ):
         yield
 

@@ -110,7 +110,18 @@ def source_hash(found: Any, what: str, *, where: str | None = None, read: Read =
             where=where,
             hint="define it in a module or a .py file, or pass the class itself to ksched.evaluate",
         )
+    if module.__name__.startswith("ksched_plugins."):
+        return _shipped_digest(module.__name__, file)
     return source_digest(module.__name__, Path(file), read)
+
+
+@cache
+def _shipped_digest(module: str, file: str) -> str:
+    """Hash a shipped plugin once per process: like ksched itself, it is never reloaded."""
+    return source_digest(module, Path(file), _read_shipped)
+
+
+_read_shipped = cache(read_source)
 
 
 @cache
