@@ -184,7 +184,7 @@ def infeasible(trace: Trace, scheduler: Scheduler | None = None) -> Iterator[Fin
         return
     takes = cluster.takes.any(axis=1)
     if scheduler is not None:
-        specs = [cluster.shapes.spec(shape) for shape in range(len(takes))]
+        specs = [cluster.shapes.spec(shape) for shape in range(len(cluster.shapes))]
         takes = np.array(scheduler(specs, [*cluster.kinds, *EmptyCluster(trace, later_nodes(trace)).kinds]), dtype=bool)
     elif not takes.all():
         takes = takes | EmptyCluster(trace, later_nodes(trace)).takes.any(axis=1)

@@ -78,9 +78,10 @@ def _event_table(events: Sequence[Mapping[str, Any]], trace: Trace) -> pa.Table:
 
 
 class PodTable:
-    """Collects pods and builds their trace."""
+    """Collects pods and builds their trace. Without nodes, selectors are dropped unless ``keep_selectors``."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, keep_selectors: bool = False) -> None:
+        self._keep_selectors = keep_selectors
         self.rows: list[dict[str, Any]] = []
         self.changes: Counter[str] = Counter()
         self._templates: dict[str, int] = {}
@@ -133,7 +134,8 @@ class PodTable:
         jobs = pd.DataFrame(self.rows).dropna(axis="columns", how="all")
         jobs["task"] = jobs.groupby("job").cumcount()
         machines = list(nodes)
-        if self._templates and not machines:
+        if self._templates and not (machines or self._keep_selectors):
+            self._templates.clear()
             self.changes["node selectors and affinity: left out, the nodes are proposed"] = 1
         changes = {**manifest.get("changes", {}), **self.changes}
         trace = from_jobs(
@@ -151,7 +153,7 @@ class PodTable:
         pods: dict[str, pa.Array] = {}
         if any(self._extended):
             pods["extended"] = pa.array(self._extended, EXTENDED)
-        if self._templates and machines:
+        if self._templates:
             pods["spec_ref"] = pa.array(self._refs, pa.int32())
             specs = {"spec_ref": range(len(self._templates)), "spec": list(self._templates)}
             tables["templates"] = table_of(TEMPLATES, specs)

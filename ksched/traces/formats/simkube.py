@@ -85,7 +85,7 @@ class _Cluster:
     """Owners with their live pods, the youngest last."""
 
     def __init__(self, lives: Mapping[str, list[Any]]) -> None:
-        self.table = PodTable()
+        self.table = PodTable(keep_selectors=True)
         self.drops: Counter[str] = Counter()
         self._lives = lives
         self._pods: dict[str, list[dict[str, Any]]] = {}

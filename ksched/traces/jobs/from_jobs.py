@@ -81,9 +81,10 @@ def from_jobs(
     clock = Clock(time_format, timezone, strict=infer)
     work = job_rows(rows, taken, clock, gangs=gangs or slurm, totals={*totals, *table.totals}, drop_faulty=drop_faulty)
     taken = work.taken
+    node_taken: dict[str, Taken] = {}
     if nodes is None:
         machines = _propose_nodes(work, at_least=int(work.pods.max()) if slurm else 1)
-        node_rows, node_taken, notes = None, {}, []
+        node_rows, notes = None, []
     else:
         listed, node_taken = read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
         node_rows = listed.rows

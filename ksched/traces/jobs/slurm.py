@@ -47,7 +47,9 @@ _FIELD_SYNTAX = {
         "state": r"[A-Z_]{2,}( by \d+)?",
         "alloctres reqtres": r"(.*=.*)?",
         "reqmem uid": r"(\d.*)?",
-        "user account partition timelimit reqgres allocgres": r"\S*",
+        "timelimit timelimitraw": r"([\d:-]*|UNLIMITED|INVALID|Partition_Limit)",
+        "suspended totalcpu systemcpu usercpu": r"[\d:.-]*|INVALID",
+        "user account partition reqgres allocgres": r"\S*",
     }.items()
     for key in keys.split()
 }

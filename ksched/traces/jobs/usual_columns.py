@@ -188,7 +188,7 @@ def assign(
                 raise InputError(f"there is no column {column!r}", where=rows.where, hint=hint)
             free.pop(column_key(column), None)
             taken[name] = Taken(known[name], column, _unit_behind(column_key(column), known[name].kind)[1])
-    for spelling, (name, meaning) in product((str, _letters), known.items()):
+    for spelling, (name, meaning) in product((column_key, _letters), known.items()):
         found = None if name in columns or name in taken else _find(meaning, free, spelling)
         if found:
             free.pop(found[0])
@@ -204,9 +204,9 @@ def _names(meaning: Meaning) -> tuple[str, ...]:
     return (meaning.name, *meaning.aliases, *_UNIT_NAMES.get(meaning.name, ()))
 
 
-def _letters(key: str) -> str:
+def _letters(name: str) -> str:
     """Drop word separators and count signs, so that ``SubmitTime`` and ``# GPUs`` match."""
-    return re.sub(r"[_#.]", "", key)
+    return re.sub(r"[_#.]", "", name)
 
 
 def _find(meaning: Meaning, free: Iterable[str], spelling: Callable[[str], str]) -> tuple[str, str | None] | None:

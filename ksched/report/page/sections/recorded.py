@@ -57,7 +57,7 @@ def _compare(run: RunTables) -> dict[str, float]:
         values |= {
             f"{prefix}wait_mean_s": wait.mean(),
             f"{prefix}wait_median_s": wait.median(),
-            f"{prefix}wait_p95_s": wait.quantile(0.95),
+            f"{prefix}wait_p95_s": float(wait.quantile(0.95)),
             f"{prefix}jct_mean_s": jobs.dropna()[f"{prefix}jct_s"].mean(),
         }
     return values | {"wait_error_s": (jobs["wait_s"] - jobs["recorded_wait_s"]).abs().mean()}
