@@ -44,6 +44,7 @@ nav:
       - guides/plugins.md
       - guides/stateful-plugins.md
       - guides/queue-policies.md
+      - guides/job-policies.md
       - guides/batch-placement.md
       - guides/gang-scheduling.md
       - guides/quotas.md

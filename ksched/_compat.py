@@ -554,6 +554,7 @@ MOVED_NAMES = {
     "ksched_plugins.batches.room": {"ksched_plugins.capacity": "Room=FreeCapacity"},
     "ksched_plugins.groups.room": {"ksched_plugins.capacity": "too_little_room=capacity_shortfall"},
     "ksched_plugins.kubernetes.shared_devices": {"ksched_plugins.kubernetes.shared_devices": "has_room=has_capacity"},
+    "ksched_plugins.queues.job_order": {"framework.jobs.store": "job_of=job_key"},
     "ksched_plugins.queues.making_room": {"ksched_plugins.queues.job_preemption": "make_room=select_victims"},
 }
 """Module, existing or moved -> new module -> the names that went there, with ``old=new`` for a renamed one."""

@@ -31,6 +31,7 @@ _TITLES = {
     "examples": "Examples to start from",
     "gpu": "GPUs",
     "groups": "Gang scheduling",
+    "job_policies": "Rounds, elastic jobs, migration and delay",
     "packing": "Packing",
     "usage": "Load-aware placement",
 }

@@ -22,7 +22,17 @@ from pydantic import BaseModel
 import ksched
 from ksched.experiments.file import ExperimentKeys
 from ksched.experiments.policy import PolicyFragment
-from ksched.framework import Batch, Cycle, DefaultNormalizer, MinMaxNormalizer, Status, descheduling, protocols
+from ksched.framework import (
+    Batch,
+    Cycle,
+    DefaultNormalizer,
+    JobPlan,
+    JobTable,
+    MinMaxNormalizer,
+    Status,
+    descheduling,
+    protocols,
+)
 from ksched.framework.configure.about import about
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find, points_of
@@ -268,7 +278,10 @@ def plugin_contract() -> str:
             plain_docstring(protocols.__doc__ or ""),
             "## Plugin inputs",
             *(documented(value, value.__name__, level=3) for value in (NodeView, DeviceView, PodView, Cycle, Status)),
-            *(documented(value, value.__name__, level=3) for value in (PodColumns, QueuedPods, RunningPods, Batch)),
+            *(
+                documented(value, value.__name__, level=3)
+                for value in (PodColumns, QueuedPods, RunningPods, Batch, JobTable, JobPlan)
+            ),
             *(documented(value, value.__name__, level=3) for value in _OF_GROUPS),
             "## Extension points and attributes",
             *(documented(v, v.__name__, level=3) for v in contract if v.__module__ == protocols.__name__),

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import sys
 
-from prepare import FASTER
-
 import ksched
 
 PUBLISHED = {
@@ -18,11 +16,11 @@ PUBLISHED = {
 
 
 def completion_times(results: str) -> dict[tuple[str, str], float]:
-    """Return the mean job completion time of each run, in seconds of the job list."""
+    """Return the mean job completion time of each run, in seconds."""
     runs = ksched.results(results, status="done", metrics=["job_completion_mean", "submitted_jobs", "completed_jobs"])
     for run in runs[runs["completed_jobs"] < runs["submitted_jobs"]].itertuples():
         print(f"warning: {run.policy} completed only {run.completed_jobs:.0f} of {run.submitted_jobs:.0f} jobs")
-    return {(run.jobs, run.policy): run.job_completion_mean * FASTER for run in runs.itertuples()}
+    return {(run.jobs, run.policy): run.job_completion_mean for run in runs.itertuples()}
 
 
 def main(results: str) -> None:

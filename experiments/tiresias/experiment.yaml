@@ -7,10 +7,10 @@ primary: [job_completion_mean, job_wait_mean]
 
 axes:
   policy:
-    # Discretised two-dimensional LAS, as it is set in the published runs: 3250 and 7200 GPU-seconds, here 200 times less.
+    # Discretised two-dimensional LAS, as it is set in the published runs: 3250 and 7200 GPU-seconds.
     tiresias:
       plugins: [GpuShare, LeastAttainedService]
-      args: {LeastAttainedService: {thresholds: [16.25, 36]}}
+      args: {LeastAttainedService: {thresholds: [3250, 7200]}}
     srtf:
       plugins: [GpuShare, ShortestRemainingTime]
     srsf:
@@ -28,5 +28,5 @@ trace:
     mode: timestamp
     expand: pods
     estimates: run-time
-# Jobs go on where they were stopped. In the published runs it takes most of them 4 to 10 s to start again.
-faults: {checkpoints: [{every: 0, restart: 45ms}]}
+# Suspended jobs resume where they stopped, free of charge.
+job_overheads: {suspend: 0s}

@@ -1,4 +1,4 @@
-"""Writes Muri's job lists as traces on eight nodes with eight GPUs, in which 200 seconds are one.
+"""Writes Muri's job lists as traces on eight nodes with eight GPUs.
 
     python experiments/tiresias/prepare.py [trace3 ...]
 
@@ -16,28 +16,18 @@ import pyarrow as pa
 
 from ksched.traces import load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.trace import Trace, column, valid
-
-FASTER = 200
-TIMES = {"workloads": ("t_submit",), "pods": ("t_submit", "run_us")}
+from ksched.traces.trace import Trace
 
 
 def prepared(name: str, data: Path | None, nodes: int = 8) -> Trace:
-    """The list ``name`` with all times divided by FASTER, and without the priorities that only Muri reads."""
+    """The list ``name`` without the priorities that only Muri reads."""
     trace = edit_trace(load_trace(f"muri:{name}", data=data), TraceEdits(nodes=str(nodes)))
     tables = trace.tables()
-    for table, names in TIMES.items():
-        for time in names:
-            values = pa.array(column(tables[table], time) // FASTER, mask=~valid(tables[table], time))
-            at = tables[table].schema.get_field_index(time)
-            tables[table] = tables[table].set_column(at, time, values)
     for table in ("workloads", "pods"):
         at = tables[table].schema.get_field_index("priority")
         none = pa.nulls(tables[table].num_rows, tables[table].schema.field(at).type)
         tables[table] = tables[table].set_column(at, "priority", none)
-    manifest = trace.manifest.model_copy(
-        update={"name": name, "content_hash": None, "t_end_us": trace.manifest.t_end_us // FASTER}
-    )
+    manifest = trace.manifest.model_copy(update={"name": name, "content_hash": None})
     return Trace.from_tables(manifest, tables, trace.where)
 
 

@@ -37,6 +37,9 @@ SCHEDULE = 50
 BIND = 55
 """Binding cycles, which run beside the scheduling cycles: what can be decided at an instant is decided first."""
 
+PLAN_JOBS = 57
+"""Job policies, which see the result of all earlier scheduling cycles."""
+
 PACE = 58
 """Pods that run faster or slower, now that it is clear who runs beside them."""
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import zip_longest
 from typing import Any
 from unittest import mock
 
@@ -26,6 +27,7 @@ from ksched.framework.configure.registry import PluginClass
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.mistakes import line_of, wrong_answer
+from ksched.framework.protocols import has_method
 from ksched.framework.status import Status
 from ksched.tables import NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
 from ksched.tables.factories import make_table
@@ -448,6 +450,26 @@ def pickling(subject: Subject) -> Iterator[str]:
             yield "it answers differently after pickling"
 
 
+def job_plans(subject: Subject) -> Iterator[str]:
+    """A job policy makes plans that can be carried out, and the same ones when the run is repeated."""
+    if not has_method(subject.found.cls, "plan_jobs"):
+        return
+    from ksched.contract.job_policies import job_decisions  # it imports the whole simulator
+
+    try:
+        with Watchdog.watching() as watchdog:
+            first = job_decisions(subject.found, subject.args, watchdog.next)
+        with _shifted_clocks():
+            second = job_decisions(subject.found, subject.args)
+    except KschedError as error:
+        subject.endless = isinstance(error.__cause__, TakesTooLong)
+        yield _without_hint(error)
+        return
+    for one, other in zip_longest(first, second):
+        if one != other:
+            yield f"two runs diverge, as (time, job, action, size): {one} and {other}; seed any random generator"
+
+
 CLAUSES: tuple[Clause, ...] = (
     answers,
     in_range,
@@ -464,6 +486,7 @@ CLAUSES: tuple[Clause, ...] = (
     reserve_returns,
     queueing,
     plans,
+    job_plans,
     arguments,
     pickling,
 )

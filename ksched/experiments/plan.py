@@ -238,7 +238,7 @@ class _Resolver:
         for feature in features:
             feature.check(replay)
             references |= feature.references()
-            if feature.key:
+            if feature.key in stored:
                 stored[feature.key] = feature.stored_options(stored[feature.key], as_written[feature.key])
         instances = options.scheduler.instances
         check_scheduler_count(policy.declaring, instances, where=setup.where(("scheduler", "instances")))

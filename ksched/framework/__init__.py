@@ -15,6 +15,8 @@ from ksched.framework.decide.verdicts import Rejection
 from ksched.framework.decisions import Candidate, Decision, Outcome
 from ksched.framework.events import Action, ClusterEvent, EventToRegister
 from ksched.framework.framework import Framework
+from ksched.framework.jobs.plan import JobPlan
+from ksched.framework.jobs.table import JobTable
 from ksched.framework.kubernetes.version import DEFAULT_FEATURES, Features
 from ksched.framework.normalizers import DefaultNormalizer, MinMaxNormalizer, Normalizer
 from ksched.framework.protocols import Handle, PostFilterResult, PreFilterResult, Reject, Rejections
@@ -37,6 +39,8 @@ __all__ = [
     "Framework",
     "Handle",
     "InputFile",
+    "JobPlan",
+    "JobTable",
     "MinMaxNormalizer",
     "Normalizer",
     "Outcome",

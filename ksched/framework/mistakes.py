@@ -75,7 +75,7 @@ def _is_ignored_hook(cls: type, method: str) -> bool:
     It counts as a helper only if another method calls it and it cannot take the hook's arguments.
     """
     function = getattr(cls, method, None)
-    if not callable(function):
+    if not callable(function) or hasattr(function, "is_retired"):
         return False
     try:
         inspect.signature(function).bind(None, *hooks()[method])

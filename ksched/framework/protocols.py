@@ -23,7 +23,7 @@ import inspect
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias, runtime_checkable
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias, TypeVar, runtime_checkable
 
 import numpy as np
 import numpy.typing as npt
@@ -39,6 +39,8 @@ from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 if TYPE_CHECKING:
     from ksched.framework.batch_plan import Batch
+    from ksched.framework.jobs.plan import JobPlan
+    from ksched.framework.jobs.table import JobTable
 
 Scores: TypeAlias = npt.NDArray[np.int64] | npt.NDArray[np.float64]
 
@@ -88,6 +90,22 @@ class Plugin(Protocol):
     """
 
     name: str
+
+
+@runtime_checkable
+class JobPolicy(Protocol):
+    """Decides which jobs run, at what size and, optionally, where. Pods enter the queue only once it admits their job.
+
+    Called when jobs arrive or end, when nodes change and at times that it asks for; never without jobs. It changes
+    ``plan``, or returns the size of every job (or a mask of those that run). ksched carries out the difference.
+
+    A profile's job policies share one plan and run by ``job_stage``: any number that only hold or suspend jobs
+    ("admit"), one that starts them ("allocate", the default), and one that uses what is left ("backfill").
+    ``saves_work = False`` says that stopped jobs keep only their checkpoints. ``named_owners`` lists pairs of a column
+    and a value from its arguments, such as ``("user", "ann")``; a run warns of those that no job has.
+    """
+
+    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> IntArray | BoolArray | None: ...
 
 
 @runtime_checkable
@@ -511,6 +529,7 @@ class SignaturePlugin(Protocol):
 
 
 POINTS: dict[str, str] = {
+    "jobs": "plan_jobs",
     "preEnqueue": "pre_enqueue",
     "queueSort": "queue_sort_key",
     "preFilter": "pre_filter",
@@ -536,6 +555,7 @@ GROUP_POINTS = ("placementGenerate", "placementScore")
 
 
 _LATER: dict[str, tuple[str, ...]] = {
+    "plan_jobs": ("plan", "jobs", "nodes"),
     "place": ("cycle", "pods", "nodes"),
     "generate_placements": ("cycle", "group", "nodes"),
     "score_placement": ("cycle", "group", "placement"),
@@ -550,11 +570,26 @@ _LATER: dict[str, tuple[str, ...]] = {
 """ksched 0.1.0 left these names to authors. A method is meant for ksched only if its parameters have these names."""
 
 
+JOB_STAGES = ("admit", "allocate", "backfill")
+_Method = TypeVar("_Method", bound=Callable[..., Any])
+
+
+def job_stage(policy: object) -> str:
+    """Return when a job policy (class or instance) runs among the others."""
+    return getattr(policy, "job_stage", "allocate")
+
+
+def retired(method: _Method) -> _Method:
+    """Mark a hook that remains only for subclasses to call: it does not enable its extension point."""
+    vars(method)["is_retired"] = True
+    return method
+
+
 def has_method(plugin: object, method: str) -> bool:
     """Return whether a plugin (class or instance) has a method of the contract."""
     found = getattr(plugin, method, None)
     if method not in _LATER:
-        return callable(found)
+        return callable(found) and not hasattr(found, "is_retired")
     return callable(found) and _parameters(getattr(found, "__func__", found)) == _LATER[method]
 
 

@@ -14,7 +14,7 @@ from ksched.objects.node_labels import NODE_LABELS, resolve_label
 def check_scheduler_count(plugins: Iterable[Any], instances: int, *, where: str | None = None) -> None:
     """Raise InputError if several schedulers would each keep their own copy of a plugin's cluster-wide state."""
     for plugin in plugins:
-        if instances > 1 and getattr(plugin, "cluster_wide_state", False):
+        if instances > 1 and getattr(plugin, "cluster_wide_state", has_method(plugin, "plan_jobs")):
             raise InputError(
                 f"plugin {plugin.name} keeps state for the whole cluster, but with scheduler.instances: {instances} "
                 "each scheduler would apply it to its own pods only",
@@ -27,16 +27,19 @@ def check_node_labels(plugins: Iterable[Any], labels: Callable[[], Collection[st
     """Raise InputError if a plugin requires a label that no node has; ``labels`` returns the keys that nodes have."""
     for plugin in plugins:
         for key in getattr(plugin, "required_node_labels", ()):
-            known = labels()
-            if resolve_label(key, known) in known:
-                continue
-            guess = nearest(key, [*known, *(column for column, label in NODE_LABELS.items() if label in known)])
-            choices = f"give the nodes that label, or use one of {', '.join(sorted(known))}"
-            raise InputError(
-                f"plugin {plugin.name} needs the node label {key!r}, which no node has",
-                where=where,
-                hint=f"did you mean {guess!r}?" if guess else choices,
-            )
+            check_node_label(f"plugin {plugin.name}", key, labels(), where=where)
+
+
+def check_node_label(user: str, key: str, known: Collection[str], *, where: str) -> None:
+    """Raise InputError unless ``key``, which ``user`` needs, is a ``known`` label or the column of one."""
+    if resolve_label(key, known) not in known:
+        guess = nearest(key, [*known, *(column for column, label in NODE_LABELS.items() if label in known)])
+        choices = f"give the nodes that label, or use one of {', '.join(sorted(known))}"
+        raise InputError(
+            f"{user} needs the node label {key!r}, which no node has",
+            where=where,
+            hint=f"did you mean {guess!r}?" if guess else choices,
+        )
 
 
 def declaring_plugins(profiles: Sequence[Profile]) -> list[Any]:
@@ -45,7 +48,7 @@ def declaring_plugins(profiles: Sequence[Profile]) -> list[Any]:
         plugin.make(profile.args.get(plugin.name), features=profile.features)
         for profile in profiles
         for plugin in profile.plugins()
-        if hasattr(plugin.cls, "cluster_wide_state") or hasattr(plugin.cls, "required_node_labels")
+        if any(hasattr(plugin.cls, name) for name in ("cluster_wide_state", "required_node_labels", "plan_jobs"))
     ]
 
 

@@ -11,14 +11,24 @@ from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.framework.explain.explanation import Explanation
 from ksched.inspection.recorded_choices import RecordedChoices
-from ksched.inspection.reopen import RecordedRun, find_run
+from ksched.inspection.reopen import RecordedRun, equals, find_run
 from ksched.inspection.session import RunSession
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
-from ksched.inspection.stored import TableRow, candidates, decision_row, stored_explanation
+from ksched.inspection.stored import (
+    TableRow,
+    candidates,
+    decision_row,
+    job_events,
+    stored_explanation,
+    unadmitted_explanation,
+)
 from ksched.runs.recording.decision_details import TOP
 
 if TYPE_CHECKING:
     import pandas as pd
+
+_JOB_EVENTS = 6
+"""The number of a job policy's latest decisions that an explanation lists."""
 
 
 class ExplainedDecision(NamedTuple):
@@ -131,6 +141,11 @@ def explain_run(
     found = find_run(results, run, only=only, axes=axes)
     choices = RecordedChoices.read(found.folder)
     key = pod if "/" in pod else f"default/{pod}"
+    pods = found.rows("pods", equals("pod", key)) if "job_events" in found.facts["counts"] else []
+    history = [f"at {t_us / 1e6:g} s {text}" for t_us, _, text in job_events(found, pods)[-_JOB_EVENTS:]]
+    if history and not any(row["attempts"] for row in pods):
+        note = f"{found.label}: its job was never admitted, so no node was tried (run {found.run_id})"
+        return replace(unadmitted_explanation(found, pods[-1], fit_on), notes=(note, *history))
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
     explanation = RunExplainer(found, choices, experiment, data).explain(number, tuple(fit_on)).explanation
     streak, *following = (each for each in choices.about(key) if each.number >= number)
@@ -145,4 +160,4 @@ def explain_run(
     )
     if streak.length > 1:
         note += f"; the attempts up to {streak.attempts[-1]} failed for the same reasons"
-    return replace(explanation, notes=(note, *explanation.notes))
+    return replace(explanation, notes=(note, *history, *explanation.notes))

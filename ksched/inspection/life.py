@@ -17,13 +17,14 @@ from typing import TYPE_CHECKING, Any
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.kubelet import StartUp
+from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.errors import InputError, nearest
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import RecordedRun, equals, find_run, pods_table
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
-from ksched.inspection.stored import LifeEvent, TableRow, outcome_event, stored_life
+from ksched.inspection.stored import LifeEvent, TableRow, describe_decision, job_events, outcome_event, stored_life
 from ksched.objects import KubeObject, Pod
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
@@ -99,7 +100,10 @@ def life(
         spec = spec_of(found, experiment=experiment, data=data)
         events, notes = _simulated_life(found, spec, pods), change_notes(found, spec)
     except InputError as error:
-        events, notes = stored_life(found, pods), (fallback_note(error),)
+        events, notes = (
+            sorted([*stored_life(found, pods), *job_events(found, pods)], key=itemgetter(0)),
+            (fallback_note(error),),
+        )
     return Life(key, f"{found.label} (run {found.run_id})", events, notes)
 
 
@@ -169,6 +173,8 @@ class _Observer:
         selection = Selection(Pod, namespace, field_selector=f"metadata.name={name}")
         for scheduler in self._schedulers:
             self._observe_queue(scheduler.queue)
+            if scheduler.jobs is not None:
+                scheduler.jobs.reports.on_event.append(self._job_decided)
             # First, because a driver may delete the pod in answer to the decision.
             scheduler.on_decision.insert(0, self._decided)
         self._cluster.api.observe(Pod, self._written, selection)
@@ -195,6 +201,10 @@ class _Observer:
         self._last = now
 
     # -- the scheduler --------------------------------------------------------------------------------------
+
+    def _job_decided(self, event: JobEvent) -> None:
+        if any(pod.key == self._key for pod in event.pods):
+            self._note("job policy", describe_decision(*event[:5]))
 
     def _observe_queue(self, queue: SchedulingQueue) -> None:
         """Look after every call that can move the pod where it is now."""

@@ -18,6 +18,8 @@ from ksched.inspection.stored_explanation import StoredExplanation
 from ksched.objects import Pod
 from ksched.tables import PodView
 
+_JOB_EVENT = ("job", "action", "size", "plugin", "reason")
+
 TableRow = Mapping[str, Any]
 LifeEvent = tuple[int, str, str]
 """Time in us, component and description."""
@@ -92,6 +94,42 @@ def _scores(top: Sequence[Candidate], profiles: Sequence[Mapping[str, Any]]) -> 
 
 
 # -- the life of a pod --------------------------------------------------------------------------------------
+
+
+def job_events(run: RecordedRun, pods: Sequence[TableRow]) -> list[LifeEvent]:
+    """List what job policies decided about some pods of one name, or about their gang while they existed."""
+    if not pods or "job_events" not in run.facts["counts"]:
+        return []
+    first, end = pods[0], pods[-1]["t_end_us"]
+    is_gang = "groups" in run.facts["counts"] and run.rows("groups", equals("workload", first["workload"]))
+    key = "job" if is_gang else "pod"
+    return [
+        (row["t_us"], "job policy", describe_decision(*(row[name] for name in _JOB_EVENT)))
+        for row in run.rows("job_events", equals(key, first[key]))
+        if first["t_create_us"] <= row["t_us"] and (end is None or row["t_us"] <= end)
+    ]
+
+
+def describe_decision(job: str, action: str, size: int, plugin: str, reason: str | None) -> str:
+    """Describe a row of the table ``job_events``."""
+    verb = "holds" if action == "wait" else f"{action}s"
+    return f"{plugin} {verb} job {job}" + (f" (size {size})" if size else "") + (f": {reason}" if reason else "")
+
+
+def unadmitted_explanation(run: RecordedRun, pod: TableRow, fit_on: Iterable[str]) -> StoredExplanation:
+    """Explain a pod that had no scheduling attempt because no job policy admitted it."""
+    plugin, _, reason = (pod["reason"] or "job policy: not admitted").partition(": ")
+    row = {
+        **dict.fromkeys(("node", "score", "nominated_node")),
+        **dict.fromkeys(("attempt", "evaluated", "feasible", "tied"), 0),
+        "pod": pod["pod"],
+        "t_us": pod["t_create_us"],
+        "result": "unschedulable",
+        "top": (),
+        "victims": (),
+        "rejections": [{"plugin": plugin, "reason": reason, "nodes": run.facts["counts"]["nodes"]}],
+    }
+    return stored_explanation(run, row, fit_on, "")
 
 
 def stored_life(run: RecordedRun, pods: Sequence[TableRow]) -> list[LifeEvent]:

@@ -155,6 +155,9 @@ class Timestamp(Driver):
         self.arrived_replicas = (self.arrived_replicas or 0) + len(arrival.run_ns)
         if not (arrival.after and self._dependencies.hold(arrival)):
             self._release(arrival)
+        else:
+            for listener in self._ledger.on_held:
+                listener(arrival)
         self._end.expected -= 1
         self._wait_for_next()
 

@@ -1,4 +1,4 @@
-"""Free capacity of nodes: the number of pods that fit, for gangs, batch plans, backfilling and job preemption."""
+"""Free capacity of nodes: the number of pods that fit, for gangs and batch plans."""
 
 from __future__ import annotations
 
@@ -7,24 +7,13 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from ksched.framework.jobs.capacity import count_fitting, count_on_devices
 from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import WHOLE, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched_plugins.gpu.gpu_share import choose_devices
 from ksched_plugins.kubernetes.node_selection import selected_by
-
-
-def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
-    """Return how many pods with the same request fit on each node, int64[nodes].
-
-    Args:
-        free: Free amounts, int64[resources, nodes]; negative where a node is overcommitted.
-        request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
-    """
-    requested = request > 0
-    counts: Int64Array = np.maximum((free[requested] // request[requested, None]).min(axis=0), 0)
-    return counts
 
 
 def capacity_shortfall(pod: PodView, count: int, nodes: NodeView, among: frozenset[str] | None = None) -> str:
@@ -46,11 +35,7 @@ def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) 
             fitting = np.minimum(fitting, nodes.free(name) // requests[name])
     if pod.gpu is not None:
         # Without a plugin that chooses devices all of them stay free, and the sum above decides.
-        if pod.gpu.milli < WHOLE:
-            devices = (np.maximum(nodes.devices.free, 0) // pod.gpu.milli).sum(axis=1)
-        else:
-            devices = nodes.devices.wholly_free // pod.gpu.count
-        fitting = np.minimum(fitting, devices)
+        fitting = np.minimum(fitting, count_on_devices(pod, nodes))
     allowed = fitting > 0
     if not np.count_nonzero(allowed):
         return 0

@@ -1,11 +1,11 @@
-"""Jobs a second of ksched and of AccaSim, the simulator of batch systems, on the same log with first fit.
+"""CPU time of ksched and of the batch simulator AccaSim on the same log, with first fit.
 
     pip install accasim
-    python tests/benchmarks/beside_accasim.py KTH-SP2-1996-2.1-cln.swf.gz --days 20
+    python tests/benchmarks/beside_accasim.py KTH-SP2-1996-2.1-cln.swf.gz --policies fcfs easy
 
-Takes what was submitted in the first days of a log in SWF (Parallel Workloads Archive). Both get one node a processor.
-AccaSim places a whole job at once and knows queue, jobs and processors. ksched makes a pod for each node that a job
-takes and starts them together; api-server, scheduler and kubelets handle every one.
+Both replay a log in SWF (Parallel Workloads Archive), without the jobs that lack a run time or processors. AccaSim runs
+FCFS on one node per processor. ksched runs each policy in two layouts: ``gangs`` has the same nodes and one pod per
+processor; ``pool`` has one large node and one pod per job, which gives the same start times.
 """
 
 from __future__ import annotations
@@ -19,49 +19,67 @@ import tempfile
 import time
 from pathlib import Path
 
+import pandas as pd
 import yaml
 
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.simulation import simulate
-from ksched.traces import load_trace, write_trace
-from ksched.traces.edit.edits import TraceEdits, edit_trace
+from ksched.traces import from_jobs, write_trace
 
 DAY = 86_400
-FIRST_FIT = {"score": {"FirstFit": 1}}
+POLICIES = {
+    "fcfs": {"Fifo": {"headOfLine": True}},
+    "easy": {"Backfill": {}},
+    "conservative": {"Backfill": {"reservations": None}},
+}
+FIELDS = {0: "job", 1: "submit", 3: "runtime", 4: "processors", 8: "time_limit"}
 
 
-def through_ksched(log: Path, days: int, folder: Path) -> tuple[int, int, float]:
-    """Jobs, pods, and the CPU seconds of their replay."""
-    trace = edit_trace(load_trace("swf", data=log), TraceEdits.model_validate({"to": f"{days}d"}))
-    write_trace(trace, folder / "trace")
+def read_log(log: Path, days: float) -> tuple[list[list[str]], int]:
+    """Return the fields of the jobs of the first days, and the machine's processors."""
+    content = gzip.decompress(log.read_bytes()) if log.suffix == ".gz" else log.read_bytes()
+    lines = content.decode("latin-1").splitlines()
+    processors = next(int(line.partition(":")[2]) for line in lines if line.startswith("; MaxProcs:"))
+    jobs = [line.split() for line in lines if line.strip() and not line.startswith(";")]
+    end = int(jobs[0][1]) + days * DAY
+    return [job for job in jobs if int(job[1]) < end and int(job[3]) > 0 and int(job[4]) > 0], processors
+
+
+def write_layout(fields: list[list[str]], processors: int, layout: str, folder: Path) -> None:
+    """Write the jobs as a trace. Time limits below the run time are raised to it."""
+    jobs = pd.DataFrame(fields)[list(FIELDS)].astype(int).rename(columns=FIELDS)
+    jobs = jobs.assign(job="j" + jobs["job"].astype(str), time_limit=jobs[["runtime", "time_limit"]].max(axis=1))
+    width, is_pool = jobs.pop("processors"), layout == "pool"
+    jobs = jobs.assign(cpus=width if is_pool else 1, pods=1 if is_pool else width, mem_gb=1)
+    size = processors if is_pool else 1
+    nodes = pd.DataFrame({"name": [f"n{i}" for i in range(processors // size)], "cpus": size, "mem_gb": size})
+    write_trace(from_jobs(jobs, nodes, gangs=True), folder / layout)
+
+
+def through_ksched(policy: str, layout: str, processors: int, folder: Path) -> tuple[pd.DataFrame, float]:
+    """Return the table ``jobs`` of a replay, and its CPU seconds."""
+    replay = {"mode": "timestamp", "expand": "pods", "estimates": "requested", "max_pods": processors}
     experiment = {
         "name": "log",
-        "axes": {"policy": {"first-fit": FIRST_FIT}, "seed": [1]},
-        "trace": {"path": "trace", "replay": {"mode": "timestamp"}},
+        "policy": {"score": {"FirstFit": 1}, "plugins": list(POLICIES[policy]), "args": POLICIES[policy]},
+        "trace": {"path": layout, "replay": replay},
     }
     (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment))
     (run,) = make_plan(load_experiment(folder / "experiment.yaml")).selected
     started = time.process_time()
     output = simulate(run, lambda done, total: None)
-    seconds = time.process_time() - started
-    return len(trace.table("workloads")), output.tables["pods"].num_rows, seconds
+    return output.tables["jobs"].to_pandas(), time.process_time() - started
 
 
-def through_accasim(log: Path, days: int, folder: Path) -> tuple[int, float]:
-    """Jobs, and the CPU seconds of their simulation."""
+def through_accasim(fields: list[list[str]], processors: int, folder: Path) -> float:
+    """Return the CPU seconds of the simulation."""
     collections.Mapping = collections.abc.Mapping  # AccaSim 1.1.3 was written for Python before 3.10
     from accasim.base.allocator_class import FirstFit
     from accasim.base.scheduler_class import FirstInFirstOut
     from accasim.base.simulator_class import Simulator
 
-    content = gzip.decompress(log.read_bytes()) if log.suffix == ".gz" else log.read_bytes()
-    lines = content.decode("latin-1").splitlines(keepends=True)
-    processors = next(int(line.partition(":")[2]) for line in lines if line.startswith("; MaxProcs:"))
-    jobs = [line for line in lines if line.strip() and not line.startswith(";")]
-    first = int(jobs[0].split()[1])
-    jobs = [line for line in jobs if int(line.split()[1]) < first + days * DAY]
-    (folder / "log.swf").write_text("".join(jobs))
+    (folder / "log.swf").write_text("".join(" ".join(job) + "\n" for job in fields))
     system = {"groups": {"node": {"core": 1}}, "resources": {"node": processors}, "start_time": 0}
     (folder / "system.json").write_text(json.dumps(system))
     simulator = Simulator(
@@ -72,22 +90,32 @@ def through_accasim(log: Path, days: int, folder: Path) -> tuple[int, float]:
     )
     started = time.process_time()
     simulator.start_simulation()
-    return len(jobs), time.process_time() - started
+    return time.process_time() - started
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("log", type=Path, help="a log in SWF, perhaps compressed with gzip")
-    parser.add_argument("--days", type=int, default=20)
+    parser.add_argument("--days", type=float, default=float("inf"), help="only the jobs of the first days")
+    parser.add_argument("--policies", nargs="+", choices=POLICIES, default=["fcfs", "easy"])
+    parser.add_argument("--layouts", nargs="+", choices=("pool", "gangs"), default=["pool", "gangs"])
+    parser.add_argument("--write", type=Path, metavar="DIR", help="keep each table of jobs, to compare start times")
     options = parser.parse_args()
+    fields, processors = read_log(options.log, options.days)
     with tempfile.TemporaryDirectory() as folder:
-        jobs, seconds = through_accasim(options.log, options.days, Path(folder))
-        print(f"AccaSim: {jobs:,} jobs in {seconds:.1f} s CPU, {jobs / seconds:,.0f} jobs a second")
-        jobs, pods, seconds = through_ksched(options.log, options.days, Path(folder))
-        print(
-            f"ksched: {jobs:,} jobs with {pods:,} pods in {seconds:.1f} s CPU, {jobs / seconds:,.0f} jobs and "
-            f"{pods / seconds:,.0f} pods a second"
-        )
+        reference = through_accasim(fields, processors, Path(folder))
+        print(f"AccaSim fcfs: {len(fields):,} jobs in {reference:.1f} s CPU", flush=True)
+        for layout in options.layouts:
+            write_layout(fields, processors, layout, Path(folder))
+            for policy in options.policies:
+                jobs, seconds = through_ksched(policy, layout, processors, Path(folder))
+                print(
+                    f"ksched {policy}, {layout}: {jobs['replicas'].sum():,} pods in {seconds:.1f} s CPU "
+                    f"({seconds / reference:.1f} x AccaSim), mean wait {jobs['wait_s'].mean():,.2f} s",
+                    flush=True,
+                )
+                if options.write:
+                    jobs.to_csv(options.write / f"{policy}-{layout}.csv", index=False)
 
 
 if __name__ == "__main__":

@@ -32,11 +32,13 @@ class Feature:
 FEATURES: dict[str, Feature] = {}
 
 REFUSED_PAIRS = (
-    ("queue_order", "fairness"),  # a profile has one QueueSort plugin
+    ("queue_order", "fairness"),  # one job policy hands out capacity
+    ("queue_order", "job_policy"),
+    ("fairness", "job_policy"),
     ("topology", "kubernetes_1_35"),  # placements arrived in 1.36
     ("topology", "autoscaler"),  # autoscalers do not plan for placements
     # These policies need to see every pod of the cluster.
-    *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue")),
+    *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
 )
 """Features or groups that ksched may refuse to combine. Any other refusal is a violation."""
 
@@ -68,7 +70,8 @@ def draw_features(seed: int, *, direct: bool = False) -> tuple[str, ...]:
     rng = Random(f"{seed} conflicts")
     while (pair := refused_pair(chosen)) and (direct or rng.random() < 0.8):  # most seeds should get to run
         dropped = rng.choice(pair)
-        chosen = [name for name in chosen if dropped not in (name, FEATURES[name].group, FEATURES[name].needs)]
+        chosen = [name for name in chosen if dropped not in (name, FEATURES[name].group)]
+        chosen = [name for name in chosen if FEATURES[name].needs in (None, *chosen)]
     return tuple(chosen)
 
 
@@ -319,6 +322,45 @@ def fair_share(s, rng):
     s.enable("FairShare", priorityDecayHalfLife=300, priorityWeightAge=rng.choice([0, 1]))
 
 
+def _job_policy(s, rng, module, name, **args):
+    s.enable(f"ksched_plugins.job_policies.{module}:{name}")
+    s.policy.setdefault("args", {})[name] = args
+    _estimates(s, rng)
+
+
+@feature(0.2, group="job_policy", needs="gpus")
+def max_min_fairness(s, rng):
+    flags = {name: rng.random() < 0.6 for name in ("heterogeneityAware", "fillBetweenRounds")}
+    _job_policy(s, rng, "max_min_fairness", "MaxMinFairness", roundSeconds=rng.choice([100, 150]), **flags)
+    s.may_thrash = True  # a round may be too short to reach a checkpoint
+
+
+@feature(0.08, group="job_policy")
+def marginal_gain(s, rng):
+    _job_policy(s, rng, "marginal_gain", "MarginalGain", roundSeconds=rng.choice([20, 60]))
+
+
+@feature(0.07, group="job_policy")
+def rack_consolidation(s, rng):
+    _job_policy(s, rng, "rack_consolidation", "RackConsolidation", minRemainingSeconds=rng.choice([0, 50]))
+
+
+@feature(0.05, group="job_policy")
+def critical_path(s, rng):
+    _job_policy(s, rng, "critical_path_first", "CriticalPathFirst")
+
+
+@feature(0.07)
+def carbon_delay(s, rng):
+    series = {"intensity": [rng.randrange(500) for _ in range(5)], "stepSeconds": rng.choice([40, 500])}
+    _job_policy(s, rng, "carbon_delay", "CarbonDelay", maxDelaySeconds=rng.choice([100, 2000]), **series)
+
+
+@feature(0.15)
+def job_overheads(s, rng):
+    s.configure(job_overheads={key: rng.choice(["0s", "3s"]) for key in ("start", "suspend", "migrate", "resize")})
+
+
 @feature(0.1, group="placement")
 def backfill(s, rng):
     s.policy["place"] = "Backfill"
@@ -417,6 +459,18 @@ def run_time_model(s, rng):
         ]
     )
     s.configure(run_time=model | {"gangs": rng.choice(["each", "lockstep"])})
+
+
+@feature(0.12, needs="gangs")
+def span(s, rng):
+    s.configure(run_time={"span": {"node": 0.8, "rack": 0.5}})
+    s.speeds = (s.speeds[0] * 0.5, s.speeds[1])
+
+
+@feature(0.85, needs="marginal_gain")
+def scaling(s, rng):
+    s.configure(run_time={"scaling": {2: 1.6, 3: 2}})
+    s.speeds = (s.speeds[0], s.speeds[1] * 2)
 
 
 @feature(0.3, needs="services", full_model=True)
@@ -607,7 +661,7 @@ def old_kubernetes(s, rng):
 
 @feature(0.06, needs="direct")
 def untimed(s, rng):
-    if "estimates" not in s.replay and not s.has("checkpoints", "gang_scheduling", "kueue"):
+    if "estimates" not in s.replay and not s.has("checkpoints", "gang_scheduling", "kueue", "job_overheads"):
         inflate = {"mode": "inflate", "resource": "cpu", "ratio": 2, "batch": rng.choice([1, 4])}
         s.replay = rng.choice([inflate, {"mode": "snapshot"}])
         s.configure(kubelet={"enabled": rng.random() < 0.5})

@@ -129,8 +129,8 @@ def completion(run: Observed):
 
 def _feasible(run: Observed, job: Job) -> bool:
     refused = run.policy == "rival" and run.scenario.has("rival_refusing_work") and job.cpu >= 3
-    if job.gang_min > 1 and run.scenario.has("no_gang_plugin") and run.scenario.has("kueue"):
-        # Nothing stops the remaining members of a lost gang, and Kueue admits only a quorum.
+    if job.gang_min > 1 and run.scenario.has("no_gang_plugin") and "job_events" in run.tables:
+        # Nothing stops the remaining members of a lost gang, and job policies admit only a quorum.
         refused |= run.jobs.get(job.name, {}).get("state") in LOST
     needed = (other for other in run.scenario.jobs if other.name in job.after)
     return job.feasible and not refused and all(_feasible(run, other) for other in needed)
@@ -147,7 +147,8 @@ def tables(run: Observed):
         for key, row in rows:
             yield from _differences(f"{key}: ", row, expected[key])
     for pod in run.tables["pods"]:
-        surplus = pod["replica"] == -1 and run.scenario.lag  # from a controller with a stale cache
+        # From a controller with a stale cache, or added to an elastic job.
+        surplus = pod["replica"] == -1 and (run.scenario.lag or ".worker-" in pod["pod"])
         if (pod["job"], pod["replica"]) not in run.replicas and not surplus:
             yield f"{pod['pod']} belongs to no replica"
 

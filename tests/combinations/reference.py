@@ -112,12 +112,24 @@ def _ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str
     deleted = math.inf
     if job.deleted is not None and run.recorded[job.name]["reason"] != "WaitingForDependency":
         deleted = job.deleted * US + (submit - job.submit * US if job.after else 0)
-    fatal = [pod for pod in run.pods(job) if _is_fatal(run.scenario, pod)]
+    fatal = [pod for pod in run.pods(job) if _is_fatal(run.scenario, pod) and not _is_suspended(run, job, pod)]
     gang_is_lost = job.gang_min > max(1, job.size - len(fatal)) and not run.scenario.has("no_gang_plugin")
     if causes := [pod for pod in pods if pod in fatal] or (fatal if gang_is_lost else []):
         state = "failed" if causes[-1]["outcome"] == "failed" else "killed"
         return state, min(end_of((pods or causes)[-1]), deleted, run.end_us)
     return ("deleted", deleted) if deleted <= run.end_us else ("still_running", None)
+
+
+def _is_suspended(run: Observed, job: Job, pod: dict) -> bool:
+    """Tell whether a job policy stopped a pod in order to resume it."""
+    resuming = ("MaxMinFairness", "MarginalGain", "RackConsolidation", "CriticalPathFirst")
+    return pod["outcome"] == "preempted" and any(
+        event["action"] not in ("wait", "start")
+        and (event["job"] == job.name if job.gang_min > 1 else event["pod"] == pod["pod"])
+        and pod["t_create_us"] <= event["t_us"] <= end_of(pod)
+        and (run.scenario.has("job_overheads") or event["plugin"] in resuming)
+        for event in run.tables.get("job_events", ())
+    )
 
 
 def _is_fatal(scenario: Scenario, pod: dict) -> bool:

@@ -182,7 +182,7 @@ def test_nothing_is_preempted_for_a_gang_that_a_filter_rejects(tmp_path, plugin)
     )
     chosen = policy(plugin, "ShortestRemainingTime", f"{__name__}:RejectsGangs")
     output = run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy=chosen)
-    assert not any(victims for (victims,) in columns(output, "decisions", "victims"))
+    assert ("preempted",) not in columns(output, "pods", "outcome")
 
 
 def test_deleting_a_pending_pod_frees_its_quota(tmp_path):
@@ -217,7 +217,7 @@ def test_a_pod_group_preempts_one_whole_gang_if_it_has_to(tmp_path, order, key, 
     chosen = policy("GangScheduling", order, TopologyPlacementGenerator={"topologyKey": key})
     output = run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy=chosen)
     assert dict(columns(output, "pods", "workload", "t_scheduled_us"))["w9"] <= 2002 * S
-    assert sum(len(victims or ()) for (victims,) in columns(output, "decisions", "victims")) == evicted
+    assert columns(output, "pods", "outcome").count(("preempted",)) == evicted
 
 
 @pytest.mark.parametrize("key", ["rack", "zone", "ksched.dev/rack"])

@@ -137,6 +137,8 @@ class GangMembers:
             return
         member = self._changed(pod)
         self._gangs.record_success(member)
+        if (jobs := self._scheduler.jobs) is not None:
+            jobs.touch(jobs.planner.store.gang_of(member))
         if pending := self._gangs.pending(member):
             self._scheduler.progress.version += 1
             self._scheduler.queue.activate(pending)
@@ -160,15 +162,22 @@ class EventHandlers:
         self._gangs = GangMembers(scheduler)
         self._progress = scheduler.progress
         self._has_hints = has_hints
+        self._jobs = scheduler.jobs
+
+    def _capacity_changed(self) -> None:
+        if self._jobs is not None:
+            self._jobs.replan()
 
     def node_added(self, node: Node) -> None:
         self._cache.add_node(node)
+        self._capacity_changed()
         self.moved(NODE_ADD, None, node, check=self._fits_on)
 
     def node_updated(self, old: Node, new: Node) -> None:
         self._cache.update_node(new)
         action = node_change(old, new)
         if action:
+            self._capacity_changed()
             event = _NODE_UPDATES.setdefault(action, ClusterEvent(NODE, action, "NodeUpdate"))
             self.moved(event, old, new, check=self._fits_on)
 
@@ -179,14 +188,16 @@ class EventHandlers:
 
     def node_deleted(self, node: Node) -> None:
         self._cache.remove_node(node.metadata.name or "")
+        self._capacity_changed()
 
     def pod_added(self, pod: Pod) -> None:
         if GANG in pod.metadata.annotations:
             self._gangs.put(pod)
+        is_held = self._jobs is not None and self._responsible(pod) and self._jobs.add(PodView(pod))
         if pod.spec.node_name:
             self._cache.add_pod(pod)
             self.moved(ASSIGNED_POD_ADD, None, pod, check=self._has_affinity_to)
-        elif self._responsible(pod):
+        elif not is_held and self._responsible(pod):
             pending = PodView(pod)
             self._progress.version += 1
             self._queue.add(pending, self._kernel.now)
@@ -196,6 +207,8 @@ class EventHandlers:
     def pod_updated(self, old: Pod, new: Pod) -> None:
         if GANG in new.metadata.annotations:
             self._gangs.put(new)
+        if self._jobs is not None and self._jobs.update(old, new):
+            return
         if not new.spec.node_name:
             if self._scheduler.retries is not None:
                 self._scheduler.retries.pod_updated(new)
@@ -205,6 +218,7 @@ class EventHandlers:
             self._assigned(new)
         elif affects_table(old, new):
             self._cache.update_pod(new)
+            self._capacity_changed()
             self.moved(ASSIGNED_POD_UPDATE, old, new, check=self._has_affinity_to)
         elif affects_eviction_order(old, new):
             self._cache.renew_pod(new)
@@ -238,6 +252,8 @@ class EventHandlers:
         self._progress.version += 1
         if GANG in pod.metadata.annotations:
             self._gangs.remove(pod)
+        if self._jobs is not None:
+            self._jobs.remove(pod)
         for plugin in self._accounting:
             call_plugin(plugin, "pod_gone", PodView(pod), self._kernel.now)
         if pod.spec.node_name:

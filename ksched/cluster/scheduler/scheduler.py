@@ -23,6 +23,7 @@ from ksched.cluster.scheduler.event_recorder import EventRecorder
 from ksched.cluster.scheduler.evictions import Evictions
 from ksched.cluster.scheduler.group_cycle import GroupCycles, Steps, feasibility_plugins
 from ksched.cluster.scheduler.held_pods import HeldPods, OtherPods
+from ksched.cluster.scheduler.job_level import JobLevel
 from ksched.cluster.scheduler.port import Handlers
 from ksched.cluster.scheduler.progress import Progress, StallDetector
 from ksched.common.options import Options
@@ -191,6 +192,8 @@ class Scheduler:
         self._is_disconnected = False
         """Whether the connection to the api-server is lost: nothing is decided until the cache is up to date again."""
         self._groups = self._group_cycles()
+        planning = [framework for framework in self.frameworks.values() if framework.profile.points.get("jobs")]
+        self.jobs = JobLevel(self, kernel, planning) if planning else None
         awaited = {interest.event.resource for interests in events.values() for interest in interests}
         self._events = handlers = EventHandlers(self, kernel, instance=instance, has_hints=hints)
         cluster.watch_objects(self.objects, self.cache.table.namespaces, handlers.moved, awaited)
@@ -222,7 +225,7 @@ class Scheduler:
         """Release all references (:meth:`ksched.cluster.cluster.Cluster.close`)."""
         self.cluster.close()
         parts = (*self.frameworks.values(), self.cache.table, self.queue, self.bindings, self._held)
-        for part in (*parts, self._events, self):
+        for part in (*parts, *filter(None, [self.jobs]), self._events, self):
             vars(part).clear()
 
     def _connection_changed(self) -> None:
@@ -238,6 +241,7 @@ class Scheduler:
         the pending pods.
         """
         times = [*map(self._next_attempt_time, self.queue.pending()), *(peer.next_change() for peer in self.peers)]
+        times.append(None if self.jobs is None else self.jobs.next_change())
         return min((time for time in times if time is not None), default=None)
 
     def _next_attempt_time(self, queued: QueuedPod) -> int | None:
@@ -252,6 +256,11 @@ class Scheduler:
 
     # -- the scheduling cycle -------------------------------------------------------------------------------
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether the cache is current and no scheduling cycle is running or due."""
+        return not (self._busy or self._is_disconnected or self.queue.has_active)
+
     def wake(self) -> None:
         """Schedule the next cycle or the next timed flush of the queue."""
         if self._is_disconnected:
@@ -262,6 +271,8 @@ class Scheduler:
                 self._busy = True
                 kernel.call_at(kernel.now, self._begin_cycle, priority=SCHEDULE)
             return
+        if self.jobs is not None and not self._busy:
+            self.jobs.resume()
         wakeup = self.queue.next_wakeup()
         if wakeup is None:
             return
@@ -514,6 +525,8 @@ class Scheduler:
         attempt.framework.unreserve(attempt.cycle, pod, attempt.node)
         attempt.cycle.api = None
         self.cache.forget(pod)
+        if self.jobs is not None:
+            self.jobs.touch(self.jobs.planner.store.by_pod.get(pod.uid))
         if not others_may_fit:
             self._rejected(attempt, status)
         elif not self._has_hints:

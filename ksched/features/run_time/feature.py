@@ -13,13 +13,19 @@ import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work
-from ksched.errors import InputError, KschedError
+from ksched.errors import InputError, KschedError, nearest
 from ksched.features.run_time.models import GPU_MODEL, CpuShares, Factors, MeasuredPairs, SlowedByNeighbours
 from ksched.features.run_time.options import RunTimeOptions
+from ksched.features.run_time.whole_job import NODE, Scaling, Span, with_curves
 from ksched.framework.configure.registry import load_class, source_hash
+from ksched.framework.requirements import check_node_label
+from ksched.objects import Node
+from ksched.objects.scaling import WORKER_OF
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
+from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
+from ksched.tables import PodView
 
 
 class RunTimeFeature(Feature[RunTimeOptions]):
@@ -30,6 +36,16 @@ class RunTimeFeature(Feature[RunTimeOptions]):
 
     def check(self, replay: Mapping[str, Any]) -> None:
         run_time_model(self.options, self.setup.where((self.key,)))
+        if keys := [key for key in self.options.span or () if key != NODE]:
+            labels = {key for node in self.setup.possible_nodes() for key in node.metadata.labels}
+            for key in keys:
+                check_node_label("span", key, labels, where=self.setup.where((self.key, "span")))
+        for name in sorted(self.options.curves.keys() - {"*"}):
+            known = {text for key in ("model", "app") for text in self.setup.trace().workloads[key].to_pylist() if text}
+            if name not in known:
+                hint = f"did you mean {guess!r}?" if (guess := nearest(name, known)) else 'use "*" for all jobs'
+                where = self.setup.where((self.key, "scaling"))
+                raise InputError(f"no job has the model or app {name!r}", where=where, hint=hint)
 
     def stored_options(self, resolved: Any, written: Any) -> Any:
         return written
@@ -48,15 +64,30 @@ class RunTimeFeature(Feature[RunTimeOptions]):
 
     def attach(self, cluster: Cluster) -> None:
         find_node = partial(cluster.api.lookup.find, "nodes", None)
-        model = run_time_model(self.options, self.setup.where((self.key,)))
-        self._work = Work(cluster.kernel, model, find_node, lockstep=self.options.gangs != "each")
+        where = self.setup.where((self.key,))
+        if self.options.scaling and not self.setup.is_timed:
+            raise InputError("scaling applies only to a trace in mode timestamp", where=where, hint="remove it")
+        models = _models(self.options, where)
+        of_jobs = [model for model in models if hasattr(model, "job_speed")]
+        lockstep = self.options.gangs != "each"
+        self._work = Work(cluster.kernel, _of_pods(models), find_node, lockstep=lockstep, job_models=of_jobs)
         cluster.processes.work = self._work
+        tables = Product([model for model in models if isinstance(model, Factors | MeasuredPairs)])
+        for scheduler in cluster.schedulers:
+            if (level := getattr(scheduler, "jobs", None)) is not None:
+                level.planner.store.speed_of = partial(_profiled_speed, tables)
+
+    def transform(self, source: Source) -> Source:
+        if source.replay is None or not self.options.scaling:
+            return source
+        return source._replace(replay=with_curves(source.replay, self.setup.trace(), self.options.curves))
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._log = RunTimeLog(self._work)
 
     def warnings(self, end_ns: int) -> Sequence[str]:
-        return self._log.warnings()
+        # Whether jobs grow or are spread is up to the policy.
+        return () if self.options.span or self.options.scaling else self._log.warnings()
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {"run_times": self._log.to_arrow()}
@@ -77,7 +108,27 @@ class Product:
 
 def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeModel:
     """Build the model. Raise InputError for a file or class that cannot be used."""
-    models: list[RunTimeModel] = []
+    return _of_pods(_models(options, where))
+
+
+def _of_pods(models: Sequence[Any]) -> RunTimeModel:
+    found: list[RunTimeModel] = [model for model in models if hasattr(model, "speed")]
+    return found[0] if len(found) == 1 else Product(found)
+
+
+def _profiled_speed(model: RunTimeModel, pod: PodView, node: Node) -> float:
+    try:
+        return model.speed(RunningPod(pod.pod), Machine(node), [])
+    except InputError:  # the job does not run on this GPU model
+        return 0.0
+
+
+def _models(options: RunTimeOptions, where: str) -> list[Any]:
+    models: list[Any] = []
+    if options.span:
+        models.append(Span(options.span))
+    if options.scaling:
+        models.append(Scaling())
     if isinstance(options.factors, str):
         models.append(Factors.of_table(Path(options.factors)))
     elif options.factors:
@@ -91,7 +142,7 @@ def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeM
         models.append(MeasuredPairs.of(options.pairs))
     if options.model is not None:
         models.append(_own(options, where))
-    return models[0] if len(models) == 1 else Product(models)
+    return models
 
 
 def _own(options: RunTimeOptions, where: str) -> RunTimeModel:
@@ -99,9 +150,11 @@ def _own(options: RunTimeOptions, where: str) -> RunTimeModel:
     if ":" not in options.model:
         raise InputError(f"{options.model!r} names no class", where=where, hint="write path/to/file.py:Class")
     cls = load_class(options.model, where=where)
-    if not callable(getattr(cls, "speed", None)):
+    if not any(callable(getattr(cls, method, None)) for method in ("speed", "job_speed")):
         raise InputError(
-            f"{options.model} has no method speed", where=where, hint="write def speed(self, pod, node, neighbours)"
+            f"{options.model} has no method speed",
+            where=where,
+            hint="write def speed(self, pod, node, neighbours) or def job_speed(self, pods, nodes)",
         )
     try:
         instance: RunTimeModel = cls(**options.args)
@@ -132,6 +185,8 @@ class RunTimeLog:
         work.on_stop.append(self._ran)
 
     def _ran(self, ran: Ran) -> None:
+        if WORKER_OF in ran.pod.annotations:
+            return
         work_s = ran.work / SECOND
         row: tuple[int | float | str, ...] = (
             ran.begin // 1000,

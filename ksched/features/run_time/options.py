@@ -3,9 +3,16 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any, Literal
+from typing import Annotated, Any, Literal
 
-from pydantic import Field, PositiveFloat, model_validator
+from pydantic import (
+    BeforeValidator,
+    Field,
+    PositiveFloat,
+    SerializerFunctionWrapHandler,
+    model_serializer,
+    model_validator,
+)
 
 from ksched.common.options import Options
 
@@ -35,6 +42,13 @@ class Pairs(Options):
     )
 
 
+def _number(key: Any) -> Any:
+    return float(key) if isinstance(key, str) else key  # keys are text in JSON
+
+
+Curve = dict[Annotated[float, BeforeValidator(_number), Field(gt=1, le=1024)], PositiveFloat]
+
+
 class RunTimeOptions(Options):
     """Causes for a pod to run faster or slower than its trace or manifest specifies. Speeds of several keys are
     multiplied."""
@@ -50,6 +64,16 @@ class RunTimeOptions(Options):
         False, description="pods that want more cpu than their node has get a share of it, by their requests"
     )
     pairs: Pairs | None = Field(None, description="measured speeds of jobs alone and beside another")
+    span: dict[str, PositiveFloat] | None = Field(
+        None,
+        description="speed of a job whose pods span several nodes, racks, zones or values of a node label, such as "
+        "`{node: 0.9, rack: 0.6}`; the lowest that applies counts",
+    )
+    scaling: Curve | dict[str, Curve] | None = Field(
+        None,
+        description="speed at multiples of the submitted size, `{2: 1.8, 4: 3}`, or such a curve for each `model` or "
+        "`app` (`*`: all others); job policies may grow jobs up to the largest multiple",
+    )
     model: str | None = Field(None, description="a class of your own: `path/to/file.py:Class`")
     args: dict[str, Any] = Field({}, description="arguments of that class")
     gangs: Literal["each", "lockstep"] = Field(
@@ -62,9 +86,24 @@ class RunTimeOptions(Options):
             raise ValueError("args are for a model of your own, and there is none: add 'model: file.py:Class'")
         if self.label is not None and not isinstance(self.factors, dict):
             raise ValueError("label says what the factors are for: write them as 'factors: {value: speed}'")
-        if not (self.factors or self.neighbours or self.overload or self.pairs or self.model):
-            raise ValueError("it changes no pod's speed: give factors, neighbours, overload, pairs or model")
+        if not (
+            self.factors or self.neighbours or self.overload or self.pairs or self.span or self.scaling or self.model
+        ):
+            raise ValueError(
+                "it changes no pod's speed: give factors, neighbours, overload, pairs, span, scaling or model"
+            )
         return self
+
+    @model_serializer(mode="wrap")
+    def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Omit later additions that are unset, so that they leave stored configurations unchanged."""
+        return {key: value for key, value in dump(self).items() if value is not None or key not in ("span", "scaling")}
+
+    @property
+    def curves(self) -> dict[str, Curve]:
+        """The scaling curves by model or app."""
+        scaling: dict[Any, Any] = self.scaling or {}
+        return scaling if all(isinstance(value, dict) for value in scaling.values()) else {"*": scaling}
 
     def located(self, folder: Path) -> RunTimeOptions:
         """Return a copy with its files resolved against ``folder``."""

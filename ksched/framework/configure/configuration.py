@@ -62,6 +62,7 @@ class Plugins(_Strict):
     ``podGroupPostFilter``: accepted and ignored.
     """
 
+    jobs: PluginSet = PluginSet()
     pre_enqueue: PluginSet = PluginSet()
     queue_sort: PluginSet = PluginSet()
     pre_filter: PluginSet = PluginSet()

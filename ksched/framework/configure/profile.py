@@ -7,7 +7,7 @@ The merge of defaults and file and the expansion of ``multiPoint`` follow upstre
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -28,9 +28,10 @@ from ksched.framework.configure.input_files import check_files, file_hashes, loc
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
-from ksched.framework.protocols import GROUP_POINTS, POINTS, implements
+from ksched.framework.protocols import GROUP_POINTS, JOB_STAGES, POINTS, implements, job_stage
 
 EVERYTHING = "*"
+_PLANNED_NODES = "ksched.framework.jobs.node_limits:PlannedNodes"
 _SCORING = ("score", "placementScore")
 
 
@@ -58,6 +59,14 @@ class Profile:
     listed: Mapping[str, tuple[Enabled, ...]] = field(default_factory=dict)
     """``points`` plus the plugins that implement a point only in kube-scheduler."""
 
+    def __post_init__(self) -> None:
+        """Add the filter that enforces a plan's nodes, if a job policy hands out capacity."""
+        allocates = _check_job_stages(self.points.get("jobs", ()), self.where) - {"admit"}
+        if allocates and all(entry.plugin.reference != _PLANNED_NODES for entry in self.points["filter"]):
+            added = Enabled(registry.find(_PLANNED_NODES))
+            extended = {point: (*self.points[point], added) for point in ("preFilter", "filter")}
+            object.__setattr__(self, "points", {**self.points, **extended})
+
     def plugins(self) -> list[PluginClass]:
         """Return every plugin of the profile once, sorted by name."""
         by_name = {enabled.plugin.name: enabled.plugin for point in self.points.values() for enabled in point}
@@ -82,7 +91,7 @@ class Profile:
         """
         plugins: dict[str, Any] = {}
         for point, entries in (self.listed or self.points).items():
-            if point in (*GROUP_POINTS, "place") and not entries:
+            if point in (*GROUP_POINTS, "place", "jobs") and not entries:
                 continue
             enabled = [
                 {"name": entry.plugin.reference} | ({"weight": entry.weight} if point in _SCORING else {})
@@ -185,6 +194,10 @@ def load_configuration(
     for index, profile in enumerate(profiles):
         _check_args(profile, spec.profiles[index], document, index, base)
         profile.instances()
+    policies = [{e.plugin.name: p.args.get(e.plugin.name) or {} for e in p.points["jobs"]} for p in profiles]
+    if any(own and own != next(filter(None, policies)) for own in policies):
+        hint = "give them the same job policies and arguments, or none"
+        raise InputError("the profiles of one scheduler have different job policies", where=where, hint=hint)
     return SchedulerConfiguration(profiles, spec.pod_initial_backoff_seconds, spec.pod_max_backoff_seconds, version)
 
 
@@ -211,6 +224,7 @@ def _profile(
         return found[name]
 
     sets = {point: _without_removed(spec.plugins.at(point), point, version, where) for point in (*POINTS, "multiPoint")}
+    _move_job_policies(sets, find)
     multi = _merge(_default_plugins(version), sets["multiPoint"])
     listed = {point: _expand(point, multi, sets[point], find, version, where) for point in POINTS}
     points = {
@@ -244,6 +258,38 @@ def _profile(
                 hint="keep one",
             )
     return profile
+
+
+def _move_job_policies(sets: dict[str, PluginSet], find: Callable[[str], PluginClass]) -> None:
+    """Enable job policies at ``jobs`` if they are named at a point that they had in earlier releases."""
+    for point in ("preEnqueue", "queueSort", "preFilter", "place", "postFilter", "reserve", "postBind"):
+        for entry in sets[point].enabled:
+            cls, own, jobs = find(entry.name).cls, sets[point], sets["jobs"]
+            if not implements(cls, "jobs") or implements(cls, point):
+                continue
+            if all(find(other.name).cls is not cls for other in jobs.enabled):
+                sets["jobs"] = PluginSet(enabled=(*jobs.enabled, entry), disabled=jobs.disabled)
+            rest = tuple(other for other in own.enabled if other is not entry)
+            if point == "queueSort" and not rest:
+                rest = (PluginEntry(name="PrioritySort"),)
+            sets[point] = PluginSet(enabled=rest, disabled=own.disabled)
+
+
+def _check_job_stages(policies: Iterable[Enabled], where: str | None) -> set[str]:
+    """Return the stages of job policies; raise InputError if two of them would hand out the same capacity."""
+    names: dict[str, str] = {}
+    for plugin in (enabled.plugin for enabled in policies):
+        stage = job_stage(plugin.cls)
+        if stage not in JOB_STAGES:
+            hint = f"use one of {', '.join(JOB_STAGES)}"
+            raise InputError(f"plugin {plugin.name} has the unknown job_stage {stage!r}", where=where, hint=hint)
+        if stage in names and stage != "admit":
+            problem = f"the job policies {names[stage]} and {plugin.name} both decide which jobs start"
+            raise InputError(
+                problem, where=where, hint='keep one; a policy that only holds jobs has job_stage = "admit"'
+            )
+        names[stage] = plugin.name
+    return set(names)
 
 
 def _check_names(profile: Profile, where: str | None) -> None:

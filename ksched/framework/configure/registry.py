@@ -45,7 +45,8 @@ SNAPSHOT = ".pkl"
 
 def points_of(cls: type) -> list[str]:
     """Return the extension points a plugin of any family takes part in."""
-    return [point for point, method in (POINTS | STRATEGY_POINTS).items() if callable(getattr(cls, method, None))]
+    methods = {point: getattr(cls, method, None) for point, method in (POINTS | STRATEGY_POINTS).items()}
+    return [point for point, method in methods.items() if callable(method) and not hasattr(method, "is_retired")]
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from sys import intern
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.pods import is_terminating
-from ksched.cluster.controllers.jobs.failures import Failures
+from ksched.cluster.controllers.jobs.failures import Failures, is_suspended
 from ksched.cluster.controllers.jobs.job import MAX_PODS_PER_SYNC
 from ksched.cluster.controllers.jobs.tracking import MAX_UNCOUNTED, TRACKING_FINALIZER
 from ksched.cluster.priorities import RECONCILE
@@ -203,7 +203,8 @@ class Jobs:
         for job in sorted(jobs, key=_ORDER) if len(jobs) > 1 else jobs:
             job.is_queued = False
             if job.failed or job.failures is not _NO_FAILURES:
-                job.failures = job.failures.after(job.last_success, list(job.failed.values()))
+                times = [time for stored, time in job.failed.items() if not is_suspended(stored.pod)]
+                job.failures = job.failures.after(job.last_success, times)
             job.last_success = None
             indexes = self._take_vacancies(job, now) if job.vacant else ()
             if indexes or job.has_changed:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from ksched.accounting import states
 from ksched.cluster.kubelet.execution.progress import Progress
 from ksched.objects import Deployment, Pod
+from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import FINISHED, GANG_MIN, SUCCEEDED, WORKLOAD_ANNOTATION
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.interruptions import Interruption, interruption_of
@@ -72,6 +73,8 @@ class Attempt:
     node: str = ""
     replica: Replica | None = None
     interruption: Interruption | None = None
+    is_suspended: bool = False
+    """Whether a job policy stops it in order to resume it later."""
 
 
 @dataclass(slots=True, eq=False)
@@ -101,6 +104,8 @@ class JobLedger:
         self.on_bound: list[Callable[[Attempt], object]] = []
         self.on_interrupted: list[Callable[[Replica, Attempt, Interruption], object]] = []
         self.on_closed: list[Callable[[Replica], object]] = []
+        self.on_held: list[Callable[[Arrival], object]] = []
+        """Called with arrivals that have to wait for their dependencies."""
         self.on_change: list[Callable[[], object]] = []
         self._cluster = cluster
         self._kernel = cluster.kernel
@@ -195,10 +200,18 @@ class JobLedger:
 
     # -- attempts -------------------------------------------------------------------------------------------
 
+    def suspend(self, uid: str, overhead: int | None) -> None:
+        """Note that a pod is about to be stopped and will resume; see :meth:`Progress.suspend`."""
+        if uid in self.attempts:
+            self.attempts[uid].is_suspended = True
+            self.progress.suspend(uid, overhead)
+
     def interrupt(self, attempt: Attempt, cause: Interruption) -> None:
         """Record that a pod is being stopped before its end. The first cause counts."""
         replica = attempt.replica
         if attempt.interruption is not None or (replica is not None and not replica.is_open):
+            return
+        if cause is interruptions.DELETION and WORKER_OF in attempt.pod.metadata.annotations:
             return
         attempt.interruption = cause
         self._pods.interrupted(attempt.row, cause)

@@ -58,7 +58,7 @@ class Recovery:
     def _interrupted(self, replica: Replica, attempt: Attempt, cause: Interruption) -> None:
         if attempt.pod.metadata.controller is not None:
             self.restarts[cause.reason] += 1
-        elif replica.lost_to is None and self._resubmits(cause):
+        elif replica.lost_to is None and (attempt.is_suspended or self._resubmits(cause)):
             self.restarts[cause.reason] += 1
             self._terminating[attempt.uid] = (replica, self._backoff(replica) if is_refusal(cause.reason) else 0)
         else:

@@ -245,6 +245,14 @@ class PodLog:
             self._outcome[row] = "unschedulable"
             self._reason.codes[row] = reason
 
+    def held_back(self, pods: Sequence[PodView], reason: str) -> None:
+        """Record why a job policy has not admitted some pods."""
+        outcome, code = self._outcome.code("unschedulable"), self._reason.code(reason)
+        for pod in pods:
+            row = self._row.get(pod.uid)
+            if row is not None and self._t_end[row] == self._t_scheduled[row] == NEVER and row not in self._interrupted:
+                self._outcome.codes[row], self._reason.codes[row] = outcome, code
+
     def retried(self, rows: Ints, attempts: Ints) -> None:
         """Record further attempts of pods that have failed before. A negative row is a pod that no longer exists."""
         exists = self._have_not_ended(rows)

@@ -1,6 +1,7 @@
 """Backfill: start later jobs early if that delays no reservation.
 
-Jobs start in the order of priority and arrival. One that has to wait gets a reservation: the earliest time at which all
+Jobs start by priority and arrival, or in the order of a queue policy.
+One that has to wait gets a reservation: the earliest time at which all
 its pods will fit, given the expected run times. With one reservation this is EASY (Lifka, The ANL/IBM SP Scheduling
 System, 1995), with one for every job conservative backfilling, both as in Mu'alem and Feitelson (IEEE TPDS 12(6),
 2001).
@@ -13,17 +14,16 @@ import math
 import numpy as np
 from pydantic import Field
 
-from ksched.framework import Batch, Cycle
-from ksched.tables import NodeView, PodView
+from ksched.framework import JobPlan, JobTable
+from ksched.tables import NodeView
 from ksched.tables.arrays import IntArray
-from ksched_plugins.backfilling.forecast import Forecast
-from ksched_plugins.backfilling.waiting_jobs import Job, WaitingJobs
+from ksched_plugins.backfilling.forecast import US, Forecast
 from ksched_plugins.plugin_args import PluginArgs
 
 
 class BackfillArgs(PluginArgs):
     """``reservations``: how many of the jobs that have to wait keep a reservation. 1 is EASY; null is conservative
-    backfilling, where all have one. ``batchSize``: how many pods are placed together at most."""
+    backfilling, where all have one. ``batchSize`` has no effect."""
 
     reservations: int | None = Field(default=1, ge=0)
     batch_size: int = Field(default=1000, gt=0)
@@ -36,51 +36,79 @@ class Backfill:
     Measured: pods wait 19 s on average where the default profile has them wait 114 s, with estimates up to 30 % off
         (experiments/batches)
     Claimed: far less waiting than first come, first served, and large jobs are not passed for ever
-    Use: place: Backfill
     """
 
     name = "Backfill"
     Args = BackfillArgs
+    job_stage = "backfill"
+    saves_work = False
 
     def __init__(self, args: BackfillArgs) -> None:
-        self.batch_size = args.batch_size
-        self._reservations = math.inf if args.reservations is None else args.reservations
-        self._promised_at: dict[str, int] = {}
-        """By uid, for jobs outside the batch: their number of attempts when capacity was first kept for them."""
+        self._reservations = args.reservations
+        self._expected: tuple[set[int], int] = (set(), 0)
+        """The jobs and the number of nodes that the reservations were made for."""
 
     @property
     def cluster_wide_state(self) -> bool:
         """Whether there are reservations, which other schedulers would ignore."""
-        return self._reservations > 0
+        return self._reservations != 0
 
-    def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
-        """Return the node rows for the pods of the jobs that start now."""
-        waiting = WaitingJobs(cycle, pods, nodes)
-        forecast = Forecast(waiting.capacity.free, waiting.releases())
-        rows, reserved = np.full(len(pods), -1, dtype=np.intp), 0
-        for job in waiting:
-            start = forecast.now(job.wanted, waiting.able(job), job.length) if job.has_its_turn else None
-            if start is not None and not job.is_in_batch and not self._will_start(job, waiting):
-                start = None
-            if start is not None:
-                for number, row in zip(job.numbers, start.rows, strict=True):
-                    if number is not None:
-                        rows[number] = row
-            elif reserved < self._reservations:
-                start = forecast.later(job.wanted, waiting.suitable(job), job.length)
-                reserved += start is not None
-            if start is not None:
-                forecast.take(start, job.wanted, job.length)
-        return rows
+    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        starts = plan.memory("reservation", math.nan)
+        if not np.isfinite(starts[plan.waiting]).any():
+            plan.fill(plan.order, head_of_line=True)
+        starts[~plan.waiting] = math.nan
+        waiting = plan.order[plan.waiting[plan.order]]
+        if not len(waiting) or (self._reservations is not None and not plan.may_fit(waiting).any()):
+            return
+        if not plan.changes:
+            if self._reservations is None:
+                self._conservative(plan, jobs, waiting, len(nodes))
+            else:
+                self._easy(plan, jobs, waiting, self._reservations)
+        plan.repeat()  # a forecast needs to know where the scores have placed the jobs that start
 
-    def _will_start(self, job: Job, waiting: WaitingJobs) -> bool:
-        """Return whether to keep free capacity for a job that a later cycle decides, as that of a pod group.
+    def _easy(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, reservations: int) -> None:
+        """Reserve for the first jobs, and start others that delay none of them."""
+        forecast, rest = Forecast(plan, jobs, np.full(len(jobs), math.nan)), waiting
+        while reservations and len(rest):
+            if forecast.fit_now(rest[:1])[0] and _start(plan, forecast, rest.item(0), waiting):
+                return
+            reservations -= forecast.reserve(rest.item(0), later=True)
+            rest = rest[1:]
+        rest = rest[forecast.fit_now(rest)]
+        while len(rest := rest[plan.may_fit(rest)]):
+            row, rest = rest.item(0), rest[1:]
+            if not forecast.overlaps(row, waiting).any():
+                _start(plan, forecast, row, waiting)
+            elif plan.changes or _start(plan, forecast, row, waiting):
+                return
 
-        A group that has twice failed to use it is blocked by something else, such as its topology constraint.
-        """
-        if waiting.is_rejected(job):
-            return False
-        return job.attempts < min(self._promised_at.setdefault(pod.uid, job.attempts) for pod in job.pods) + 2
+    def _conservative(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, nodes: int) -> None:
+        """Keep a reservation for every job, move each forward once when a job has ended, and start one that is due."""
+        starts = plan.memory("reservation", math.nan)
+        forecast, is_new = Forecast(plan, jobs, starts), np.isnan(starts[waiting])
+        (known, known_nodes), self._expected = self._expected, (set(jobs.id.tolist()), nodes)
+        moving = waiting[is_new | (not known <= self._expected[0] or nodes != known_nodes)]
+        jumps_queue = (is_new[:-1] & ~is_new[1:]).any()
+        if is_new[0] and jumps_queue and plan.start(waiting[0], victims=plan.outranked(waiting[0])):
+            return
+        if jumps_queue or forecast.is_overbooked:
+            moving = waiting if jumps_queue else waiting[starts[waiting].argsort(kind="stable")]
+            starts[:] = math.nan
+            forecast = Forecast(plan, jobs, starts)
+        for row in moving.tolist() or waiting[np.isinf(starts[waiting])].tolist():
+            forecast.reserve(row, later=False)
+        for position in np.flatnonzero(starts[waiting] <= forecast.now).tolist():
+            if _start(plan, forecast, waiting.item(position), waiting[:position]):
+                return
+            forecast.reserve(waiting.item(position), later=True)
+        if not forecast.has_overrun:  # otherwise reservations slip until that job ends
+            plan.wake_at(starts[waiting].min() / US)
 
-    def pod_gone(self, pod: PodView, now: int) -> None:
-        self._promised_at.pop(pod.uid, None)
+
+def _start(plan: JobPlan, forecast: Forecast, row: int, ahead: IntArray) -> bool:
+    among = forecast.spare_nodes(row, ahead)
+    if among is not None:
+        among += np.bincount(plan.nodes(row), minlength=len(among))
+    return plan.start(row, plan.sizes[row] + plan.missing(row), among=among)

@@ -1,137 +1,130 @@
-"""A forecast of free node resources from expected run times."""
+"""A forecast of free capacity from estimated run times. Times are whole microseconds, as floats."""
 
 from __future__ import annotations
 
-import math
-from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from functools import cached_property
+from math import inf
 
 import numpy as np
 
-from ksched.tables.arrays import BoolArray, Int64Array, IntArray
-from ksched_plugins.capacity import count_fitting
+from ksched.framework import JobPlan, JobTable
+from ksched.framework.jobs.capacity import Placement
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 
-
-class Release(NamedTuple):
-    """After ``time`` seconds ``amounts`` int64[resources] are free on the node in ``row``."""
-
-    time: float
-    row: int
-    amounts: Int64Array
-
-
-class Start(NamedTuple):
-    """A planned start after ``time`` seconds, with each pod's node in ``rows``."""
-
-    time: float
-    rows: list[int]
+US = 1e6
+"""A second, which is also how much longer a job that has overrun its estimate is expected to run."""
 
 
 class Forecast:
-    """Free resources int64[resources, nodes] in steps: ``_free[k]`` holds from ``_times[k]`` seconds on until the next.
+    """The cluster's total free resources over time, less the reservations ``starts`` (by row; not finite for none).
 
-    Steps are computed lazily, only as far ahead as a query needs.
+    A reservation names no nodes, so it never ties up an idle node that a busy one could replace. Instead each is
+    checked against the nodes that the running jobs leave free at its time.
     """
 
-    def __init__(self, free: Int64Array, releases: Iterable[Release]) -> None:
-        self._times = [0.0]
-        self._free = [free]
-        self._ahead = sorted(releases, key=lambda release: (-release.time, release.row))
-        """Releases that are in no step yet, the last first."""
+    def __init__(self, plan: JobPlan, jobs: JobTable, starts: FloatArray) -> None:
+        self.now = float(round(plan.now_s * US))
+        self.starts = starts
+        self._plan, self._jobs, self._capacity = plan, jobs, plan.capacity
+        left = np.round(jobs.left_s * US)
+        self._lengths = np.maximum(np.where(jobs.running | (left == 0), np.round(jobs.estimate_s * US), left), 1)
+        self._missing = plan.missing(slice(None))
+        requests = self._capacity.requests[jobs.shape]
+        self._demands = requests * self._missing[:, None]
+        self._running, reserved = plan.sizes.nonzero()[0], np.isfinite(starts).nonzero()[0]
+        self._ends = self.now + np.where(left > 0, left, US)[self._running]
+        self.has_overrun = not left[self._running].all()
+        times = np.concatenate([[self.now], self._ends, starts[reserved], starts[reserved] + self._lengths[reserved]])
+        held, demands = (requests * plan.sizes[:, None])[self._running], self._demands[reserved]
+        steps = np.concatenate([np.maximum(plan.free, 0).sum(axis=1)[None], held, -demands, demands])
+        order = times.argsort(kind="stable")
+        times = times[order]
+        last = times < np.append(times[1:], inf)
+        self._times: FloatArray = times[last]
+        self._free: Int64Array = steps[order].cumsum(axis=0)[last]
+        self._fits: dict[tuple[int, int, int], bool] = {}
 
-    def now(self, wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], length: float) -> Start | None:
-        """Find rows on which pods with these requests can start now and run for ``length`` seconds.
+    @property
+    def is_overbooked(self) -> bool:
+        """Whether a reservation cannot be kept, because a job overran or a node was lost."""
+        return bool(self._times[0] < self.now or self._free.min() < 0)
 
-        Each on a node that is ``allowed`` it, bool[nodes]. None if they do not fit.
-        """
-        if packed(wanted, allowed, self._free[0]) is None:
-            return None
-        rows = packed(wanted, allowed, self._free_during(0, length))
-        return None if rows is None else Start(0, rows)
+    def fit_now(self, rows: IntArray) -> BoolArray:
+        """Return which jobs the totals allow to start now and run to their estimated end."""
+        last = self._times.searchsorted(self.now + self._lengths[rows]) - 1
+        return np.asarray((self._demands[rows] <= np.minimum.accumulate(self._free)[last]).all(axis=1))
 
-    def later(self, wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], length: float) -> Start | None:
-        """Return the earliest future start, or None if the forecast has none."""
-        step = 1
-        while step < len(self._times) or self._next_step():
-            if packed(wanted, allowed, self._free[step]) is not None:
-                rows = packed(wanted, allowed, self._free_during(step, length))
-                if rows is not None:
-                    return Start(self._times[step], rows)
-            step += 1
-        return None
+    def reserve(self, row: int, *, later: bool) -> bool:
+        """Move a job's reservation to the earliest time, ``later`` than now if so asked. Return whether it has one."""
+        self._book(row, 1)
+        times, short = self._times, (self._free < self._demands[row]).any(axis=1)
+        next_short = np.minimum.accumulate(np.where(short, times, inf)[::-1])[::-1]
+        options = times[(next_short >= times + self._lengths[row]) & (times >= self.now + later)].tolist()
+        self.starts[row] = next((time for time in options if self._fits_on_nodes(row, time)), inf)
+        self._book(row, -1)
+        return bool(self.starts[row] < inf)
 
-    def _free_during(self, first: int, length: float) -> Int64Array:
-        """Return the minimum free resources over ``length`` seconds from step ``first``."""
-        end, capacity = self._times[first] + length, self._free[first]
-        self._extend_to(end)
-        for time, free in zip(self._times[first + 1 :], self._free[first + 1 :], strict=True):
-            if time >= end:
-                break
-            capacity = np.minimum(capacity, free)
-        return capacity
-
-    def take(self, start: Start, wanted: Sequence[Int64Array], length: float) -> None:
-        """Reserve the pods' resources from their planned start."""
-        end = start.time + length
-        first = self._step_at(start.time)
-        if math.isinf(end):
-            self._extend_to(end)
-            last = len(self._times)
-        else:
-            last = self._step_at(end)
-        totals = np.zeros_like(self._free[0])
-        for row, amounts in zip(start.rows, wanted, strict=True):
-            totals[:, row] += amounts
-        for step in range(first, last):
-            self._free[step] = self._free[step] - totals
+    def _book(self, row: int, sign: int) -> None:
+        if (start := self.starts.item(row)) < inf:
+            first, last = self._step_at(start), self._step_at(start + self._lengths.item(row))
+            self._free[first:last] += sign * self._demands[row]
 
     def _step_at(self, time: float) -> int:
-        """Return the step that begins at ``time``, inserting it if needed."""
-        self._extend_to(time)
-        step = int(np.searchsorted(self._times, time))
-        if step == len(self._times) or self._times[step] != time:
-            self._times.insert(step, time)
-            self._free.insert(step, self._free[step - 1])
+        step = int(self._times.searchsorted(time))
+        if time < inf and (step == len(self._times) or self._times[step] != time):
+            self._times = np.concatenate([self._times[:step], [time], self._times[step:]])
+            self._free = np.concatenate([self._free[:step], self._free[step - 1 :]])
         return step
 
-    def _extend_to(self, time: float) -> None:
-        while self._ahead and self._ahead[-1].time <= time and self._next_step():
-            pass
+    # -- nodes ----------------------------------------------------------------------------------------------
 
-    def _next_step(self) -> bool:
-        """Append the next step; return False if no release remains."""
-        if not self._ahead or math.isinf(self._ahead[-1].time):
-            return False
-        time = self._ahead[-1].time
-        free = self._free[-1].copy()
-        while self._ahead and self._ahead[-1].time == time:
-            release = self._ahead.pop()
-            free[:, release.row] += release.amounts
-        self._times.append(time)
-        self._free.append(free)
-        return True
+    @cached_property
+    def _releases(self) -> tuple[FloatArray, Placement]:
+        """The running pods in order of their estimated ends."""
+        order = self._ends.argsort(kind="stable")
+        pods = Placement([], [])
+        for rows, shapes in map(self._plan.placement, self._running[order].tolist()):
+            pods.rows.extend(rows)
+            pods.shapes.extend(shapes)
+        return self._ends[order].repeat(self._plan.sizes[self._running[order]]), pods
 
+    def _nodes_at(self, time: float) -> Int64Array:
+        ends, (rows, shapes) = self._releases
+        count, free = ends.searchsorted(time, "right"), self._plan.free.copy()
+        self._capacity.add(free, Placement(rows[:count], shapes[:count]))
+        return free
 
-def packed(wanted: Sequence[Int64Array], allowed: Sequence[BoolArray], capacity: Int64Array) -> list[int] | None:
-    """Assign rows to pods that start together, tightest nodes first; None if they do not all fit."""
-    if (np.sum(wanted, axis=0) > capacity.clip(0).sum(axis=1)).any():
-        return None
-    rows = [0] * len(wanted)
-    grouped: dict[tuple[bytes, bytes], list[int]] = {}
-    for i, (amounts, nodes) in enumerate(zip(wanted, allowed, strict=True)):
-        grouped.setdefault((amounts.tobytes(), nodes.tobytes()), []).append(i)
-    left = capacity
-    for pods in sorted(grouped.values(), key=lambda pods: -int(wanted[pods[0]].max())):
-        amounts, nodes = wanted[pods[0]], allowed[pods[0]]
-        number = np.where(nodes, count_fitting(left, amounts), 0)
-        if number.sum() < len(pods):
-            return None
-        order = np.flatnonzero(number)
-        order = order[np.argsort(number[order], kind="stable")]
-        taken: IntArray = np.repeat(order, number[order])[: len(pods)]
-        for i, row in zip(pods, taken.tolist(), strict=True):
-            rows[i] = row
-        if len(grouped) > 1:
-            left = left.copy()
-            np.subtract.at(left.T, taken, amounts)
-    return rows
+    def _shapes(self, row: int) -> list[int]:
+        size = self._plan.sizes.item(row)
+        return self._jobs.record(row).shapes_at(size + self._missing.item(row))[size:]
+
+    def _fits_on_nodes(self, row: int, time: float) -> bool:
+        key = (self._jobs.shape.item(row), self._missing.item(row), int(self._releases[0].searchsorted(time, "right")))
+        if key not in self._fits:
+            shapes, free = self._shapes(row), self._nodes_at(time)
+            limits = [None if nodes is None else nodes * len(shapes) for nodes in self._plan.domains(row)]
+            self._fits[key] = any(len(self._capacity.fit(shapes, free, each, True)) == len(shapes) for each in limits)
+        return self._fits[key]
+
+    def overlaps(self, row: int, others: IntArray) -> BoolArray:
+        """Return whose reservations begin while a job runs, if it starts now."""
+        starts = self.starts[others]
+        return np.asarray((starts > self.now) & (starts < self.now + self._lengths[row]))
+
+    def spare_nodes(self, row: int, ahead: IntArray) -> Int64Array | None:
+        """Return how many pods of a job each node can take without delaying the jobs ``ahead``; None for any."""
+        capacity, shape, limits = self._capacity, self._jobs.shape[row], None
+        for other in ahead[self.overlaps(row, ahead)].tolist():
+            free, shapes = self._nodes_at(self.starts[other]), self._shapes(other)
+            room, request = capacity.room(shapes[0], free, True), capacity.requests[shapes[0]]
+            displaced = np.ceil(capacity.requests[shape][request > 0] / request[request > 0]).max()
+            if len(set(shapes)) == 1 and room.sum() - displaced * self._missing[row] >= len(shapes):
+                continue
+            # Set nodes aside for it, preferring those that are of no use to this job.
+            rows = capacity.fit(shapes, free, (self._plan.room(row) == 0) * len(shapes), True)
+            capacity.add(free, Placement(rows, shapes[: len(rows)]), -1)
+            rest = capacity.fit(shapes[len(rows) :], free, None, True)
+            capacity.add(free, Placement(rest, shapes[len(rows) :][: len(rest)]), -1)
+            spare = capacity.room(shape, free, True)
+            limits = spare if limits is None else np.minimum(limits, spare)
+        return limits

@@ -25,10 +25,10 @@ from ksched.framework import (
 from ksched.framework.events import NODE, POD, UNSCHEDULED_POD_DELETE, OnlyPods
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
+from ksched.framework.quorum import quorum
 from ksched.objects.wellknown import GANG_MIN
 from ksched.tables import PodView, SpecInfo
 from ksched_plugins.capacity import capacity_shortfall
-from ksched_plugins.groups.quorum import quorum
 from ksched_plugins.plugin_args import PluginArgs
 
 # Unresolvable: preemption would not let this pod start.

@@ -21,11 +21,11 @@ from ksched.framework import (
 from ksched.framework.events import POD, POD_GROUP, UNSCHEDULED_POD, WORKLOAD
 from ksched.framework.listers import Listers
 from ksched.framework.pod_groups import PLACEMENT, GroupName, GroupPods, PlacementProgress, PodGroupInfo
+from ksched.framework.quorum import group_policy, quorum
 from ksched.objects import Pod, PodGroup
 from ksched.tables import PodView
 from ksched.units import SECOND
 from ksched_plugins.capacity import capacity_shortfall
-from ksched_plugins.groups.quorum import group_policy, quorum
 
 _TIMEOUT_S = 5 * 60
 """A group that is not complete this long after its first pod found a node releases its reservations."""

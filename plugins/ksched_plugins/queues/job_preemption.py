@@ -1,4 +1,4 @@
-"""Selection of whole jobs as preemption victims."""
+"""Selection of whole jobs as victims, for users' PostFilter plugins. Job policies use ``plan.start`` instead."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from typing import NamedTuple
 
 import numpy as np
 
+from ksched.framework.jobs.capacity import count_fitting
 from ksched.framework.protocols import PreemptionHelper
 from ksched.objects import PODS
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.tables import WHOLE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
-from ksched_plugins.capacity import count_fitting
 from ksched_plugins.kubernetes.node_selection import selected_by
 
 

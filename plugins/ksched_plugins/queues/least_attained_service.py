@@ -5,9 +5,11 @@ from __future__ import annotations
 from bisect import bisect_right
 from itertools import pairwise
 
+import numpy as np
 from pydantic import Field, field_validator
 
-from ksched.tables import PodView
+from ksched.framework import JobPlan, JobTable
+from ksched.tables import NodeView, PodView
 from ksched_plugins.queues.job_order import PREEMPT, JobOrder, OrderArgs
 from ksched_plugins.queues.job_size import job_size
 
@@ -33,7 +35,7 @@ class LeastAttainedServiceArgs(OrderArgs):
 class LeastAttainedService(JobOrder):
     """Jobs fall to lower queues as the GPU time they have had passes ``thresholds``; higher queues go first.
 
-    Each queue is FIFO, without preemption inside it.
+    A job enters a queue at its end, and one that does not fit falls behind those of its queue that run.
 
     Source: discretised 2D-LAS of Gu et al. (Tiresias), NSDI 2019
     Claimed: mean completion time close to that of policies that know how long jobs run
@@ -45,13 +47,29 @@ class LeastAttainedService(JobOrder):
     def __init__(self, args: LeastAttainedServiceArgs) -> None:
         super().__init__(args)
         self._thresholds = args.thresholds
+        self._turns = 0
 
     def rank(self, pod: PodView, ran_s: float) -> float:
         """Return the index of the job's queue."""
-        return bisect_right(self._thresholds, ran_s * job_size(pod))
+        return bisect_right(self._thresholds, (ran_s + 1e-7) * job_size(pod))  # despite rounding
 
     def falls_behind_in(self, pod: PodView, ran_s: float, rank: float) -> float | None:
         """Return the seconds until the job passes that queue's threshold."""
         if rank >= len(self._thresholds):
             return None
-        return max(self._thresholds[int(rank)] / max(job_size(pod), 1e-3) - ran_s, 1.0)
+        return max(self._thresholds[int(rank)] / max(job_size(pod), 1e-3) - ran_s, 0.0)
+
+    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        queues, previous, turns = self._job_ranks(plan, jobs), plan.memory("queue", -1), plan.memory("turn")
+        entered = np.flatnonzero(queues != previous)
+        turns[entered], previous[:] = self._turns + np.arange(len(entered)), queues
+        self._turns += len(entered)
+        order = np.lexsort((turns, queues, -jobs.priority))
+        plan.fill(order, preempt=self._args.preempt, head_of_line=self._args.head_of_line)
+        waiting = order[plan.sizes[order] == 0]
+        turns[waiting] = self._turns + np.arange(len(waiting))
+        self._turns += len(waiting)
+        for row in np.flatnonzero((plan.sizes > 0) & (queues < len(self._thresholds)) & self._args.preempt).tolist():
+            wait_s = self.falls_behind_in(jobs.pod(row), jobs.ran_s[row], queues[row])
+            if wait_s is not None and job_size(jobs.pod(row)):
+                plan.wake_at(plan.now_s + max(wait_s, 1e-6))

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from ksched.framework import Cycle, Status
-from ksched.tables import PodView
-from ksched_plugins.shares.owners import Holdings, OwnerArgs, offered, owner_of
+import numpy as np
+
+from ksched.framework import JobPlan, JobTable
+from ksched.tables import NodeView
+from ksched_plugins.shares.owners import OwnerArgs, cluster_shares
 
 
 class DominantResourceFairness:
@@ -16,38 +18,18 @@ class DominantResourceFairness:
 
     name = "DominantResourceFairness"
     Args = OwnerArgs
-    order_changes = True
-    cluster_wide_state = True
+    saves_work = False
 
     def __init__(self, args: OwnerArgs) -> None:
         self._args = args
-        self._holdings = Holdings(args.by)
-        self._offered: dict[str, int] = {}
-        self._shares: dict[str, float] = {}
+        self.named_owners = [(args.column, name) for name in args.weights]
 
-    def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:
-        """Sort by priority, then by smallest share, then by age."""
-        return (-pod.priority, self._share(owner_of(pod, self._args.by)), queued_at)
-
-    def _share(self, owner: str) -> float:
-        """Return the owner's dominant share over its weight."""
-        share = self._shares.get(owner)
-        if share is None:
-            held = self._holdings.of.get(owner, {})
-            most = max((held.get(name, 0) / total for name, total in self._offered.items()), default=0.0)
-            share = self._shares[owner] = most / self._args.weights.get(owner, 1.0)
-        return share
-
-    def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        total = offered(cycle)
-        if total != self._offered:
-            self._offered = total
-            self._shares.clear()
-        self._shares.pop(self._holdings.take(pod) or "", None)
-        return None
-
-    def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        self._shares.pop(self._holdings.release(pod) or "", None)
-
-    def pod_gone(self, pod: PodView, now: int) -> None:
-        self._shares.pop(self._holdings.release(pod) or "", None)
+    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        names, owner = jobs.groups(self._args.column)
+        weights = np.array([self._args.weights.get(name, 1.0) for name in names])
+        per_pod = cluster_shares(jobs, nodes).T
+        while plan.waiting.any():
+            held = [np.bincount(owner, shares * plan.sizes, len(names)) for shares in per_pod]
+            dominant = (np.max(held, axis=0) / weights).round(12)
+            if not plan.fill(np.lexsort((dominant[owner], -jobs.priority)), count=1):
+                break

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import math
 
+import numpy as np
 from pydantic import Field
 
-from ksched.framework import Cycle, Status
+from ksched.framework import Cycle, JobPlan, JobTable, Status
 from ksched.objects.gpu import GPU_MILLI
-from ksched.tables import PodView
+from ksched.tables import NodeView, PodView
 from ksched.units import SECOND
 from ksched_plugins.plugin_args import PluginArgs
-from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of, offered, owner_of
+from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of, cluster_shares
 
 _UNITS = {"cpu": 1000, "memory": 1 << 30, GPU_MILLI: 1000}
 
@@ -67,31 +68,27 @@ class FairShare:
 
     name = "FairShare"
     Args = FairShareArgs
-    order_changes = True
-    cluster_wide_state = True
+    saves_work = False
 
     def __init__(self, args: FairShareArgs) -> None:
         self._args = args
         self._holdings = Holdings(args.by)
         self._usage: dict[str, _Usage] = {}
-        self._first_seen: dict[str, int] = {}
-        self._offered: dict[str, int] = {}
+        self.named_owners = [(args.column, name) for name in args.weights]
         self._now = 0
         self._factors: dict[str, float] = {}
 
-    def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:
-        """Sort by pod priority, then by Slurm's priority, then by age."""
-        owner, since = owner_of(pod, self._args.by), self._first_seen.setdefault(pod.uid, queued_at)
-        if owner not in self._usage:
-            self._usage[owner] = _Usage()
-            self._factors.clear()
-        args = self._args
-        points = args.priority_weight_fairshare * self.factor(owner)
-        if args.priority_weight_age:
-            points += args.priority_weight_age * min((self._now - since) / SECOND / args.priority_max_age, 1.0)
-        if args.priority_weight_job_size and self._offered:
-            points += args.priority_weight_job_size * pod.requests.get("cpu", 0) / self._offered["cpu"]
-        return (-pod.priority, -points, since)
+    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        """Start jobs by pod priority, then by Slurm's priority, then by age."""
+        if not plan.waiting.any():
+            return
+        args, (names, owner) = self._args, jobs.groups(self._args.column)
+        self._usage |= {name: _Usage() for name in names if name not in self._usage}
+        self._now, self._factors = max(self._now, round(plan.now_s * SECOND)), {}
+        points = args.priority_weight_fairshare * np.array([self.factor(name) for name in names])[owner]
+        points += args.priority_weight_age * np.minimum((plan.now_s - jobs.submit_s) / args.priority_max_age, 1)
+        points += args.priority_weight_job_size * cluster_shares(jobs, nodes)[:, 0] * jobs.pods
+        plan.fill(np.lexsort((-points, -jobs.priority)))
 
     def factor(self, owner: str) -> float:
         """Return Slurm's fair-share factor: 1 for an owner that used nothing, 0.5 for one that used its share."""
@@ -106,7 +103,6 @@ class FairShare:
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Start charging the pod's usage."""
-        self._offered = offered(cycle)
         self._change(self._holdings.take(pod), pod, cycle.now, 1)
         return None
 
@@ -114,7 +110,6 @@ class FairShare:
         self._change(self._holdings.release(pod), pod, cycle.now, -1)
 
     def pod_gone(self, pod: PodView, now: int) -> None:
-        self._first_seen.pop(pod.uid, None)
         self._change(self._holdings.release(pod), pod, now, -1)
 
     def _change(self, owner: str | None, pod: PodView, now: int, sign: int) -> None:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
+import numpy as np
 from pydantic import Field
 
-from ksched.framework import Cycle
+from ksched.framework import JobTable
 from ksched.objects import CPU, MEMORY
 from ksched.objects.gpu import GPU_MILLI
-from ksched.tables import PodView
+from ksched.tables import NodeView, PodView
+from ksched.tables.arrays import FloatArray
 from ksched_plugins.plugin_args import PluginArgs
 
 By = Literal["user", "tenant", "queue"]
@@ -24,6 +26,11 @@ class OwnerArgs(PluginArgs):
     weights: dict[str, Annotated[float, Field(gt=0)]] = Field(
         default_factory=dict, description="owner -> how many times the share of others it is entitled to (1)"
     )
+
+    @property
+    def column(self) -> str:
+        """The column of the job table that names the owner."""
+        return self.by or "owner"
 
 
 def owner_of(pod: PodView, by: By | None) -> str:
@@ -69,9 +76,7 @@ class Holdings:
             held[resource] = held.get(resource, 0) + sign * amount
 
 
-def offered(cycle: Cycle) -> dict[str, int]:
-    """Return the cluster's total cpu, memory and GPUs."""
-    nodes = cycle.cluster
-    found = {name: int(nodes.allocatable(name).sum()) for name in (CPU, MEMORY)}
-    found[GPU_MILLI] = int(nodes.devices.capacity.sum())
-    return {name: total for name, total in found.items() if total}
+def cluster_shares(jobs: JobTable, nodes: NodeView) -> FloatArray:
+    """Return the shares of the cluster's cpu, memory and GPUs that one pod of each job takes, float64[jobs, 3]."""
+    totals = np.array([nodes.allocatable(CPU).sum(), nodes.allocatable(MEMORY).sum(), nodes.devices.count.sum()])
+    return np.array([jobs.request(CPU), jobs.request(MEMORY), jobs.gpus]).T / np.where(totals, totals, np.inf)

@@ -125,7 +125,7 @@ def test_each_run_gets_its_own_copy_of_an_instance():
 def test_a_plugin_list_enables_every_extension_point(fragment, weights):
     spec = spec_of_trace(JOBS, policy={"plugins": ["Fifo", "BestFit"], **fragment})
     points = spec.scheduler.load().profiles[0].points
-    assert [entry.plugin.name for entry in points["queueSort"]] == ["Fifo"]
+    assert [entry.plugin.name for entry in points["jobs"]] == ["Fifo"]
     assert {entry.plugin.name: entry.weight for entry in points["score"]}.items() >= weights.items()
 
 

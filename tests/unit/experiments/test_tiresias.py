@@ -44,7 +44,7 @@ def test_completion_times_are_those_of_the_published_simulator(tmp_path: Path, p
     )
     ended = {workload: end for workload, end in columns(output, "pods", "workload", "t_finished_us") if end is not None}
     came = dict(reversed(columns(output, "pods", "workload", "t_create_us")))
-    mean = sum(ended[job] - came[job] for job in came) / len(came) / S * script["FASTER"]
+    mean = sum(ended[job] - came[job] for job in came) / len(came) / S
     assert len(ended) == len(JOBS)
     printed, tolerance = PRINTED[policy]
     assert mean == pytest.approx(printed, rel=tolerance)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from functools import wraps
 
+from ksched.framework import load_configuration
 from ksched.live.events import Events
 from ksched.live.leadership import Leadership
 from ksched.objects import ObjectMeta
@@ -151,3 +152,14 @@ async def test_one_instance_leads_and_the_next_follows_at_once() -> None:
         spec = (await here.connection.request("GET", path))["spec"]
         assert spec["holderIdentity"] == second.identity
         assert spec["leaseTransitions"] == 1
+
+
+@in_loop
+async def test_a_job_policy_holds_and_preempts_jobs() -> None:
+    plugins = {"multiPoint": {"enabled": [{"name": "ShortestRemainingTime"}]}}
+    async with live(cpu="2") as here:
+        here.schedule(writes=True, configuration=load_configuration({"profiles": [{"plugins": plugins}]}))
+        for name, seconds, outcome in (("long", "500", "-> n0"), ("longer", "900", "waits"), ("short", "5", "-> n0")):
+            await here.create(make_pod(name, cpu=2, annotations={"ksched.dev/estimated-run-s": seconds}))
+            await here.says(f"default/{name} {outcome}")
+        assert "nodeName" not in (await here.pod("longer"))["spec"]

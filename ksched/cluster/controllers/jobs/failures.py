@@ -10,7 +10,7 @@ from ksched.objects.apis.batch import Job
 from ksched.objects.core.pod import ContainerStatus, Pod
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.resources import is_sidecar
-from ksched.objects.wellknown import FAILED, SUCCEEDED
+from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED, STOPPED_BY_JOB_POLICY, SUCCEEDED
 from ksched.sim.kernel import SECOND
 
 IGNORE, FAIL_INDEX, FAIL_JOB = "Ignore", "FailIndex", "FailJob"
@@ -24,6 +24,12 @@ def is_failed(job: Job, pod: Pod) -> bool:
     if pod.metadata.deletion_timestamp is None or job.spec.pod_replacement_policy == "Failed":
         return False
     return pod.status.phase != SUCCEEDED
+
+
+def is_suspended(pod: Pod) -> bool:
+    """Return whether a job policy stopped the pod. Like suspending its Job, that causes no back-off."""
+    condition = condition_of(pod.status.conditions, DISRUPTION_TARGET)
+    return condition is not None and (condition.message or "").startswith(STOPPED_BY_JOB_POLICY)
 
 
 def verdict(job: Job, pod: Pod) -> tuple[str, str]:
@@ -84,7 +90,7 @@ class Failures(NamedTuple):
     def and_then(self, succeeded: Sequence[Pod], failed: Sequence[Pod], clock: Clock) -> Failures:
         """Extend the failure streak with these finished pods; a success resets it."""
         last_success = max((finish_time(pod, clock) for pod in succeeded), default=None)
-        return self.after(last_success, [finish_time(pod, clock) for pod in failed])
+        return self.after(last_success, [finish_time(pod, clock) for pod in failed if not is_suspended(pod)])
 
     def after(self, last_success: int | None, times: Sequence[int]) -> Failures:
         """Extend the streak with failures at ``times``, of which only those after ``last_success`` count."""

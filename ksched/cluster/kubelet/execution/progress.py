@@ -73,6 +73,8 @@ class _Run:
     saved: int = 0
     frozen: bool = False
     """Whether it writes no more checkpoints."""
+    suspension: Checkpoints | None = None
+    """Replaces the checkpoint rules when a job policy stops it."""
 
 
 class Progress:
@@ -91,6 +93,9 @@ class Progress:
         self._kernel = kernel
         self._clock = clock or (lambda uid: kernel.now)
         self.rules = rules
+        self.start_overhead = 0
+        """Run time without progress for a process that has no saved work (ns)."""
+        self._resume_overheads: dict[Work, int] = {}
         self._seed = seed
         self._saved: dict[Work, int] = {}
         self._runs: dict[str, _Run] = {}
@@ -112,7 +117,7 @@ class Progress:
                 self._freeze(self._latest[work])
             self._latest[work] = run
         run.done = self._saved.get(work, 0)
-        run.restart = self._restart(pod) if run.done else 0
+        run.restart = self._resume_overheads.pop(work, self._restart(pod)) if run.done else self.start_overhead
         run.left = run_ns - run.done + run.restart
         return run.left
 
@@ -132,6 +137,15 @@ class Progress:
         run = self._runs.get(uid)
         return run is not None and self._elapsed(run) == run.left
 
+    def suspend(self, uid: str, overhead: int | None) -> None:
+        """Let a pod save all its work when it stops, and resume with ``overhead`` (ns).
+
+        Without an overhead its checkpoint rule applies instead, if it has one.
+        """
+        run = self._runs.get(uid)
+        if run is not None and (overhead is not None or self._rule(run.pod) is None):
+            run.suspension = Checkpoints.model_construct(every=0, restart=overhead or 0)
+
     def freeze(self, uid: str) -> None:
         """Make a pod's latest checkpoint its last."""
         if uid in self._runs:
@@ -150,7 +164,8 @@ class Progress:
         self._settle(uid, run, self._elapsed(run))
         if run.left is None:
             return 0
-        return self._worked(run) - run.saved + (self._restart(run.pod) if self._saved.get(run.work) else 0)
+        restart = self._resume_overheads.get(run.work, self._restart(run.pod))
+        return self._worked(run) - run.saved + (restart if self._saved.get(run.work) else self.start_overhead)
 
     def end(self, uid: str) -> None:
         """Settle a pod that keeps all its work: it completed, its user deleted it, or the simulation is over."""
@@ -170,11 +185,13 @@ class Progress:
         self.on_settled(uid, useful, elapsed - useful, run.stopped_ns)
 
     def _freeze(self, run: _Run) -> None:
-        rule = None if run.frozen else self._rule(run.pod)
+        rule = None if run.frozen else run.suspension or self._rule(run.pod)
         run.frozen = True
         if rule is not None and (run.was_current or self.is_current(run.pod.metadata.uid or "")):
             worked = self._worked(run)
             self._save(run, worked - worked % rule.every if rule.every else worked)
+            if run.suspension is not None and run.work in self._saved:
+                self._resume_overheads[run.work] = rule.restart
 
     def _save(self, run: _Run, worked: int) -> None:
         gain = run.done + worked - self._saved.get(run.work, 0)

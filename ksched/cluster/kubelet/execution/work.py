@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
+from math import prod
 from typing import Any, Final, NamedTuple, Protocol
 
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
@@ -18,6 +19,7 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.gpu import node_devices
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, MEMORY, allocatable_amounts, amount
+from ksched.objects.scaling import SCALING
 from ksched.sim.kernel import Kernel, Timer
 from ksched.tables.pod_view import PodView
 
@@ -97,6 +99,13 @@ class RunTimeModel(Protocol):
         """Return a positive speed. ``neighbours`` are the other pods running on the node."""
 
 
+class JobSpeedModel(Protocol):
+    """A factor on the speed of all pods of a gang or an elastic job, evaluated whenever one starts or stops."""
+
+    def job_speed(self, pods: Sequence[RunningPod], nodes: Sequence[Machine]) -> float:
+        """Return a positive factor. ``nodes`` has the node of each of the job's running ``pods``."""
+
+
 def used(container: RuntimeContainer, resource: str) -> int:
     """Return a container's CPU or memory usage, falling back to its request."""
     if container.use is not None:
@@ -138,7 +147,7 @@ class _Process:
 class _Run:
     """A running pod: its ``clock`` as of ``since``, its ``own`` speed and its effective ``pace``."""
 
-    __slots__ = ("began", "begin_clock", "clock", "node", "own", "pace", "processes", "since", "view")
+    __slots__ = ("began", "begin_clock", "clock", "gang", "node", "own", "pace", "processes", "since", "view")
 
     def __init__(self, view: RunningPod, node: str, now: int, clock: int) -> None:
         self.view = view
@@ -146,6 +155,8 @@ class _Run:
         self.began = self.since = now
         self.clock = self.begin_clock = clock
         self.own = self.pace = 0
+        self.gang: tuple[str, str] | None = None
+        """Set if its speed depends on the other pods of its job."""
         self.processes: dict[RuntimeContainer, _Process] = {}
 
     def settle(self, now: int) -> None:
@@ -167,7 +178,10 @@ class Work:
         find_node: Callable[[str], Node | None],
         *,
         lockstep: bool = False,
+        job_models: Sequence[JobSpeedModel] = (),
     ) -> None:
+        self._job_models = job_models
+        self._job_speeds: dict[tuple[str, str], float] = {}
         self.on_stop: list[Callable[[Ran], object]] = []
         self._kernel = kernel
         self._model = model
@@ -193,8 +207,10 @@ class Work:
         if run is None:
             run = self._runs[uid] = _Run(RunningPod(pod), node, now, self._stopped.pop(uid, 0))
             self._on_node[node][uid] = run
-            if self._lockstep and run.view.gang is not None:
-                self._gangs[run.view.namespace, run.view.gang][uid] = run
+            if (self._lockstep or self._job_models) and (run.view.gang or SCALING in pod.metadata.annotations):
+                run.gang = (run.view.namespace, run.view.gang or run.view.job)
+                self._gangs[run.gang][uid] = run
+                self._job_speeds.pop(run.gang, None)
         run.settle(now)
         run.processes[container] = _Process(None if run_ns is None else run.clock + run_ns * UNIT, then)
         run.view.containers.append(container)
@@ -217,9 +233,10 @@ class Work:
         del self._runs[uid]
         self._stopped[uid] = run.clock
         del self._on_node[run.node][uid]
-        gang = (run.view.namespace, run.view.gang or "")
-        if self._gangs.get(gang, {}).pop(uid, None) is not None:
-            self._keep_step(gang)
+        if run.gang is not None:
+            del self._gangs[run.gang][uid]
+            self._job_speeds.pop(run.gang, None)
+            self._keep_step(run.gang)
 
     def use_changed(self, node: str) -> None:
         """Recompute speeds after a usage change on the node."""
@@ -257,8 +274,8 @@ class Work:
         gangs: dict[tuple[str, str], None] = {}
         for place, run in enumerate(runs.values()):
             run.own = self._speed(run.view, machine, pods[:place] + pods[place + 1 :])
-            if self._lockstep and run.view.gang is not None:
-                gangs[run.view.namespace, run.view.gang] = None
+            if run.gang is not None:
+                gangs[run.gang] = None
             else:
                 self._run_at(run, run.own)
         self._reads_use = self._reads_use or any(pod.was_asked for pod in pods)
@@ -266,15 +283,24 @@ class Work:
             self._keep_step(gang)
 
     def _keep_step(self, gang: tuple[str, str]) -> None:
-        """Let the pods of a gang run as fast as the slowest of them."""
+        """Apply the speed of the whole job to its pods and, in lockstep, that of the slowest of them."""
         members = self._gangs[gang]
         if not members:
             del self._gangs[gang]
             return
         slowest = min((run.own for run in members.values() if run.own), default=0)
+        factor = self._job_speed(gang) if self._job_models else 1
         for run in members.values():
-            if slowest:
-                self._run_at(run, slowest)
+            if pace := slowest if self._lockstep else run.own:
+                self._run_at(run, max(round(pace * factor), 1))
+
+    def _job_speed(self, gang: tuple[str, str]) -> float:
+        if gang not in self._job_speeds:
+            pods = [run.view for run in self._gangs[gang].values()]
+            nodes = [self._machine(run.node, []) for run in self._gangs[gang].values()]
+            speeds = (self._call(model, "job_speed", f"for job {gang[1]}", pods, nodes) for model in self._job_models)
+            self._job_speeds[gang] = prod(speeds)
+        return self._job_speeds[gang]
 
     def _run_at(self, run: _Run, pace: int) -> None:
         now, is_new = self._kernel.now, run.pace != pace
@@ -300,20 +326,22 @@ class Work:
         return round(self._asked(pod, node, neighbours) * UNIT)
 
     def _asked(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> float:
-        model, context = self._model, f"for pod {pod.key} on {node.name}"
+        return self._call(self._model, "speed", f"for pod {pod.key} on {node.name}", pod, node, neighbours)
+
+    def _call(self, model: object, method: str, context: str, *args: object) -> float:
         try:
-            speed: Any = model.speed(pod, node, neighbours)
+            speed: Any = getattr(model, method)(*args)
             is_good = 1e-9 <= speed <= 1e9
         except KschedError:
             raise
         except Exception as error:
             raise InputError(
-                f"{type(model).__name__}.speed raised {type(error).__name__}: {error}, {context}",
+                f"{type(model).__name__}.{method} raised {type(error).__name__}: {error}, {context}",
                 where="run_time",
             ) from error
         if not is_good:
             raise InputError(
-                f"{type(model).__name__}.speed gave {speed!r} {context}",
+                f"{type(model).__name__}.{method} gave {speed!r} {context}",
                 where="run_time",
                 hint="expected a number above 0: 1 is nominal speed, 0.5 takes twice as long",
             )

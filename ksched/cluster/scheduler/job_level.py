@@ -1,0 +1,423 @@
+"""The job level of a scheduler: keeps pods out of the scheduling queue until a plan admits them.
+
+It acts only while no scheduling cycle is due. It hands one admitted job at a time to the queue, and asks for a new
+plan once the last one has been carried out as far as possible. Admitted pods that find no node leave their job
+*stalled*: they stay in the queue for as long as the job has the capacity to start.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from functools import partial, reduce
+from typing import TYPE_CHECKING, Protocol
+
+import numpy as np
+
+from ksched.cluster.priorities import PLAN_JOBS
+from ksched.cluster.scheduler.job_reports import JobReports
+from ksched.errors import PluginError
+from ksched.framework import Framework, JobPlan, JobTable
+from ksched.framework.decide.invoke import call_plugin
+from ksched.framework.gangs import is_leaving
+from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
+from ksched.framework.jobs.plan import Change
+from ksched.framework.jobs.planner import Leaving, Planner
+from ksched.framework.jobs.store import Job, Start
+from ksched.framework.protocols import has_method
+from ksched.objects import Condition, Pod
+from ksched.objects.scaling import WORKER_OF
+from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
+from ksched.sim.kernel import MILLISECOND, SECOND, Kernel, Timer
+from ksched.tables import PodView
+from ksched.tables.arrays import Int64Array
+
+if TYPE_CHECKING:
+    from ksched.cluster.scheduler.scheduler import Scheduler
+
+_PATIENCE = 90 * SECOND
+"""How long a start waits for stopped pods to terminate and to be replaced."""
+_MAX_PLANS = 500
+"""Plans within a millisecond that are always tolerated."""
+
+
+class Workers(Protocol):
+    """The operator of elastic jobs."""
+
+    def create(self, job: Job, count: int) -> None:
+        """Create additional pods for a job."""
+
+    def delete(self, pod: PodView) -> None:
+        """Delete such a pod."""
+
+
+class JobLevel:
+    """Carries out the plans of the job policies that ``frameworks`` share."""
+
+    def __init__(self, scheduler: Scheduler, kernel: Kernel, frameworks: list[Framework]) -> None:
+        self.planner = planner = Planner(frameworks[0])
+        self.reports = JobReports(scheduler, kernel, planner)
+        self.workers: Workers | None = None
+        self._scheduler = scheduler
+        self._kernel = kernel
+        self._store, self._capacity = planner.store, planner.capacity
+        self._profiles = {framework.profile.scheduler_name: framework for framework in frameworks}
+        self._in_batches = frameworks[0].plan is not None
+        self._limits: dict[str, NodeLimits] = {}
+        for framework in frameworks if planner.allocates else ():
+            framework.plugins[PlannedNodes.name].limits = self._limits
+        self._admitted: list[tuple[Job, Start, list[str]]] = []
+        """The jobs last handed to the queue, with the uids of those pods."""
+        self._stalled: dict[Job, None] = {}
+        self._needs_plan = self._needs_step = self._is_scheduled = False
+        self._planned_for: list[int] = []
+        self._timer: Timer | None = None
+        self._plans = (0, 0, 0)
+        """The current millisecond, the plans made in it, and their limit."""
+
+    # -- events ---------------------------------------------------------------------------------------------
+
+    def add(self, pod: PodView) -> bool:
+        """Take charge of a new pod, unless it has scheduling gates or a profile without job policies."""
+        spec, job = pod.spec, None
+        if pod.info.scheduler_name not in self._profiles or spec.scheduling_gates:
+            return False
+        if self.workers is not None and (owner := pod.annotations.get(WORKER_OF)) is not None:
+            job = next((job for job in self.planner.starting if job.id == int(owner)), None)
+            if job is None:
+                self.workers.delete(pod)
+                return True
+        job = self._store.add(pod, self._kernel.now, job)
+        if spec.node_name:
+            job.nodes[pod.uid] = spec.node_name
+        self.reports.forget(job)
+        self.replan()
+        return True
+
+    def update(self, old: Pod, new: Pod) -> bool:
+        """Follow a change of a pod, and return whether the pod has to stay out of the scheduling queue."""
+        uid, node = new.metadata.uid or "", new.spec.node_name
+        job = self._store.by_pod.get(uid)
+        if job is None:
+            if old.spec.scheduling_gates and self._scheduler.queue.find(uid) and self.add(PodView(new)):
+                self._scheduler.queue.delete(uid)
+            return not node and new.spec.scheduler_name in self._profiles and not new.spec.scheduling_gates
+        if new.metadata.deletion_timestamp is not None:
+            self._store.remove(uid, interrupted=True)
+            self.replan()
+        elif not node:
+            job.pods[uid] = PodView(new)
+            if old.spec is not new.spec and old.spec != new.spec:
+                self.touch(job)
+            return uid not in job.queued
+        elif not old.spec.node_name:
+            if uid not in job.queued or job in self._stalled or not self.planner.allocates:
+                self.touch(job)
+            job.nodes[uid] = node
+            job.queued.pop(uid, None)
+        return False
+
+    def remove(self, pod: Pod) -> None:
+        """Forget a pod that has finished or was deleted."""
+        uid = pod.metadata.uid or ""
+        if uid in self._store.by_pod:
+            self._store.remove(uid, interrupted=is_leaving(pod))
+        self.planner.leaving.pop(uid, None)
+        self.reports.attempts.pop(uid, None)
+        self.replan()
+
+    def touch(self, job: Job | None) -> None:
+        """Plan again, because a job's quorum or reserved nodes have changed."""
+        if job is not None:
+            self._store.dirty[job] = None
+            if job.queued and self.planner.allocates:
+                self._stalled[job] = None
+            self.replan()
+
+    def replan(self) -> None:
+        """Ask for a new plan at this instant."""
+        self._needs_plan = self._needs_step = True
+        if not self._is_scheduled:
+            self.resume()
+
+    def resume(self) -> None:
+        """Schedule the next step, if one is needed."""
+        if self._needs_step and not self._is_scheduled:
+            self._is_scheduled = True
+            self._kernel.call_at(self._kernel.now, self._step, priority=PLAN_JOBS)
+
+    def next_change(self) -> int | None:
+        """Return when a waiting job may start without a further cluster event (ns), or None for never."""
+        if self._needs_step or self.planner.starting:
+            return self._kernel.now
+        if self._timer is None:
+            return None
+        free = self._capacity.free()
+        fits = (job.held_back() and self._fits(job, free) for job in self._store.by_slot.values())
+        return self._timer.time if not self.planner.allocates or any(fits) else None
+
+    # -- planning -------------------------------------------------------------------------------------------
+
+    def _step(self) -> None:
+        if self._scheduler.is_idle:
+            self._check_admitted()
+            self._release_workers()
+            while not self._admit_next() and self._needs_plan and self._scheduler.is_idle:
+                self._plan()
+                if not self._kernel.comes_next(PLAN_JOBS):  # let evictions take effect first
+                    self._needs_step = True
+                    break
+            else:
+                self._needs_step = self._needs_plan or bool(self._admitted)
+            if not self._admitted:
+                self._store.sync(self._kernel.now)
+        self._is_scheduled = False
+        self._scheduler.wake()
+
+    def _plan(self) -> None:
+        planner, now = self.planner, self._kernel.now
+        if self._stalled:
+            self._review_stalled()
+        if planner.leaving:
+            planner.leaving = {uid: pod for uid, pod in planner.leaving.items() if pod.expires > now}
+        self._needs_plan = False
+        plan, jobs = planner.plan(now)
+        self._planned_for = self._table_version()
+        self._count_plan(len(jobs))
+        reserves = bool(planner.leaving or planner.starting) or any(
+            change.stops or change.limits is not None or plan.sizes[row] > jobs.pods[row]
+            for row, change in plan.changes.items()
+        )
+        for row, change in plan.changes.items():
+            self._carry_out(jobs.record(row), change, reserves)
+        if not planner.allocates:
+            self._admit_all(plan, jobs)
+        self.reports.report_waiting(plan, jobs)
+        self._needs_plan |= plan.repeats and bool(plan.changes)
+        if self._timer is not None and self._timer.time != plan.wake_ns:
+            self._timer.cancel()
+            self._timer = None
+        if self._timer is None and plan.wake_ns is not None:
+            self._timer = self._kernel.call_at(plan.wake_ns, self.replan, priority=PLAN_JOBS - 1)
+
+    def _table_version(self) -> list[int]:
+        return [log.position for log in self._capacity.table.logs.values()]
+
+    def _count_plan(self, jobs: int) -> None:
+        instant = self._kernel.now // MILLISECOND
+        _, count, limit = self._plans if self._plans[0] == instant else (0, 0, 0)
+        self._plans = (instant, count + 1, max(limit, _MAX_PLANS + 4 * jobs))
+        if count > self._plans[2]:
+            raise PluginError(
+                f"the run makes no progress at {self._kernel.now / SECOND:,.3f} s: "
+                f"{' and '.join(policy.name for policy in self.planner.policies)} made {count:,} plans",
+                hint="a suspended job returns at once and must not displace its preemptor: let running jobs win ties, "
+                "or change the allocation only if plan.new_round(seconds)",
+            )
+
+    def _carry_out(self, job: Job, change: Change, reserves: bool) -> None:
+        (rows, shapes), names = change.placement, self._capacity.table.node_names
+        self._cancel_start(job)
+        if change.stops:
+            self._stop(job, change)
+        if len(rows) > (kept := len(job.nodes)):
+            limits = None if change.limits is None else self._by_name(change.limits)
+            nodes = [names[row] for row in rows[kept:]]
+            job.start = Start(nodes, shapes[kept:], limits, reserves, self._kernel.now + _PATIENCE)
+            self.planner.starting[job] = None
+            if self.workers is not None and len(rows) > len(job.shapes):
+                self.workers.create(job, len(rows) - len(job.shapes))
+            if reserves:
+                self._kernel.call_at(job.start.expires, self._expire, job, job.start, priority=PLAN_JOBS - 1)
+
+    def _expire(self, job: Job, start: Start) -> None:
+        if job.start is start:
+            self.replan()
+
+    def _by_name(self, counts: Int64Array) -> dict[str, int]:
+        names = self._capacity.table.node_names
+        return {names[row]: counts.item(row) for row in np.flatnonzero(counts > 0).tolist()}
+
+    # -- starting -------------------------------------------------------------------------------------------
+
+    def _admit_all(self, plan: JobPlan, jobs: JobTable) -> None:
+        """Hand every job that is not held to the scheduling queue, whether or not it fits."""
+        missing = np.minimum(plan.size_limits, jobs.pods) - jobs.gather("admitted")
+        for row in np.flatnonzero(missing > 0).tolist():
+            if row not in plan.changes:
+                self._enqueue(jobs.record(row), jobs.record(row).held_back()[: missing[row]])
+
+    def _admit_next(self) -> bool:
+        """Hand the first job that can start to the queue (all, for a Place plugin); return whether there was one."""
+        starting = self.planner.starting
+        if not starting:
+            return False
+        first = next(iter(starting))
+        is_plain = first.start is not None and not (first.start.is_reserved or self._in_batches)
+        for job in [first] if is_plain else list(starting):
+            if (start := job.start) is None:
+                continue
+            pods = sorted(job.held_back(), key=lambda pod: pod.uid in job.workers)[: len(start.nodes)]
+            is_complete = len(pods) == len(start.nodes)
+            if is_complete and self._confine(job, start, pods):
+                job.start = None
+                del starting[job]
+                self._admitted.append((job, start, [pod.uid for pod in pods]))
+                self._enqueue(job, pods)
+                if start.is_reserved or not self._in_batches:
+                    break
+            elif not start.is_reserved:
+                self._cancel_unreserved()
+            elif self._kernel.now >= start.expires or (is_complete and not self.planner.leaving):
+                self._cancel_start(job)
+                self._needs_plan = True
+        return bool(self._admitted)
+
+    def _confine(self, job: Job, start: Start, pods: list[PodView]) -> bool:
+        """Return whether pods fit now, and if so keep them off the nodes that the plan has other uses for."""
+        capacity = self._capacity
+        if not start.is_reserved and self._planned_for == self._table_version():
+            return True
+        free = usable = capacity.free()
+        shapes, limits = list(map(capacity.shape_of, pods)), None
+        is_uniform = shapes.count(shapes[0]) == len(shapes)
+        if start.is_reserved:
+            usable, _ = self.planner.free()
+            capacity.add(usable, capacity.placement(start.nodes, start.shapes))
+            usable = np.minimum(usable, free)
+        if start.limits is not None:
+            left = Counter(start.limits) - Counter(job.nodes.values())
+            limits = np.array([left.get(name, 0) for name in capacity.table.node_names], dtype=np.int64)
+        if not is_uniform and len(capacity.fit(shapes, usable, limits)) < len(pods):
+            return False
+        room = reduce(np.add, [capacity.room(shape, usable) for shape in set(shapes)])
+        room = room if limits is None else np.minimum(room, limits)
+        if room.sum() < len(pods):
+            return False
+        if start.is_reserved and (not is_uniform or (room < capacity.room(shapes[0], free).clip(max=len(pods))).any()):
+            uids = [pod.uid for pod in pods]
+            self._limits.update(dict.fromkeys(uids, NodeLimits(self._by_name(room), uids, capacity.table)))
+        return True
+
+    def _enqueue(self, job: Job, pods: list[PodView]) -> None:
+        scheduler, attempts = self._scheduler, self.reports.attempts
+        self.reports.emit(job, "start", len(job.nodes) + len(pods), self.planner.policies[-1].name, "", pods)
+        self._store.dirty[job] = None
+        scheduler.progress.version += 1
+        for pod in pods:
+            job.queued[pod.uid] = None
+            scheduler.queue.add(pod, self._kernel.now)
+            if pod.uid in attempts and (queued := scheduler.queue.find(pod.uid)) is not None:
+                queued.attempts = attempts.pop(pod.uid)
+
+    def _check_admitted(self) -> None:
+        """Compare where the last admitted pods went with the plan."""
+        admitted, self._admitted = self._admitted, []
+        for job, start, uids in admitted:
+            nodes = [node for node in map(self._capacity.table.node_of, uids) if node is not None]
+            if len(nodes) < len(uids) and job.queued:
+                self.touch(job)
+                self._cancel_unreserved()
+                if uids[0] in self._limits:
+                    self._kernel.call_later(SECOND, self._retry, uids)
+                if start.limits is not None:
+                    self.planner.warn(f"job {job.template.job} found no place on its planned nodes and may use others")
+            elif len(self._capacity.examples) > 1 and sorted(nodes) != sorted(start.nodes):
+                self._needs_plan = True  # other jobs may fit now
+        self._limits.clear()
+
+    def _retry(self, uids: list[str]) -> None:
+        self._scheduler.queue.activate(uids)
+        self._scheduler.wake()
+
+    def _cancel_unreserved(self) -> None:
+        for job in [job for job in self.planner.starting if job.start and not job.start.is_reserved]:
+            self._cancel_start(job)
+        self._needs_plan = True
+
+    def _cancel_start(self, job: Job) -> None:
+        job.start = None
+        self.planner.starting.pop(job, None)
+        self._store.dirty[job] = None
+        self._delete_workers(job, lambda uid: uid not in job.nodes)
+
+    def _fits(self, job: Job, free: Int64Array) -> bool:
+        shapes = job.shapes_at(max(job.min_size, len(job.nodes) + 1))[len(job.nodes) :]
+        return len(self._capacity.fit(shapes, free)) == len(shapes)
+
+    def _review_stalled(self) -> None:
+        """Take back the pods of stalled jobs that have lost their capacity or their quorum."""
+        self._stalled = {job: None for job in self._stalled if job.queued}
+        self._store.dirty.update(self._stalled)
+        self._store.sync(self._kernel.now)
+        free, nominator = self._capacity.free(), self._scheduler.nominator
+        for job in self._stalled:
+            lacks_quorum = len(job.nodes | job.queued) < job.min_size
+            if lacks_quorum or not (any(map(nominator.node_of, job.queued)) or self._fits(job, free)):
+                self._take_back(job)
+
+    # -- stopping -------------------------------------------------------------------------------------------
+
+    def _take_back(self, job: Job) -> None:
+        """Remove a job's pods that have no node from the scheduling queue."""
+        scheduler = self._scheduler
+        for uid in [uid for uid in job.queued if self._capacity.table.node_of(uid) is None]:
+            pod, queued = job.pods[uid], scheduler.queue.find(uid)
+            del job.queued[uid]
+            job.nodes.pop(uid, None)
+            if queued is not None and queued.attempts:
+                self.reports.attempts[uid] = queued.attempts
+            scheduler.queue.delete(uid)
+            if scheduler.nominator.node_of(uid) is not None:
+                scheduler.nominator.remove(uid)
+                scheduler.cluster.nominate(pod, None)
+            framework = self._profiles[pod.scheduler_name]
+            for enabled in framework.profile.points["permit"]:  # gang plugins must not wait for it
+                if has_method(plugin := framework.plugins[enabled.plugin.name], "pod_gone"):
+                    call_plugin(plugin, "pod_gone", pod, self._kernel.now)
+            self.reports.forget(job)
+            self._store.dirty[job] = None
+        self._delete_workers(job, lambda uid: uid not in job.nodes and job.start is None)
+
+    def _stop(self, job: Job, change: Change) -> None:
+        size, name = len(change.placement.rows), change.policy.name
+        action = "suspend" if not size else "migrate" if size == len(job.nodes) else "resize"
+        self._needs_plan |= bool(job.queued)
+        for uid in list(job.queued):
+            self._scheduler.reject_waiting(uid, "preempted")
+        self._take_back(job)
+        self._delete_workers(job, lambda uid: True)
+        if pods := [job.pods[uid] for uid in job.nodes]:
+            self.reports.emit(job, action, size, name, change.reason, pods)
+        message = f"{STOPPED_BY_JOB_POLICY} {name}"
+        condition = Condition(type=DISRUPTION_TARGET, status="True", reason=PREEMPTION_BY_SCHEDULER, message=message)
+        for pod in pods:
+            self._leave(job, pod)
+            self._evict(pod, condition)
+
+    def _evict(self, pod: PodView, condition: Condition) -> None:
+        def retry(result: object, error: Exception | None) -> None:
+            if error is not None:
+                self._kernel.call_later(SECOND, partial(self._evict, pod, condition))
+
+        if self._scheduler.still_wanted(pod):
+            self._scheduler.cluster.evict(pod, condition, retry)
+
+    def _leave(self, job: Job, pod: PodView) -> None:
+        if pod.uid in job.nodes:
+            shape = self._capacity.shape_of(pod)
+            self.planner.leaving[pod.uid] = Leaving(job.nodes[pod.uid], shape, self._kernel.now + _PATIENCE)
+        self._store.remove(pod.uid, interrupted=True)
+
+    def _release_workers(self) -> None:
+        """Delete the additional pods of elastic jobs whose own pods have ended or were interrupted."""
+        for job in [job for job in self._store.dirty if job.workers and job.start is None]:
+            own = job.pods.keys() - job.workers
+            if not own or not own <= job.nodes.keys() | job.queued.keys():
+                self._delete_workers(job, lambda uid: True)
+
+    def _delete_workers(self, job: Job, selected: Callable[[str], bool]) -> None:
+        if self.workers is not None and job.workers:
+            for pod in [pod for uid, pod in job.pods.items() if uid in job.workers and selected(uid)]:
+                self._leave(job, pod)
+                self.workers.delete(pod)

@@ -1,0 +1,90 @@
+"""Reports what the job level decides, and why jobs wait."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+import numpy as np
+
+from ksched.cluster.scheduler.group_cycle import rejected
+from ksched.framework import Decision, JobPlan, JobTable, Outcome, Status
+from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.store import Job
+from ksched.sim.kernel import Kernel
+from ksched.tables import PodView
+
+if TYPE_CHECKING:
+    from ksched.cluster.scheduler.scheduler import Scheduler
+
+_REPORTED = "reported reason"
+
+
+class JobEvent(NamedTuple):
+    """A decision about some ``pods`` of a job: wait, start, suspend, migrate or resize, to ``size`` pods."""
+
+    job: str
+    action: str
+    size: int
+    plugin: str
+    reason: str
+    pods: Sequence[PodView]
+
+
+class JobReports:
+    """Notifies the listeners in ``on_event``. A waiting job is reported once per reason."""
+
+    def __init__(self, scheduler: Scheduler, kernel: Kernel, planner: Planner) -> None:
+        self.on_event: list[Callable[[JobEvent], object]] = []
+        self.as_attempts = True
+        """Whether a pod's first wait is also published as a failed attempt. Timed replays have a table instead."""
+        self.attempts: dict[str, int] = {}
+        """Attempts of pods that are outside the scheduling queue, by uid."""
+        self._scheduler = scheduler
+        self._kernel = kernel
+        self._planner = planner
+        planner.store.memory[_REPORTED] = (np.full(len(planner.store.state), -1.0), -1.0)
+
+    def emit(self, job: Job, action: str, size: int, plugin: str, reason: str, pods: Sequence[PodView]) -> None:
+        """Publish an event."""
+        event = JobEvent(job.template.job, action, size, plugin, reason, pods)
+        for listener in self.on_event:
+            listener(event)
+
+    def forget(self, job: Job) -> None:
+        """Report a job again if it waits, because it has other pods now."""
+        self._planner.store.memory[_REPORTED][0][job.slot] = -1
+
+    def report_waiting(self, plan: JobPlan, jobs: JobTable) -> None:
+        """Report the jobs that a plan leaves waiting for a new reason."""
+        reported = self._planner.store.memory[_REPORTED][0]
+        for row in ((plan.sizes < jobs.pods) & (reported[jobs.slots] != plan.reasons)).nonzero()[0].tolist():
+            job, code = jobs.record(row), plan.reasons.item(row)
+            reported[job.slot] = code
+            if pods := job.held_back()[len(job.start.nodes) if job.start else 0 :]:
+                plugin, reason = self._planner.reasons.values[code - 1] if code else self._default_reason(job)
+                self.emit(job, "wait", plan.sizes.item(row), plugin, reason, pods)
+                if self.as_attempts or self._scheduler.cluster.stores_conditions:
+                    for pod in pods:
+                        self._mark(pod, Status.unschedulable(reason, resolvable=False).by(plugin), is_held=bool(code))
+
+    def _default_reason(self, job: Job) -> tuple[str, str]:
+        capacity, plugin = self._planner.capacity, self._planner.policies[-1].name
+        shapes, empty = job.shapes[: job.min_size], capacity.free(empty=True)
+        if len(shapes) < job.min_size:
+            return plugin, f"{len(shapes)} of the {job.min_size} pods that start together exist"
+        if len(capacity.fit(shapes, empty, vacated=True)) < len(shapes):
+            return plugin, f"even in an empty cluster, {capacity.shortage(shapes, empty)}"
+        return plugin, "waiting for free capacity or for its turn"
+
+    def _mark(self, pod: PodView, status: Status, *, is_held: bool) -> None:
+        scheduler, message = self._scheduler, f"{status.plugin}: {status.reasons[0]}"
+        scheduler.cluster.report_unschedulable(pod, "SchedulingGated" if is_held else "Unschedulable", message, None)
+        if self.as_attempts and pod.uid not in self.attempts:
+            self.attempts[pod.uid] = 1
+            blank = Decision(pod, Outcome.UNSCHEDULABLE, self._kernel.now, 1, scheduler.cache.table.n, 0)
+            decision = rejected(blank, status)
+            for observe in scheduler.on_decision:
+                observe(decision)
+            for recorder in scheduler.recorders:
+                recorder.failed(decision, message)

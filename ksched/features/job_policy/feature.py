@@ -1,0 +1,163 @@
+"""Connect the schedulers' job level to a replay, and record the table ``job_events``."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, cast
+
+import pyarrow as pa
+from pydantic import Field
+
+from ksched.cluster.cluster import Cluster
+from ksched.cluster.scheduler.job_level import JobLevel
+from ksched.cluster.scheduler.job_reports import JobEvent
+from ksched.common.options import Options
+from ksched.errors import InputError, nearest
+from ksched.framework.jobs.store import Job, Successor
+from ksched.objects import ObjectMeta, Pod
+from ksched.objects.scaling import SCALING, WORKER_OF
+from ksched.objects.wellknown import ESTIMATED_RUN, JOB_ANNOTATION, MODEL, REQUESTED_RUN, WORKLOAD_ANNOTATION
+from ksched.runs.feature import Feature
+from ksched.runs.recording.recorder import Recorder
+from ksched.runs.workloads import WorkloadClient
+from ksched.sim.delays import Duration
+from ksched.tables import PodView
+from ksched.traces.pod_metadata import LABELS
+from ksched.traces.pod_templates import pods_of
+from ksched.traces.replay import Arrival
+from ksched.traces.specs import object_name
+
+if TYPE_CHECKING:
+    from ksched.runs.builder import AssembledCluster
+
+_SCHEMA = pa.schema(
+    {"t_us": pa.int64(), "job": pa.string(), "pod": pa.string(), "action": pa.string(), "size": pa.int32()}
+    | {"plugin": pa.string(), "reason": pa.string()}
+)
+_BATCH_ROWS = 4096
+
+
+class JobOverheads(Options):
+    """Run time that pods spend on their nodes without progress. With this key, a job that a job policy stops keeps all
+    its work."""
+
+    start: Duration = Field(0, description="when a job starts without saved work, under any policy")
+    suspend: Duration = Field(0, description="when a suspended job resumes")
+    migrate: Duration = Field(0, description="when a job moves to other nodes")
+    resize: Duration = Field(0, description="when a job restarts at another size")
+
+
+class JobPolicyFeature(Feature[JobOverheads | None]):
+    """Takes part in timed replays with a job policy or with overheads."""
+
+    key, options_type = "job_overheads", JobOverheads | None
+    description = "what it costs to start, suspend, migrate and resize a job"
+
+    @property
+    def is_enabled(self) -> bool:
+        profiles = self.setup.scheduler.profiles if self.setup.scheduler and self.setup.is_timed else ()
+        return self.options is not None or any(profile.points["jobs"] for profile in profiles)
+
+    def check(self, replay: Mapping[str, Any]) -> None:
+        self.require_timed_replay(replay)
+
+    def needs_full_model(self) -> str | None:
+        return None
+
+    def attach(self, cluster: Cluster) -> None:
+        if not self.setup.is_timed:
+            where = self.setup.where((self.key,))
+            raise InputError("this key applies only to a trace in mode timestamp", where=where, hint="remove it")
+        self._levels: list[JobLevel] = [each.jobs for each in cluster.schedulers if each.jobs is not None]
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        assert recorder.ledger is not None
+        self._recorder, self._ledger = recorder, recorder.ledger
+        self._rows: list[tuple[Any, ...]] = []
+        self._batches: list[pa.RecordBatch] = []
+        self._policies = {policy.name: policy for level in self._levels for policy in level.planner.policies}
+        self._ledger.progress.start_overhead = self.options.start if self.options else 0
+        self._ledger.on_held.append(self._held)
+        workers = _Workers(cast("AssembledCluster", cluster).workload_client(cluster.api.client("trace")))
+        for level in self._levels:
+            level.reports.as_attempts = False
+            level.reports.on_event.append(self._decided)
+            level.workers, level.planner.store.can_grow = workers, True
+
+    def _decided(self, event: JobEvent) -> None:
+        job, action, size, plugin, reason, pods = event
+        self._rows.append((self._recorder.now_us, job, pods[0].key, action, size, plugin, reason or None))
+        if len(self._rows) == _BATCH_ROWS:
+            self._flush()
+        if action == "wait":
+            self._recorder.pods.held_back(pods, f"{plugin}: {reason}")
+        elif action != "start" and (self.options or getattr(self._policies[plugin], "saves_work", True)):
+            for pod in pods:
+                self._ledger.suspend(pod.uid, getattr(self.options, action, None))
+
+    def _flush(self) -> None:
+        if self._rows:
+            self._batches.append(pa.record_batch(list(zip(*self._rows, strict=True)), schema=_SCHEMA))
+            self._rows = []
+
+    @cached_property
+    def _names(self) -> dict[int, str]:
+        workloads = self.setup.trace().workloads
+        pairs = zip(workloads["workload_id"].to_pylist(), workloads["name"].to_pylist(), strict=True)
+        return {number: object_name(name, number) for number, name in pairs}
+
+    def _held(self, arrival: Arrival) -> None:
+        written = pods_of(arrival.objects[0]).metadata.annotations
+        estimate = float(written.get(ESTIMATED_RUN) or written.get(REQUESTED_RUN) or "inf")
+        for level in self._levels:
+            successor = Successor(self._names[arrival.workload_id], estimate, len(arrival.run_ns))
+            level.planner.store.add_successor([self._names[number] for number in arrival.after], successor)
+
+    def warnings(self, end_ns: int) -> Sequence[str]:
+        found = [text for level in self._levels for text in level.planner.warnings]
+        for policy in self._policies.values():
+            for column, name in getattr(policy, "named_owners", ()):
+                known = {text for level in self._levels for text in level.planner.store.texts[column]} - {""}
+                if name not in known:
+                    hint = f"; did you mean {guess!r}?" if (guess := nearest(name, known)) else ""
+                    found.append(f"{policy.name} names the {column} {name!r}, which no job has{hint}")
+        return found
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        self._flush()
+        return {"job_events": pa.Table.from_batches(self._batches, _SCHEMA)} if self._levels else {}
+
+
+FEATURE = JobPolicyFeature
+
+
+class _Workers:
+    """Creates the additional pods of elastic jobs. They speed up the job's own pods, which carry all its work."""
+
+    def __init__(self, client: WorkloadClient) -> None:
+        self._client = client
+        self._created: Counter[str] = Counter()
+
+    def create(self, job: Job, count: int) -> None:
+        like = job.template
+        spec, workload = like.spec, f"{like.workload}.worker"
+        if spec.scheduling_group or spec.workload_ref:
+            spec = spec.replaced(scheduling_group=None, workload_ref=None)
+        labels = {key: like.labels[key] for key in LABELS.values() if key in like.labels}
+        written = {key: like.annotations[key] for key in (SCALING, MODEL, *labels) if key in like.annotations}
+        written |= {WORKER_OF: str(job.id), JOB_ANNOTATION: like.job}
+        for _ in range(count):
+            self._created[workload] += 1
+            name = f"{workload}-{self._created[workload]}"
+            own = written | {WORKLOAD_ANNOTATION: name}
+            pod = Pod(metadata=ObjectMeta(name=name, namespace=like.namespace, labels=labels, annotations=own))
+            self._client.submit(Arrival(0, (pod.replaced(spec=spec),), (None,), None, name), _ignore)
+
+    def delete(self, pod: PodView) -> None:
+        self._client.delete(Pod, pod.namespace, pod.name, uid=pod.uid)
+
+
+def _ignore(result: object, error: Exception | None) -> None:
+    """Accept any response: a start whose pods do not appear expires."""

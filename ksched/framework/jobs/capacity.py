@@ -1,0 +1,204 @@
+"""The capacity model of job plans: resource requests, GPU devices, node selectors and taints."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+import numpy as np
+
+from ksched.framework.admission import selects
+from ksched.objects import PODS, Node, PodSpec, find_untolerated
+from ksched.objects.gpu import GPU_RESOURCES
+from ksched.tables import NODE, WHOLE, Memo, NodeTable, NodeView, PodView, SpecInfo
+from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+
+if TYPE_CHECKING:
+    from ksched.framework.configure.profile import Profile
+
+CLAIMED_GPUS = "claimed GPUs"
+"""A pseudo-resource, in thousandths, for GPUs that are claimed instead of requested."""
+_CORDON = "node.kubernetes.io/unschedulable"
+
+
+def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
+    """Return how many pods with the same request fit on each node, int64[nodes].
+
+    Args:
+        free: Free amounts, int64[resources, nodes]; negative where a node is overcommitted.
+        request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
+    """
+    requested = request > 0
+    counts: Int64Array = np.maximum((free[requested] // request[requested, None]).min(axis=0), 0)
+    return counts
+
+
+def count_on_devices(pod: PodView, nodes: NodeView) -> Int64Array:
+    """Return how many such pods the free GPU devices of each node can hold, int64[nodes]."""
+    assert pod.gpu is not None
+    if pod.gpu.milli < WHOLE:
+        return np.asarray((np.maximum(nodes.devices.free, 0) // pod.gpu.milli).sum(axis=1))
+    return nodes.devices.wholly_free // pod.gpu.count
+
+
+class Placement(NamedTuple):
+    """The node row and the shape of each of some pods. The row is -1 if the node has been removed."""
+
+    rows: list[int]
+    shapes: list[int]
+
+
+class Capacity:
+    """Fits pods by *shape*: a number that pods with equal requests and node constraints share."""
+
+    def __init__(self, table: NodeTable, profile: Profile) -> None:
+        self.table = table
+        self.resources: tuple[str, ...] = (PODS,)
+        self.requests: Int64Array = np.zeros((16, 1), dtype=np.int64)
+        """By shape, int64[shapes, resources]."""
+        self.examples: list[PodView] = []
+        self._filters = {enabled.plugin.name for enabled in profile.points["filter"]}
+        fit = profile.args.get("NodeResourcesFit", {})
+        self._ignored = {*(fit.get("ignoredResources") or ()), *(fit.get("ignoredResourceGroups") or ())}
+        self._by_spec: Memo[SpecInfo, int] = Memo()
+        self._numbers: dict[Hashable, int] = {}
+        self._constraints: list[str] = []
+        self._eligible: dict[str, tuple[int, int, BoolArray]] = {}
+        self._shares_gpus = False
+
+    def shape_of(self, pod: PodView) -> int:
+        """Return a pod's shape."""
+        shape = self._by_spec.get(pod.info)
+        if shape is None:
+            spec, nodes = pod.spec, NodeView(self.table)
+            requests = {PODS: 1} | {
+                name: amount
+                for name, amount in pod.requests.items()
+                if amount and self._ignored.isdisjoint((name, name.partition("/")[0])) and not nodes.served(name)
+            }
+            if pod.gpu is not None:
+                self._shares_gpus |= pod.gpu.milli < WHOLE
+                if pod.requests.keys().isdisjoint(GPU_RESOURCES):
+                    requests[CLAIMED_GPUS] = pod.gpu.total_milli
+            constraints = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
+            shape = self._by_spec[pod.info] = self._number((*requests.items(), constraints), requests, constraints, pod)
+        return shape
+
+    def mean_shape(self, shapes: list[int]) -> int:
+        """Return a shape with the mean request of a job's pods."""
+        first = shapes[0]
+        if shapes.count(first) == len(shapes):
+            return first
+        mean = dict(zip(self.resources, (self.requests[shapes].sum(axis=0) // len(shapes)).tolist(), strict=True))
+        return self._number(tuple(Counter(shapes).items()), mean, self._constraints[first], self.examples[first])
+
+    def _number(self, key: Hashable, requests: Mapping[str, int], constraints: str, pod: PodView) -> int:
+        shape = self._numbers.setdefault(key, len(self._numbers))
+        if shape == len(self.examples):
+            added = tuple(name for name in requests if name not in self.resources)
+            if added or shape == len(self.requests):
+                self.resources += added
+                self.requests = np.pad(self.requests, ((0, shape), (0, len(added))))
+            self.requests[shape] = [requests.get(name, 0) for name in self.resources]
+            self.examples.append(pod)
+            self._constraints.append(constraints)
+        return shape
+
+    def free(self, *, empty: bool = False) -> Int64Array:
+        """Return the free amounts now or in an ``empty`` cluster, int64[resources, nodes]."""
+        nodes = NodeView(self.table)
+        if CLAIMED_GPUS not in self.resources:
+            return np.array((nodes.allocatable_of if empty else nodes.free_of)(self.resources))
+        amount, gpus = (nodes.allocatable, nodes.devices.capacity) if empty else (nodes.free, nodes.devices.milli_free)
+        return np.array([gpus if name == CLAIMED_GPUS else amount(name) for name in self.resources])
+
+    def placement(self, nodes: Sequence[str], shapes: list[int]) -> Placement:
+        """Look up the rows of named nodes."""
+        index = self.table.index
+        return Placement([index.get(name, -1) for name in nodes], shapes)
+
+    def add(self, free: Int64Array, placement: Placement, sign: int = 1) -> None:
+        """Add the requests of placed pods to ``free``, or subtract them."""
+        if len(placement.rows) == 1 and placement.rows[0] >= 0:
+            free[:, placement.rows[0]] += sign * self.requests[placement.shapes[0]]
+        elif placement.rows and self.table.n:
+            rows = np.array(placement.rows)
+            np.add.at(free.T, rows, self.requests[placement.shapes] * (sign * (rows >= 0))[:, None])
+
+    def eligible(self, shape: int) -> BoolArray:
+        """Return the nodes whose labels and taints admit a shape, bool[nodes]."""
+        table, key = self.table, self._constraints[shape]
+        log, known = table.logs[NODE], self._eligible.get(key)
+        if known is not None and known[0] == table.structure:
+            if known[1] == log.position:
+                return known[2]
+            mask, rows = known[2], log.touched(known[1])
+        else:
+            mask, rows = np.zeros(table.n, dtype=np.bool_), None
+        for row in range(table.n) if rows is None else rows:
+            mask[row] = self._admits(table.nodes[row], self.examples[shape].spec)
+        self._eligible[key] = (table.structure, log.position, mask)
+        return mask
+
+    def _admits(self, node: Node, spec: PodSpec) -> bool:
+        rejections = {
+            "NodeAffinity": not selects(spec, node),
+            "TaintToleration": find_untolerated(node.spec.taints, spec.tolerations, ("NoSchedule", "NoExecute")),
+            "NodeUnschedulable": node.spec.unschedulable and all(t.key and t.key != _CORDON for t in spec.tolerations),
+        }
+        return not any(rejects for plugin, rejects in rejections.items() if plugin in self._filters)
+
+    def room(self, shape: int, free: Int64Array, vacated: BoolArray | bool = False) -> Int64Array:
+        """Count the pods of a shape that fit on each node. The present GPU devices count unless it is ``vacated``."""
+        counts = count_fitting(free, self.requests[shape]) * self.eligible(shape)
+        if self._shares_gpus and self.examples[shape].gpu is not None:
+            on_devices = count_on_devices(self.examples[shape], NodeView(self.table))
+            counts = np.where(vacated, counts, np.minimum(counts, on_devices))
+        return counts
+
+    def fit(
+        self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False
+    ) -> list[int]:
+        """Assign nodes to the longest prefix of some pods that fits, tightest nodes first and within ``limits``."""
+        if not shapes or shapes.count(shapes[0]) == len(shapes):
+            return _tightest(self.room(shapes[0], free, vacated), limits, len(shapes)) if shapes else []
+        left, unused = free.copy(), None if limits is None else limits.copy()
+        largest = np.maximum(free.max(axis=1, initial=0), 1)
+        found = {}
+        for shape, count in sorted(Counter(shapes).items(), key=lambda item: -(self.requests[item[0]] / largest).max()):
+            rows = found[shape] = _tightest(self.room(shape, left, vacated), unused, count)
+            self.add(left, Placement(rows, [shape] * len(rows)), -1)
+            if unused is not None:
+                np.subtract.at(unused, rows, 1)
+        rows = []
+        for shape in shapes:
+            if not found[shape]:
+                break
+            rows.append(found[shape].pop())
+        return rows
+
+    def shortage(self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None) -> str:
+        """Explain why some pods do not fit."""
+        placed = len(self.fit(shapes, free, limits, True))
+        shape = shapes[min(placed, len(shapes) - 1)]
+        usable = self.eligible(shape) if limits is None else self.eligible(shape) & (limits > 0)
+        if not usable.any():
+            return "no node matches its node selector and tolerations"
+        short = [
+            name
+            for name, amounts, request in zip(self.resources, free[:, usable], self.requests[shape], strict=True)
+            if request and (amounts.clip(0) // request).sum() < shapes.count(shape)
+        ]
+        return f"{placed} of {len(shapes)} pods fit" + (f" (Insufficient {', '.join(short)})" if short else "")
+
+
+def _tightest(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:
+    if limits is not None:
+        room = np.minimum(room, limits)
+    order: IntArray = (room > 0).nonzero()[0]
+    if count == 1 or not len(order):
+        return [order.item(room[order].argmin())] if len(order) else []
+    order = order[room[order].argsort(kind="stable")[:count]]
+    rows: list[int] = order.repeat(np.minimum(room[order], count))[:count].tolist()
+    return rows

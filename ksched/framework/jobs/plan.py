@@ -1,0 +1,362 @@
+"""The plan of a job policy: which jobs run, at what size and where."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from functools import cached_property
+from itertools import chain
+from math import ceil, isfinite
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from ksched.errors import PluginError
+from ksched.framework.jobs.capacity import Placement
+from ksched.framework.jobs.table import JobTable
+from ksched.framework.mistakes import line_of
+from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
+from ksched.units import SECOND
+
+if TYPE_CHECKING:
+    from ksched.framework.jobs.planner import Planner
+
+_NOWHERE = Placement([], [])
+_NO_ROWS: IntArray = np.empty(0, dtype=np.intp)
+
+
+class Change(NamedTuple):
+    """A job's planned placement. With ``stops``, its present pods are stopped first."""
+
+    placement: Placement
+    stops: bool
+    policy: Any
+    """The plugin that decided it."""
+    limits: Int64Array | None = None
+    reason: str = ""
+
+
+class JobPlan:
+    """A plan that begins as the present state and tracks the capacity that its changes take and free.
+
+    ``rows`` are a row of the job table, an array of rows or a boolean mask.
+
+    Attributes:
+        now_s: The time in seconds.
+        sizes: The planned size of each job. Change it only through the methods.
+    """
+
+    def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
+        self.now_s = now / SECOND
+        self.sizes: Int64Array = jobs.gather("size")
+        self.capacity = planner.capacity
+        self.changes: dict[int, Change] = {}
+        self.size_limits: Int64Array = np.where(jobs.stalled & planner.allocates, self.sizes, jobs.gather("limit"))
+        self.reasons: Int64Array = np.zeros(len(jobs), dtype=np.int64)
+        self.memories: dict[Hashable, FloatArray] = {}
+        self.wake_ns: int | None = None
+        self.repeats = False
+        self.policy: Any = None
+        self.free, self._vacated = planner.free()
+        self._planner = planner
+        self._jobs = jobs
+        self._now = now
+
+    @cached_property
+    def order(self) -> IntArray:
+        """The order last given to :meth:`fill`; before that, by priority and submission."""
+        return np.argsort(-self._jobs.priority, kind="stable")
+
+    @property
+    def waiting(self) -> BoolArray:
+        """The jobs with pods that may be started: they are complete and not held."""
+        return self.sizes < np.minimum(self.size_limits, self._jobs.pods)
+
+    def placement(self, row: int) -> Placement:
+        """Return a job's planned placement."""
+        change = self.changes.get(row)
+        return self._planner.store.placement(self._jobs.record(row)) if change is None else change.placement
+
+    def nodes(self, row: int) -> IntArray:
+        """Return the node row of each planned pod of a job. The profile's scores may place new pods elsewhere."""
+        return np.array([node for node in self.placement(row).rows if node >= 0], dtype=np.intp)
+
+    def domains(self, row: int) -> Sequence[BoolArray | None]:
+        """Return the sets of nodes within one of which a pod group has to run; None stands for all nodes."""
+        return self._planner.domains(self._jobs.record(row))
+
+    def room(self, row: int, *, empty: bool = False) -> Int64Array:
+        """Count how many more pods of a job fit on each node, or would in an ``empty`` cluster, int64[nodes]."""
+        if empty:
+            return self.capacity.room(self._jobs.shape[row], self.capacity.free(empty=True), True)
+        return self.capacity.room(self._jobs.shape[row], self.free, self._vacated)
+
+    def missing(self, rows: Any) -> Any:
+        """Return how many pods each job needs in order to start or grow."""
+        return np.maximum(self._jobs.min_size[rows] - self.sizes[rows], 1)
+
+    def may_fit(self, rows: IntArray) -> BoolArray:
+        """Rule out jobs by the total and the largest free amounts: a quick necessary condition for :meth:`start`."""
+        free, requests = np.maximum(self.free, 0), self.capacity.requests[self._jobs.shape[rows]]
+        fits = (requests * self.missing(rows)[:, None] <= free.sum(axis=1)) & (requests <= free.max(axis=1, initial=0))
+        return np.asarray(fits.all(axis=1))
+
+    # -- decisions ------------------------------------------------------------------------------------------
+
+    def fill(
+        self, order: npt.ArrayLike, *, preempt: bool = False, head_of_line: bool = False, count: int | None = None
+    ) -> list[int]:
+        """Start the waiting jobs that fit, and return their rows.
+
+        Args:
+            order: Rows, the most urgent first. Other jobs are left as they are.
+            preempt: Suspend running jobs later in the order, the last first, where that lets a job start.
+            head_of_line: Stop at the first job that does not fit.
+            count: Stop after this many starts.
+        """
+        jobs, started = self._jobs, list[int]()
+        self.order = order = self._rows(order)
+        head_of_line |= self._planner.backfills
+        eligible = self.waiting | (jobs.stalled & ~jobs.running) if head_of_line else self.waiting
+        positions = eligible[order].nonzero()[0]
+        running = (self.sizes[order] > 0).nonzero()[0] if preempt else _NO_ROWS
+        while len(positions) and len(started) != count:
+            position, positions = positions[0], positions[1:]
+            row = order.item(position)
+            victims = order[running[running > position][::-1]] if preempt else self.outranked(row)
+            if preempt and not self.sizes[row] and position in running:
+                continue  # it has just been preempted
+            if self.start(row, victims=victims):
+                started.append(row)
+            elif head_of_line and not self.sizes[row]:
+                break
+            elif not head_of_line:
+                positions = positions[self._still_possible(row, order[positions], positions < running.max(initial=0))]
+        for row in order[running].tolist() if started and not head_of_line else ():
+            if (
+                not self.sizes[row] and jobs.size[row] >= jobs.min_size[row]
+            ):  # a later preemption may have freed enough for it to stay
+                self.start(row, jobs.size[row], among=np.bincount(jobs.nodes(row), minlength=len(self._vacated)))
+        return started
+
+    def _still_possible(self, failed: int, rows: IntArray, may_preempt: BoolArray) -> BoolArray:
+        """Rule out later jobs after one did not fit, so that a backlog costs no Python per job."""
+        jobs = self._jobs
+        if self._planner.preempts_by_priority and self.sizes.any():
+            may_preempt = may_preempt | (jobs.priority[rows] > jobs.priority[self.sizes > 0].min())
+        possible = self.may_fit(rows) | may_preempt
+        if self.room(failed).sum() < self.missing(failed):
+            alike = (jobs.shape[rows] == jobs.shape[failed]) & (jobs.priority[rows] <= jobs.priority[failed])
+            possible &= ~(alike & (self.missing(rows) >= self.missing(failed)))
+        return possible
+
+    def outranked(self, row: int) -> IntArray:
+        """Return the running jobs that a job may preempt by pod priority, if the profile has DefaultPreemption."""
+        jobs = self._jobs
+        if not self._planner.preempts_by_priority or jobs.pod(row).spec.preemption_policy == "Never":
+            return _NO_ROWS
+        rows = ((jobs.priority < jobs.priority[row]) & jobs.running).nonzero()[0][::-1]
+        return np.asarray(rows[jobs.priority[rows].argsort(kind="stable")])
+
+    def start(
+        self,
+        row: int,
+        size: int | None = None,
+        *,
+        among: npt.ArrayLike | None = None,
+        victims: npt.ArrayLike = _NO_ROWS,
+    ) -> bool:
+        """Run a job if it fits and is not held, and return whether it does. Otherwise nothing changes.
+
+        A running job stays where it is if that satisfies the arguments, and is resized or migrated if not.
+
+        Args:
+            row: The job.
+            size: Its number of pods; by default as many of the submitted ones as fit, at least ``min_size``.
+            among: The nodes to use, bool[nodes], or the most pods on each, int[nodes].
+            victims: Rows to suspend as far as necessary, in this order.
+        """
+        victims = self._rows(victims)
+        if len(victims):
+            victims = victims[(self.sizes[victims] > 0) & (victims != row)]
+        return self._start(int(row), size, among, victims) is None
+
+    def run(self, row: int, size: int | None = None, *, nodes: npt.ArrayLike | None = None) -> None:
+        """Run a job at ``size``, or on ``nodes``: a name or row for each pod.
+
+        Raises:
+            PluginError: It is impossible. The message names the job and the reason.
+        """
+        row, limits, table = int(row), None, self.capacity.table
+        if nodes is not None:
+            named = np.atleast_1d(nodes).tolist()
+            rows = [table.index.get(node, node) for node in named]
+            if unknown := [node for node in rows if type(node) is not int or not 0 <= node < table.n]:
+                raise self._impossible(row, f"there is no node {unknown[0]!r}")
+            limits, size = np.bincount(rows, minlength=table.n), len(rows) if size is None else size
+        problem = self._start(row, size, limits, _NO_ROWS)
+        if problem is not None:
+            free, job = self.free.copy(), self._jobs.record(row)
+            self.capacity.add(free, self.placement(row))
+            problem = problem or self.capacity.shortage(job.shapes_at(size or job.min_size), free, limits)
+            raise self._impossible(row, problem, "suspend other jobs first, or use plan.start, which returns False")
+
+    def suspend(self, rows: npt.ArrayLike, reason: str = "") -> None:
+        """Stop jobs and free their capacity. One that the plan starts again in the same place is not disturbed."""
+        for row in self._rows(rows).tolist():
+            if self.sizes[row] or self._jobs.stalled[row]:
+                self._set(row, Change(_NOWHERE, True, self.policy, None, reason))
+
+    def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
+        """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""
+        rows = self._rows(rows)
+        allowed = np.where(np.asarray(sizes) < self._jobs.min_size[rows], 0, sizes)
+        self.size_limits[rows] = np.minimum(self.size_limits[rows], np.maximum(allowed, self.sizes[rows]))
+        self.reasons[rows[allowed == 0]] = self._planner.reasons.id((self.policy.name, reason)) + 1
+
+    # -- time and state -------------------------------------------------------------------------------------
+
+    def wake_at(self, time_s: float) -> None:
+        """Ask for the next call at ``time_s`` at the latest. Infinite times and those not in the future are ignored."""
+        if isfinite(time_s) and time_s > self.now_s:
+            time = max(ceil(time_s * 1e6 - 0.01) * 1000, self._now + 1000)
+            self.wake_ns = time if self.wake_ns is None else min(time, self.wake_ns)
+
+    def new_round(self, length_s: float) -> bool:
+        """Ask for a call at each multiple of ``length_s``, and return whether this is the first call of its round."""
+        if not length_s >= 1e-3:
+            raise ValueError(f"a round lasts at least a millisecond, not {length_s} s")
+        length, key = round(length_s * 1e6) * 1000, (self.policy.name, length_s)
+        number, previous = self._now // length, self._planner.rounds.get(key)
+        self._planner.rounds[key] = number
+        self.wake_at((number + 1) * length / SECOND)
+        return number != previous
+
+    def repeat(self) -> None:
+        """Ask for another call as soon as the jobs that this plan starts have their nodes."""
+        self.repeats = True
+
+    def memory(self, name: str, initial: float = 0.0) -> FloatArray:
+        """Return a writable column of the policy's own, float64[jobs], whose values follow the jobs between calls."""
+        key, store = (self.policy.name, name), self._planner.store
+        if key not in store.memory:
+            store.memory[key] = (np.full(len(store.state), float(initial)), initial)
+        if key not in self.memories:
+            self.memories[key] = store.memory[key][0][self._jobs.slots]
+        return self.memories[key]
+
+    def warn(self, message: str) -> None:
+        """Add a warning to the run, once."""
+        self._planner.warn(f"{self.policy.name}: {message}")
+
+    # -- fitting --------------------------------------------------------------------------------------------
+
+    def _start(self, row: int, size: int | None, among: npt.ArrayLike | None, victims: IntArray) -> str | None:
+        """Plan a job and return None, or return why not: "" for lack of capacity."""
+        job, limit = self._jobs.record(row), self.size_limits.item(row)
+        if limit < job.min_size:
+            return "it is held, stalled or incomplete: see plan.waiting"
+        if size is None:
+            most = max(min(len(job.shapes), limit), self.sizes.item(row))
+            least = min(max(job.min_size, self.sizes.item(row) + (among is None)), most)
+        elif size == int(size) and job.min_size <= size <= self._jobs.max_size[row]:
+            least = most = int(size)
+        else:
+            raise self._impossible(row, f"size {size} is not in its range {job.min_size} to {self._jobs.max_size[row]}")
+        if least > limit:
+            return f"it is held at {limit} pods"
+        if among is None and not (
+            len(victims) or job.nodes or job.start or row in self.changes or self._planner.has_domains
+        ):
+            # The common case: a waiting job either fits on the free capacity or not.
+            shapes = job.shapes_at(most)
+            rows = self.capacity.fit(shapes, self.free, None, self._vacated)
+            if len(rows) < least:
+                return ""
+            self._set(row, Change(Placement(rows, shapes[: len(rows)]), False, self.policy))
+            return None
+        limits = None if among is None else self._node_limits(np.asarray(among), most)
+        if least == most == self.sizes[row] and row not in self.changes and self._is_within(row, limits):
+            return None
+        free, vacated = self.free.copy(), self._vacated.copy()
+        self.capacity.add(free, self.placement(row))
+        present = self._planner.store.placement(job)
+        kept = present if self._can_stay(row, present, most, limits, free) else _NOWHERE
+        self.capacity.add(free, kept, -1)
+        if kept is not present:
+            vacated[[node for node in present.rows if node >= 0]] = True
+        stopped = (other for other, change in self.changes.items() if change.stops and other != row)
+        found = self._planner.place(
+            job,
+            job.shapes_at(most)[len(kept.rows) :],
+            least - len(kept.rows),
+            free,
+            vacated,
+            None if limits is None else limits - np.bincount(np.array(kept.rows, dtype=int), minlength=len(limits)),
+            chain(map(self._jobs.record, stopped), [] if kept is present else [job]),
+            ((other, self._jobs.record(other), self.placement(other)) for other in victims.tolist()),
+        )
+        if isinstance(found, str):
+            return found
+        nodes, evicted = found
+        for other in evicted:
+            self._set(other, Change(_NOWHERE, True, self.policy, None, f"preempted for {job.template.job}"))
+        rows = kept.rows + nodes
+        self._set(row, Change(Placement(rows, job.shapes_at(len(rows))), kept is not present, self.policy, limits))
+        if not nodes:
+            del self.changes[row]
+        return None
+
+    def _is_within(self, row: int, limits: Int64Array | None) -> bool:
+        return limits is None or bool((np.bincount(self._jobs.nodes(row), minlength=len(limits)) <= limits).all())
+
+    def _can_stay(self, row: int, present: Placement, size: int, limits: Int64Array | None, free: Int64Array) -> bool:
+        """Test whether a job's pods can keep running. An elastic job restarts to change its size."""
+        count = len(present.rows)
+        if not count:
+            return True
+        if size < count or size > max(count, self._jobs.pods[row]) or (limits is not None and -1 in present.rows):
+            return False
+        if not self._is_within(row, limits):
+            return False
+        if row not in self.changes:
+            return True
+        left = free.copy()
+        self.capacity.add(left, present, -1)
+        return bool(((left >= 0) | (left == free)).all())
+
+    def _set(self, row: int, change: Change) -> None:
+        before = self.placement(row)
+        if before.rows:
+            self.capacity.add(self.free, before)
+            self._vacated[[node for node in before.rows if node >= 0]] |= change.stops
+        self.capacity.add(self.free, change.placement, -1)
+        self.sizes[row] = len(change.placement.rows)
+        self.changes.pop(row, None)  # jobs start in the order of the last decisions about them
+        self.changes[row] = change
+
+    def _node_limits(self, among: AnyArray, size: int) -> Int64Array:
+        if among.shape != (self.capacity.table.n,) or among.dtype.kind not in "biu":
+            raise ValueError(f"among needs a bool or a count for each node, got {among.dtype}{list(among.shape)}")
+        return (among * size if among.dtype.kind == "b" else among).astype(np.int64)
+
+    def _rows(self, rows: npt.ArrayLike) -> IntArray:
+        if rows is _NO_ROWS:
+            return _NO_ROWS
+        array = np.atleast_1d(rows)
+        if not array.size:
+            return _NO_ROWS
+        if array.dtype.kind == "b" and array.shape == self.sizes.shape:
+            return array.nonzero()[0]
+        if array.dtype.kind not in "iu" or array.ndim > 1 or array.item(array.argmin()) < 0:
+            raise ValueError(
+                f"expected rows of the job table, as from np.argsort; got {array.dtype}{list(array.shape)}"
+            )
+        return array
+
+    def _impossible(self, row: int, problem: str, hint: str | None = None) -> PluginError:
+        return PluginError(
+            f"plugin {self.policy.name}: job {self._jobs.pod(row).job} cannot run as planned at {self.now_s:g} s: "
+            f"{problem}{line_of(type(self.policy), 'plan_jobs')}",
+            hint=hint,
+        )

@@ -1,0 +1,218 @@
+"""Calls the job policies of a profile, and finds nodes and victims for their plans."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Sequence
+from itertools import tee
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+
+from ksched.framework.decide.invoke import call_plugin
+from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.jobs.plan import JobPlan
+from ksched.framework.jobs.store import Job, JobStore
+from ksched.framework.jobs.table import JobTable
+from ksched.framework.mistakes import wrong_answer
+from ksched.framework.placements import Placements
+from ksched.framework.pod_groups import GroupName, PodGroupInfo
+from ksched.framework.protocols import JOB_STAGES, job_stage
+from ksched.framework.status import Status
+from ksched.tables import NodeView
+from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.tables.interning import Interner
+
+if TYPE_CHECKING:
+    from ksched.framework.framework import Framework
+
+_Victim = tuple[int, Job, Placement]
+_MAX_WARNINGS = 10
+
+
+class Leaving(NamedTuple):
+    """A stopped pod that still has its node. Plans count on its capacity until it ``expires`` (ns)."""
+
+    node: str
+    shape: int
+    expires: int
+
+
+class Planner:
+    """The job policies of one framework, and the state that their plans begin from."""
+
+    def __init__(self, framework: Framework) -> None:
+        points = framework.profile.points
+        policies = [framework.plugins[enabled.plugin.name] for enabled in points["jobs"]]
+        self.policies = sorted(policies, key=lambda policy: JOB_STAGES.index(job_stage(policy)))
+        self.allocates = job_stage(self.policies[-1]) != "admit"
+        """Whether a policy hands out capacity. Otherwise each job that is not held goes to the scheduling queue."""
+        self.backfills = job_stage(self.policies[-1]) == "backfill"
+        self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
+        self.capacity = Capacity(framework.table, framework.profile)
+        self.store = JobStore(self.capacity, framework.objects)
+        self.starting: dict[Job, None] = {}
+        self.leaving: dict[str, Leaving] = {}
+        self.reasons: Interner[tuple[str, str]] = Interner()
+        """The plugins and messages that jobs have been held with."""
+        self.rounds: dict[Hashable, int] = {}
+        self.warnings: dict[str, None] = {}
+        self._framework = framework
+        self._placements = Placements(framework.profile, framework.plugins) if points["placementGenerate"] else None
+        self.has_domains = self._placements is not None
+        self._now = 0
+
+    @property
+    def preempts_by_priority(self) -> bool:
+        """Whether jobs may displace those of lower pod priority."""
+        return self._has_preemption and len(self.store.priorities) > 1
+
+    def plan(self, now: int) -> tuple[JobPlan, JobTable]:
+        """Call the policies, unless there are no jobs."""
+        self._now = now
+        self.store.sync(now)
+        jobs, nodes = JobTable(self.store, now), NodeView(self.capacity.table)
+        plan = JobPlan(self, jobs, now)
+        for policy in self.policies if len(jobs) else ():
+            if len(nodes) or job_stage(policy) == "admit":
+                plan.policy = policy
+                sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
+                if sizes is not None:
+                    _apply_sizes(plan, jobs, sizes)
+        for key, values in plan.memories.items():
+            self.store.memory[key][0][jobs.slots] = values
+        return plan, jobs
+
+    def warn(self, message: str) -> None:
+        """Keep one of the first few distinct warnings."""
+        if len(self.warnings) < _MAX_WARNINGS:
+            self.warnings[message] = None
+
+    def free(self) -> tuple[Int64Array, BoolArray]:
+        """Return the capacity left once earlier plans are carried out, and the nodes that pods are leaving."""
+        capacity = self.capacity
+        free, vacated = capacity.free(), np.zeros(capacity.table.n, dtype=np.bool_)
+        if self.leaving:
+            nodes, shapes, _ = zip(*self.leaving.values(), strict=True)
+            capacity.add(free, left := capacity.placement(nodes, list(shapes)))
+            vacated[[row for row in left.rows if row >= 0]] = True
+        if starts := [job.start for job in self.starting if job.start is not None]:
+            names = [node for start in starts for node in start.nodes]
+            capacity.add(free, capacity.placement(names, [shape for start in starts for shape in start.shapes]), -1)
+        return free, vacated
+
+    def domains(self, job: Job) -> Sequence[BoolArray | None]:
+        """Return the sets of nodes within one of which a job has to run; None stands for all nodes."""
+        name = None if self._placements is None else GroupName.of(job.template)
+        if self._placements is None or name is None:
+            return (None,)
+        cycle = self._framework.new_cycle(job.template, now=self._now)
+        found = self._placements.generate(cycle, PodGroupInfo(name, (job.template,), job.nodes, True))
+        if isinstance(found, Status):
+            return (None,)
+        return [None if nodes is None else np.isin(cycle.cluster.names, list(nodes)) for nodes in found.values()]
+
+    def place(
+        self,
+        job: Job,
+        shapes: list[int],
+        least: int,
+        free: Int64Array,
+        vacated: BoolArray,
+        limits: Int64Array | None,
+        stopped: Iterable[Job],
+        victims: Iterable[_Victim],
+    ) -> tuple[list[int], list[int]] | str:
+        """Find nodes for at ``least`` some of a job's pods, and the victims that this takes.
+
+        The profile's filters confirm nodes that the policy chose or that victims have to vacate.
+
+        Returns:
+            Node rows and the victims' rows; otherwise a filter's reason, or "" for lack of capacity.
+        """
+        problem, domains = "", self.domains(job)
+        while True:
+            victims, offered = tee(victims)
+            rows, evicted = self._search(shapes, least, free, vacated, limits, domains, offered)
+            if len(rows) < least:
+                return problem
+            rejected = {}
+            if rows and (evicted or limits is not None):
+                stopped = list(stopped)
+                own = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
+                rejected = self._rejections(job, shapes[0], own, [*stopped, *(victim for _, victim, _ in evicted)])
+            if not rejected:
+                return rows, [row for row, _, _ in evicted]
+            problem = next(iter(rejected.values()))
+            limits = np.full(len(vacated), len(shapes)) if limits is None else limits.copy()
+            limits[list(rejected)] = 0
+
+    def _search(
+        self,
+        shapes: list[int],
+        least: int,
+        free: Int64Array,
+        vacated: BoolArray,
+        limits: Int64Array | None,
+        domains: Sequence[BoolArray | None],
+        victims: Iterable[_Victim],
+    ) -> tuple[list[int], list[_Victim]]:
+        """Take victims in order until the pods fit, then reprieve those that are not needed."""
+        capacity, left, evicted = self.capacity, free.copy(), list[_Victim]()
+        options = [
+            limits if nodes is None else nodes * (len(shapes) if limits is None else limits) for nodes in domains
+        ]
+
+        def fit() -> list[int]:
+            changed = vacated | (left[0] > free[0]) if evicted else vacated
+            return max([capacity.fit(shapes, left, option, changed) for option in options], key=len, default=[])
+
+        rows = fit()
+        for victim in victims if len(rows) < least else ():
+            evicted.append(victim)
+            capacity.add(left, victim[2])
+            if len(rows := fit()) >= least:
+                break
+        for victim in evicted[-2::-1] if len(rows) >= least else ():
+            capacity.add(left, victim[2], -1)
+            if len(without := fit()) >= least:
+                rows = without
+                evicted.remove(victim)
+            else:
+                capacity.add(left, victim[2])
+        return rows, evicted
+
+    def _rejections(self, job: Job, shape: int, rows: list[int], stopped: list[Job]) -> dict[int, str]:
+        """Run the filters on some nodes as they will be without the ``stopped`` jobs."""
+        framework, table = self._framework, self.capacity.table
+        is_typical = self.capacity.shape_of(job.template) == shape
+        pod = job.template if is_typical else next(iter(job.held_back()), job.template)
+        names = {table.node_names[row] for row in rows}
+        gone = [uid for other in stopped for uid, node in other.nodes.items() if node in names or other is job]
+        with table.fork():
+            for uid in (*gone, *self.leaving):
+                if table.node_of(uid) is not None:
+                    table.remove_pod(uid)
+            evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=self._now))
+            if (status := evaluation.pre_filter().status) is not None:
+                return dict.fromkeys(range(table.n), f"{status.plugin} rejects it: {'; '.join(status.reasons)}")
+            first = evaluation.filter(None).first
+            verdicts = {row: framework.verdicts[first.item(row)] for row in rows if first[row] != PASSES}
+        return {
+            row: f"{verdict.plugin} rejects node {table.node_names[row]}: {'; '.join(verdict.reasons)}"
+            for row, verdict in verdicts.items()
+        }
+
+
+def _apply_sizes(plan: JobPlan, jobs: JobTable, sizes: Any) -> None:
+    """Plan the size that a policy returned for each job. True stands for the submitted size."""
+    if not isinstance(sizes, np.ndarray) or sizes.shape != (len(jobs),) or sizes.dtype.kind not in "biu":
+        expected = f"None, bool[{len(jobs)}] or int[{len(jobs)}]"
+        raise wrong_answer(plan.policy, "plan_jobs", sizes, expected, "return nothing, or a size for each job")
+    sizes = np.where(sizes, jobs.pods, 0) if sizes.dtype.kind == "b" else sizes.copy()
+    is_held = (plan.size_limits < jobs.max_size) | (plan.size_limits < jobs.min_size)
+    rows = np.flatnonzero((sizes != plan.sizes) & ~(is_held & (sizes > plan.size_limits)))
+    plan.suspend(rows[sizes[rows] < plan.sizes[rows]])
+    for row in rows[np.lexsort((-jobs.request("cpu")[rows], -jobs.gpus[rows]))]:
+        if sizes[row]:
+            plan.run(row, sizes.item(row))

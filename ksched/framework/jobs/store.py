@@ -1,0 +1,262 @@
+"""The jobs that a scheduler knows. Each has a slot in the columns, which is rewritten only when the job changes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
+from math import inf
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.listers import Listers
+from ksched.framework.quorum import quorum
+from ksched.objects import CPU, Node
+from ksched.objects.scaling import WORKER_OF, ScalingCurve
+from ksched.objects.wellknown import ESTIMATED_RUN
+from ksched.tables import PodView
+from ksched.tables.arrays import FloatArray, IntArray
+from ksched.units import SECOND
+
+TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
+_FIXED = np.dtype(
+    [(name, np.int64) for name in ("id", "priority", *TEXT_COLUMNS)]
+    + [(name, np.float64) for name in ("submit_s", "deadline_s", "estimate_s", "requested_s")]
+)
+_STATE = np.dtype(
+    [(name, np.int64) for name in ("shape", "size", "min_size", "pods", "max_size", "limit", "since")]
+    + [(name, np.float64) for name in ("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate")]
+    + [("admitted", np.int64), ("stalled", np.bool_), ("listed", np.bool_)],
+    align=True,
+)
+_MAX_ABSENT = 10_000
+"""Interrupted jobs without pods whose age and service are kept for their replacements."""
+
+
+class Successor(NamedTuple):
+    """A submitted job that waits for others to end. ``estimate_s`` is infinite if unknown."""
+
+    name: str
+    estimate_s: float
+    pods: int
+
+
+class Start(NamedTuple):
+    """Pods that a plan has admitted and the scheduling queue has yet to receive."""
+
+    nodes: list[str]
+    """Where the plan found capacity. The profile's scores may choose other nodes."""
+    shapes: list[int]
+    limits: dict[str, int] | None
+    """The most pods of the job on each node."""
+    is_reserved: bool
+    """Whether other jobs have to keep off that capacity."""
+    expires: int
+
+
+@dataclass(slots=True, eq=False)
+class Job:
+    """A gang, or one replica of another workload. Pods are by uid and exclude those that are being deleted."""
+
+    key: Hashable
+    id: int
+    slot: int
+    template: PodView
+    curve: ScalingCurve | None
+    pods: dict[str, PodView] = field(default_factory=dict)
+    workers: set[str] = field(default_factory=set)
+    """The pods that were added to grow an elastic job."""
+    nodes: dict[str, str] = field(default_factory=dict)
+    queued: dict[str, None] = field(default_factory=dict)
+    """The pods that the scheduling queue has received, until they are bound."""
+    shapes: list[int] = field(default_factory=list)
+    """The shapes of its own pods, placed ones first."""
+    start: Start | None = None
+    min_size: int = 1
+    is_listed: bool = False
+    was_interrupted: bool = False
+
+    def shapes_at(self, size: int) -> list[int]:
+        """Return the shapes of its pods at a size."""
+        return self.shapes[:size] + self.shapes[:1] * (size - len(self.shapes))
+
+    def held_back(self) -> list[PodView]:
+        """List the pods that have not been admitted."""
+        return [pod for uid, pod in self.pods.items() if uid not in self.nodes and uid not in self.queued]
+
+
+class JobStore:
+    """Groups pods into jobs. After a change to a job, add it to ``dirty``."""
+
+    def __init__(self, capacity: Capacity, objects: Listers) -> None:
+        self.capacity = capacity
+        self.fixed, self.state = np.zeros(16, _FIXED), np.zeros(16, _STATE)
+        self.texts: dict[str, dict[str, int]] = {name: {} for name in TEXT_COLUMNS}
+        self.memory: dict[Hashable, tuple[FloatArray, float]] = {}
+        """The policies' own columns, with their initial values."""
+        self.by_slot: dict[int, Job] = {}
+        self.by_pod: dict[str, Job] = {}
+        self.dirty: dict[Job, None] = {}
+        self.changed: set[int] = set()
+        """The ids of jobs that changed since the last plan."""
+        self.successors: dict[str, dict[str, Successor]] = {}
+        self.dependency_count = 0
+        self.speed_of: Callable[[PodView, Node], float] = lambda pod, node: 1.0
+        self.priorities: set[int] = set()
+        self.can_grow = False
+        """Whether something creates the additional pods of elastic jobs."""
+        self._objects = objects
+        self._by_key: dict[Hashable, Job] = {}
+        self._absent: dict[Job, None] = {}
+        self._submitted = 0
+        self._order: IntArray = np.empty(0, dtype=np.intp)
+        self._entered: set[int] = set()
+        self._free_slots: list[int] = []
+
+    def add(self, pod: PodView, now: int, job: Job | None = None) -> Job:
+        """Add a pod to its job, which a replacement shares with the pod it replaces."""
+        if job is None:
+            key: Hashable = job_key(pod)
+            job = self._by_key.get(key)
+            if job is not None and pod.gang is None and len(job.pods) > len(job.workers):  # replicas without an index
+                key, job = pod.uid, None
+            job = job or self._create(key, pod, now)
+        elif WORKER_OF in pod.annotations:
+            job.workers.add(pod.uid)
+        job.pods[pod.uid] = pod
+        self.by_pod[pod.uid] = job
+        self.dirty[job] = None
+        return job
+
+    def remove(self, uid: str, *, interrupted: bool) -> None:
+        """Remove a pod that has ended or is being deleted."""
+        job = self.by_pod.pop(uid)
+        del job.pods[uid]
+        job.nodes.pop(uid, None)
+        job.queued.pop(uid, None)
+        if uid in job.workers:
+            job.workers.remove(uid)
+        else:
+            job.was_interrupted = interrupted
+        self.dirty[job] = None
+
+    def add_successor(self, predecessors: list[str], job: Successor) -> None:
+        """Record a job that waits for others. Its pods may be submitted separately."""
+        for name in predecessors:
+            known = self.successors.setdefault(name, {})
+            before = known.get(job.name, Successor(job.name, 0, 0))
+            known[job.name] = Successor(job.name, max(job.estimate_s, before.estimate_s), job.pods + before.pods)
+            self.dependency_count += 1
+
+    def gang_of(self, pod: PodView) -> Job | None:
+        """Find the job of a gang's pod, which may have ended."""
+        return self._by_key.get((pod.namespace, pod.job))
+
+    def _create(self, key: Hashable, pod: PodView, now: int) -> Job:
+        slot = self._free_slots.pop() if self._free_slots else len(self.by_slot)
+        if slot == len(self.fixed):
+            self.fixed, self.state = _doubled(self.fixed), _doubled(self.state)
+            self.memory = {name: (_doubled(values), initial) for name, (values, initial) in self.memory.items()}
+        for values, initial in self.memory.values():
+            values[slot] = initial
+        if pod.spec.node_name:
+            pod = PodView(pod.pod.replaced(spec=pod.spec.replaced(node_name=None)))
+        curve = ScalingCurve.of(pod.annotations) if self.can_grow else None
+        job = self._by_key[key] = self.by_slot[slot] = Job(key, self._submitted, slot, pod, curve)
+        self._submitted += 1
+        self.priorities.add(pod.priority)
+        user, tenant, queue = pod.user, pod.tenant, pod.queue
+        texts = zip(self.texts.values(), (user, tenant, queue, queue or tenant or user, pod.model), strict=True)
+        times = (pod.deadline_s, pod.estimated_run_s if ESTIMATED_RUN in pod.annotations else None, pod.requested_run_s)
+        self.fixed[slot] = (
+            job.id,
+            pod.priority,
+            *[codes.setdefault(text or "", len(codes)) for codes, text in texts],
+            now / SECOND,
+            *[inf if time is None else time for time in times],
+        )
+        self.state[slot] = 0
+        return job
+
+    def sync(self, now: int) -> None:
+        """Write the ``dirty`` jobs to the columns."""
+        dirty, self.dirty = self.dirty, {}
+        for job in dirty:
+            self._absent.pop(job, None)
+            if job.pods or job.start or job.was_interrupted:
+                self._write(job, now)
+            else:
+                self._drop(job)
+        while len(self._absent) > _MAX_ABSENT:
+            self._drop(next(iter(self._absent)))
+
+    def _drop(self, job: Job) -> None:
+        self._absent.pop(job, None)
+        self.state["listed"][job.slot] = False
+        del self._by_key[job.key], self.by_slot[job.slot]
+        self._free_slots.append(job.slot)
+
+    def _write(self, job: Job, now: int) -> None:
+        capacity, pod = self.capacity, job.template
+        for uid in job.queued:
+            if (node := capacity.table.node_of(uid)) is not None:
+                job.nodes[uid] = node
+            else:
+                job.nodes.pop(uid, None)
+        if job.start is None and len(job.pods) > len(job.workers):
+            job.shapes = [capacity.shape_of(job.pods[uid]) for uid in job.nodes | job.pods if uid not in job.workers]
+            job.min_size = quorum(self._objects, pod)
+        job.shapes = job.shapes or [capacity.shape_of(pod)]
+        placed, pods, is_listed = len(job.nodes), len(job.shapes), bool(job.pods or job.start)
+        size = placed + (len(job.start.nodes) if job.start else 0)
+        max_size = max(int(pods * job.curve.multiples[-1]), size) if job.curve else pods
+        admitted = len(job.nodes | job.queued)
+        since, ran, service, done, *rates = self.state.item(job.slot)[6:13]
+        elapsed = (now - since) / SECOND
+        self.state[job.slot] = (
+            *(capacity.mean_shape(job.shapes), size, job.min_size, pods, max_size),
+            *(size if pods < job.min_size else max_size, now),
+            *(ran + rates[0] * elapsed, service + rates[1] * elapsed, done + rates[2] * elapsed),
+            *(placed > 0, placed * service_rate(pod), job.curve.at(placed / pods) if job.curve else placed > 0),
+            *(admitted, admitted > placed, is_listed),
+        )
+        self.changed.add(job.id)
+        if not is_listed:
+            self._absent[job] = None
+        elif not job.is_listed:
+            self._entered.add(job.slot)
+        job.is_listed = is_listed
+
+    def slots(self) -> IntArray:
+        """Return the slots of the present jobs in order of submission."""
+        order, listed = self._order, self.state["listed"]
+        if self._entered:
+            entered = np.array([slot for slot in self._entered if listed[slot]], dtype=np.intp)
+            listed[entered] = False  # a reused slot is still at its old position
+            order = np.concatenate([order[listed[order]], entered])
+            listed[entered] = True
+            self._order = order[self.fixed["id"][order].argsort(kind="stable")]
+            self._entered.clear()
+        else:
+            self._order = order[listed[order]]
+        return self._order
+
+    def placement(self, job: Job) -> Placement:
+        """Return where a job's pods are or are about to be."""
+        nodes = [*job.nodes.values(), *(job.start.nodes if job.start else ())]
+        return self.capacity.placement(nodes, job.shapes_at(len(nodes)))
+
+
+def job_key(pod: PodView) -> tuple[str | int, ...]:
+    """Identify the gang or replica that a pod belongs to. A replacement has the same key."""
+    return (pod.namespace, pod.job) if pod.gang else (pod.namespace, pod.job, pod.workload, pod.index)
+
+
+def service_rate(pod: PodView) -> float:
+    """Return a pod's GPUs, or its cores if it requests no GPU."""
+    return (pod.gpu.total_milli if pod.gpu is not None else pod.requests.get(CPU, 0)) / 1000
+
+
+def _doubled(values: Any) -> Any:
+    return np.concatenate([values, np.zeros_like(values)])

@@ -1,0 +1,176 @@
+"""The read-only table of waiting and running jobs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+from typing import Any
+
+import numpy as np
+
+from ksched.framework.jobs.capacity import CLAIMED_GPUS
+from ksched.framework.jobs.store import TEXT_COLUMNS, Job, JobStore, Successor
+from ksched.objects.gpu import GPU_MILLI, WHOLE_GPU_RESOURCES
+from ksched.tables import WHOLE, PodView
+from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, StrArray
+from ksched.tables.unknown_names import note
+from ksched.units import SECOND
+
+_GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys(WHOLE_GPU_RESOURCES, 1.0)
+
+
+def _read_only(values: AnyArray) -> AnyArray:
+    values.setflags(write=False)
+    return values
+
+
+class _Column:
+    """A column of the store, gathered on first use."""
+
+    def __init__(self, doc: str) -> None:
+        self.__doc__ = doc
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    def __get__(self, jobs: JobTable, owner: type) -> AnyArray:
+        if jobs is None:
+            return self
+        values = vars(jobs)[self._name] = _read_only(jobs.gather(self._name))
+        return values
+
+
+class JobTable:
+    """The waiting and running jobs in order of submission. Each column is a read-only array with one entry per row.
+
+    A row is what starts and stops as a whole: a gang, or one replica of any other job. Sizes count pods, and times
+    are in seconds. The table is valid for one call and does not reflect the plan being made.
+    """
+
+    id = _Column("A number that a job keeps between calls, ascending.")
+    priority = _Column("The priority of its pods.")
+    submit_s = _Column("When it was submitted.")
+    deadline_s = _Column("When it is due; infinite without a deadline.")
+    requested_s = _Column("The run time that its user asked for; infinite if unknown.")
+    size = _Column("The number of its pods that have a node or are about to get one.")
+    min_size = _Column("The fewest pods that it can run with.")
+    pods = _Column("The number of its unfinished pods, as submitted.")
+    max_size = _Column("The most pods that it can run with; above ``pods`` for an elastic job.")
+    shape = _Column("A number that jobs share if their pods have equal requests and node constraints.")
+    stalled = _Column("Whether admitted pods of it found no node and wait in the scheduling queue.")
+    ran_s = _Column("Its time on nodes, over all attempts.")
+    service = _Column("Its attained service in GPU-seconds, or in core-seconds if it requests no GPU.")
+    done_s = _Column("``ran_s`` weighted by the speedup of the sizes at which it ran.")
+    user = _Column('Its user; "" if unknown.')
+    tenant = _Column('Its tenant; "" if unknown.')
+    queue = _Column('Its queue; "" if unknown.')
+    owner = _Column("The first of queue, tenant and user that is known.")
+    model = _Column('The program or network that it runs; "" if unknown.')
+
+    def __init__(self, store: JobStore, now: int) -> None:
+        self._store = store
+        self._now = now
+        self._changed, store.changed = store.changed, set()
+        self.slots = store.slots()
+
+    def __len__(self) -> int:
+        return len(self.slots)
+
+    def gather(self, name: str) -> AnyArray:
+        """Return a writable copy of a stored column."""
+        state, slots = self._store.state, self.slots
+        if name in TEXT_COLUMNS:
+            names, codes = self.groups(name)
+            return np.array(names, dtype=np.str_)[codes]
+        values: AnyArray = (state if name in (state.dtype.names or ()) else self._store.fixed)[name][slots]
+        if name in ("ran_s", "service", "done_s"):
+            values += state[f"{name}_rate"][slots] * ((self._now - state["since"][slots]) / SECOND)
+        return values
+
+    def record(self, row: Any) -> Job:
+        """Return the scheduler's own record of a job, which is not part of the plugin contract."""
+        return self._store.by_slot[self.slots.item(row)]
+
+    @cached_property
+    def name(self) -> StrArray:
+        """Its name in the result tables, which the replicas of a job share. Slower than other columns."""
+        return _read_only(np.array([self.pod(row).job for row in range(len(self))], dtype=np.str_))
+
+    @cached_property
+    def running(self) -> BoolArray:
+        """Whether its size is above 0."""
+        return _read_only(self.size > 0)
+
+    @cached_property
+    def estimate_s(self) -> FloatArray:
+        """Its estimated run time, else the requested one, else infinite."""
+        estimates = self.gather("estimate_s")
+        estimates = np.where(np.isinf(estimates), self.requested_s, estimates)
+        if np.isinf(estimates).any():
+            note("estimate", "estimated_run_s")
+        return _read_only(estimates)
+
+    @cached_property
+    def left_s(self) -> FloatArray:
+        """Its estimated remaining run time at the submitted size; 0 once it overruns."""
+        return _read_only(np.maximum(self.estimate_s - self.done_s, 0))
+
+    @cached_property
+    def gpus(self) -> FloatArray:
+        """The GPUs of one pod, however they are requested."""
+        capacity = self._store.capacity
+        per_unit = np.array([_GPUS_PER_UNIT.get(name, 0.0) for name in capacity.resources])
+        return _read_only(capacity.requests[self.shape] @ per_unit)
+
+    @cached_property
+    def changed(self) -> IntArray:
+        """The rows that are new, or whose pods or placement changed, since the last call."""
+        return _read_only(self.rows_of(sorted(self._changed)))
+
+    def rows_of(self, ids: Sequence[int]) -> IntArray:
+        """Return the rows of those ``ids`` that are in the table."""
+        rows = self.id.searchsorted(ids).clip(max=len(self) - 1)
+        return np.asarray(rows[self.id[rows] == ids])
+
+    def request(self, resource: str) -> Int64Array:
+        """Return the request of one pod (the mean, if they differ): cpu in millicores, memory in bytes, else units."""
+        capacity = self._store.capacity
+        if resource not in capacity.resources:
+            note("resource", resource)
+            return np.zeros(len(self), dtype=np.int64)
+        return np.asarray(capacity.requests[self.shape, capacity.resources.index(resource)])
+
+    def groups(self, column: str) -> tuple[list[str], Int64Array]:
+        """Return all values that a text column has had, and each job's index into them, for ``np.bincount``."""
+        return list(self._store.texts[column]), self._store.fixed[column][self.slots]
+
+    def pod(self, row: int) -> PodView:
+        """Return a job's first pod, for its labels and spec."""
+        return self.record(row).template
+
+    def members(self, row: int) -> list[PodView]:
+        """Return a job's pods, except those that are being deleted."""
+        return list(self.record(row).pods.values())
+
+    def nodes(self, row: int) -> IntArray:
+        """Return the node row of each of a job's placed pods."""
+        return np.array([node for node in self._store.placement(self.record(row)).rows if node >= 0], dtype=np.intp)
+
+    def speedup(self, row: int, size: int) -> float:
+        """Return a job's speed at ``size`` relative to its submitted size; linear unless it has a scaling curve."""
+        job = self.record(row)
+        multiple = size / len(job.shapes)
+        return job.curve.at(multiple) if job.curve else min(multiple, 1.0)
+
+    def speed_on(self, row: int, node: int) -> float:
+        """Return a job's profiled speed alone on a node, from the speed tables of ``run_time``; 1 without them."""
+        return self._store.speed_of(self.pod(row), self._store.capacity.table.nodes[node])
+
+    def successors(self, name: str) -> Sequence[Successor]:
+        """Return the submitted jobs that wait for the named one. They get rows when their dependencies have ended."""
+        return tuple(self._store.successors.get(name, {}).values())
+
+    @property
+    def dependency_count(self) -> int:
+        """The number of dependencies submitted so far. :meth:`successors` changes only when it does."""
+        return self._store.dependency_count

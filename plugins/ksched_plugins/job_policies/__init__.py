@@ -1,0 +1,1 @@
+"""Job policies that work in rounds, resize, migrate or delay jobs."""

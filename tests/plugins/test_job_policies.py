@@ -1,0 +1,197 @@
+"""The job level and its policies, on schedules small enough to compute by hand."""
+
+from __future__ import annotations
+
+from random import random
+
+import numpy as np
+import pytest
+
+import ksched
+from ksched.errors import InputError, PluginError
+from ksched.testing import PluginContractError, check_plugin
+from ksched_plugins.job_policies.max_min_fairness import max_min_shares
+from ksched_plugins.queues.job_order import JobOrder
+from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
+
+SHIPPED = "ksched_plugins.job_policies"
+FAIR = f"{SHIPPED}.max_min_fairness:MaxMinFairness"
+ELASTIC = f"{SHIPPED}.marginal_gain:MarginalGain"
+RACKS = f"{SHIPPED}.rack_consolidation:RackConsolidation"
+
+
+def run(folder, plugin, jobs, nodes=({},), *, args=None, expand="pods", deps=None, pod=None, **keys):
+    """Replay jobs given as (submission, run time, pods). By default a pod fills a node."""
+    pods = [
+        {"workload_id": number, "index": index, "t_submit": int(submit * S), "run_us": int(length * S), **(pod or {})}
+        for number, (submit, length, size) in enumerate(jobs)
+        for index in range(size)
+    ]
+    make_trace(folder, pods, nodes, gangs=True, deps=deps or {})
+    name = plugin if isinstance(plugin, str) else f"{__name__}:{plugin.__name__}"
+    keys.setdefault("policy", {"plugins": [name], "args": {name.rpartition(":")[2]: args} if args else {}})
+    return run_one(folder, {"mode": "timestamp", "estimates": "run-time", "expand": expand}, **keys)
+
+
+def ends(output):
+    return [end and end / S for _, end in sorted(columns(output, "jobs", "job", "t_end_us"))]
+
+
+class Newest:
+    name = "Newest"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        return jobs.id == jobs.id.max()
+
+
+@pytest.mark.parametrize("expand", ["pods", "workloads"])
+def test_a_suspended_job_keeps_its_work_and_pays_the_overheads(tmp_path, expand):
+    overheads = {"start": "1s", "suspend": "5s"}
+    output = run(tmp_path, Newest, [(0, 100, 1), (30, 2, 1)], expand=expand, job_overheads=overheads)
+    assert ends(output) == [109, 33]
+    assert columns(output, "jobs", "wait_s", "useful_cpu_s", "wasted_cpu_s") == [(3, 100, 6), (0, 2, 1)]
+
+
+def test_waiting_jobs_cost_no_attempts_and_keep_their_order(tmp_path):
+    output = run(tmp_path, "ShortestJobFirst", [(0, 100, 1), (1, 0.5, 1), (2, 50, 1), (100.2, 1000, 1)])
+    assert ends(output) == [100, 100.5, 150.5, 1150.5]
+    assert columns(output, "pods", "attempts") == [(1,)] * 4
+
+
+class Pinned:
+    name = "Pinned"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        for row in np.flatnonzero(plan.waiting):
+            plan.run(row, nodes=["n1"])
+
+
+def test_a_policy_may_name_nodes(tmp_path):
+    output = run(tmp_path, Pinned, [(0, 9, 1), (1, 9, 1)], [{"cpu_milli": 2e3}] * 3)
+    assert columns(output, "pods", "node") == [("n1",)] * 2
+
+
+@pytest.mark.parametrize(("nodes", "size", "words"), [(1, 1, "w0.*'n1'"), (2, 1, "w1.*cpu"), (2, 2, "w0.*size 1")])
+def test_an_impossible_plan_names_the_job_and_the_reason(tmp_path, nodes, size, words):
+    with pytest.raises(PluginError, match=words):
+        run(tmp_path, Pinned, [(0, 9, size), (1, 9, size)], [{}] * nodes)
+
+
+@pytest.mark.parametrize(("score", "used"), [("BestFit", 1), ("WorstFit", 2)])
+def test_scores_place_the_admitted_pods(tmp_path, score, used):
+    policy = {"plugins": ["Fifo"], "score": {score: 1}}
+    output = run(tmp_path, "", [(0, 9, 1)] * 2, [{"cpu_milli": 2e3}] * 2, policy=policy)
+    assert len(set(columns(output, "pods", "node"))) == used
+
+
+class Longest(JobOrder):
+    name = "Longest"
+
+    def rank(self, pod, ran_s):
+        return (-pod.estimated_run_s, pod.job)
+
+    def pre_filter(self, cycle, pod):
+        return super().pre_filter(cycle, pod)
+
+
+def test_a_released_subclass_works_at_its_former_point(tmp_path):
+    points = {"queueSort": {"disabled": [{"name": "*"}], "enabled": [{"name": f"{__name__}:Longest"}]}}
+    assert ends(run(tmp_path, "", [(0, 1, 1), (0, 3, 1), (0, 2, 1)], policy={"plugins": points})) == [6, 3, 5]
+
+
+def test_easy_uses_an_idle_node_that_the_reservation_does_not_need(tmp_path):
+    assert ends(run(tmp_path, "Backfill", [(0, 100, 3), (1, 10, 3), (2, 500, 1)], [{}] * 4)) == [100, 110, 502]
+
+
+def test_an_elastic_job_shrinks_for_another_and_grows_again(tmp_path):
+    """Speed 1.5 until 100, speed 1 until 200, and then the remaining 150 s of work and two restarts at 1.5."""
+    keys = {"run_time": {"scaling": {2: 1.5}}, "job_overheads": {"resize": "3s"}}
+    output = run(tmp_path, ELASTIC, [(0, 400, 1), (50, 60, 1)], [{}] * 2, args={"roundSeconds": 100}, **keys)
+    assert ends(output) == [304, 160]
+    assert [size for action, size in columns(output, "job_events", "action", "size") if action == "resize"] == [1, 2]
+    assert columns(output, "jobs", "useful_cpu_s", "wait_s") == [(400, 0), (60, 50)]
+
+
+def test_a_spread_gang_is_slow_until_it_migrates(tmp_path):
+    keys = {"run_time": {"span": {"rack": 0.5}}, "job_overheads": {"migrate": "7s"}}
+    output = run(tmp_path, RACKS, [(0, 100, 2), (0, 1000, 2)], [{"rack": rack} for rack in "aaab"], **keys)
+    assert ends(output) == [100, 100 + 7 + 950]
+
+
+def test_the_head_of_the_longest_chain_goes_first(tmp_path):
+    plugin, jobs = f"{SHIPPED}.critical_path_first:CriticalPathFirst", [(0, length, 1) for length in (20, 20, 5, 5, 30)]
+    assert ends(run(tmp_path, plugin, jobs, [{}] * 2, deps={3: [2], 4: [3]})) == [20, 40, 5, 10, 40]
+
+
+@pytest.mark.parametrize(("delay", "end"), [(9000, 7800), (5000, 600)])
+def test_a_job_waits_for_clean_power_within_its_limit(tmp_path, delay, end):
+    args = {"intensity": [300, 500, 100], "maxDelaySeconds": delay}
+    assert ends(run(tmp_path, f"{SHIPPED}.carbon_delay:CarbonDelay", [(0, 600, 1)], args=args)) == [end]
+
+
+def test_max_min_shares_favour_the_job_that_gains_most_from_the_fast_model():
+    shares = max_min_shares(np.array([[4.0, 1], [3, 1], [2, 1]]), np.ones(3), np.ones(2))
+    assert shares == pytest.approx(np.array([[5, 0], [5, 1], [1, 10]]) / 11, abs=1e-3)
+
+
+def test_two_jobs_take_turns_on_one_gpu(tmp_path):
+    gpu = {"gpu_count": 1, "gpu_milli": 1000}
+    assert ends(run(tmp_path, FAIR, [(0, 400, 1)] * 2, [{"gpu_count": 1}], pod=gpu)) == [760, 800]
+
+
+def test_an_unknown_owner_is_reported(tmp_path):
+    (warning,) = run(tmp_path, "DominantResourceFairness", [(0, 1, 1)], args={"weights": {"nobody": 2}}).warnings
+    assert "nobody" in warning
+
+
+@pytest.mark.parametrize(
+    ("plugin", "keys", "word"),
+    [
+        (RACKS, {}, "rack"),
+        ("Fifo", {"run_time": {"span": {"rak": 0.5}}}, "rak"),
+        ("Fifo", {"run_time": {"scaling": {"bert": {2: 2}}}}, "bert"),
+        ("", {"policy": {"plugins": ["Fifo", FAIR]}}, "Fifo and MaxMin"),
+    ],
+)
+def test_what_cannot_work_is_refused(tmp_path, plugin, keys, word):
+    with pytest.raises(InputError, match=word):
+        run(tmp_path, plugin, [(0, 1, 1)], **keys)
+
+
+class Restless:
+    name = "Restless"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.fill(np.argsort(jobs.running), preempt=True)
+
+
+@pytest.mark.slow
+def test_endless_swapping_stops_the_run(tmp_path):
+    with pytest.raises(PluginError, match="Restless"):
+        run(tmp_path, Restless, [(0, 9, 1), (1, 9, 1)])
+
+
+class Lottery:
+    name = "Lottery"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.fill(np.flatnonzero([random() < 0.3 for _ in jobs.id]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("plugin", [Pinned, Lottery])
+def test_the_contract_check_finds_impossible_and_random_plans(plugin):
+    with pytest.raises(PluginContractError, match="job_plans"):
+        check_plugin(plugin)
+
+
+@pytest.mark.slow
+def test_explain_and_life_name_the_job_policy(tmp_path):
+    make_trace(tmp_path, [{}, {}, {"cpu_milli": 2e3}])
+    results = tmp_path / "results"
+    ksched.run_experiment(experiment_file(tmp_path, policy={"plugins": ["Fifo"]}), results, jobs=1)
+    _, late, never = ksched.open_results(results).table("pods")["pod"]
+    assert "Insufficient cpu" in ksched.explain_run(results, never).answer
+    explanation = ksched.explain_run(results, late)
+    assert (explanation.decision.node, sum("Fifo" in note for note in explanation.notes)) == ("n0", 2)
+    assert str(ksched.life(results, late)).count("Fifo") == 2
