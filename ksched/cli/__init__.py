@@ -15,6 +15,9 @@ def main() -> None:
     atexit.register(gc.freeze)  # the same for the collections at shutdown
     # Idle BLAS threads otherwise spin for 2**28 cycles on every core, here and in each worker.
     os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "20")
+    # Arrow's own allocator and NumPy's huge pages keep freed memory, a tenth of a long run's peak.
+    os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")
+    os.environ.setdefault("NUMPY_MADVISE_HUGEPAGE", "0")
     from ksched.cli.app import app
     from ksched.cli.encoding import make_output_safe
     from ksched.errors import KschedError
