@@ -103,6 +103,6 @@ nav:
       - reference/scheduler-configuration.md
       - reference/job-tables.md
       - reference/trace-format.md
-      - reference/input-limits.md
+      - input-limits.md
       - reference/trace-generator.md
       - reference/result-tables.md
