@@ -6,7 +6,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.build import US_PER_S
-from ksched.traces.schema import Quality
+from ksched.traces.schema import PROPOSED_NODES, Quality
 from ksched.traces.specs import object_name, workload_rows
 from ksched.traces.trace import Trace, column, valid
 
@@ -15,14 +15,15 @@ _WINDOW_EDIT = "from "
 
 
 def recorded_schedule(trace: Trace) -> pa.Table | None:
-    """Build the result table ``recorded``; return None if the trace has no real start times.
+    """Build the result table ``recorded``; return None if the trace has no real start times or nodes.
 
     Jobs with retries, dependencies or an unknown submission time are omitted: a replay counts their wait differently.
     """
     pods, workloads, manifest = trace.pods, trace.workloads, trace.manifest
     name = min(("t_start", "t_sched"), key=lambda name: pods[name].null_count)
     edited = not all(edit.startswith(_WINDOW_EDIT) for edit in manifest.edits)
-    if edited or manifest.generator or pods[name].null_count == len(pods):
+    proposed = any(change.startswith(PROPOSED_NODES) for change in manifest.changes)
+    if edited or proposed or manifest.generator or pods[name].null_count == len(pods):
         return None
     job, submit, start = workload_rows(trace), column(pods, "t_submit"), column(pods, name)
     usable = valid(pods, name) & (start >= submit) & (column(pods, "attempt") == 0)

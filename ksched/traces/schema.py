@@ -378,6 +378,9 @@ TABLES: dict[str, TableSchema] = {
 }
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 
+PROPOSED_NODES = "nodes: none given, proposed"
+"""The start of the entry in ``Manifest.changes`` of a trace whose nodes are not the real ones."""
+
 ReplayMode = Literal["timestamp", "inflate", "snapshot"]
 
 

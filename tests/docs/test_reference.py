@@ -99,7 +99,8 @@ def test_every_recorded_column_is_described_with_its_type(results: Path, name: s
 
 
 def test_every_recorded_table_is_described(results: Path) -> None:
-    assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED)
+    """A generated trace has no recorded schedule; test_operator_files checks that table."""
+    assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {"recorded"}
 
 
 @pytest.mark.slow

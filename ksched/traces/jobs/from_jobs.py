@@ -18,7 +18,7 @@ from ksched.traces.jobs.slurm import SACCT_FIELDS, InputTable, is_sacct, transla
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, usual_names
-from ksched.traces.schema import Manifest
+from ksched.traces.schema import PROPOSED_NODES, Manifest
 from ksched.traces.trace import Trace
 
 
@@ -123,7 +123,7 @@ def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:
         del work.taken["gpu_model"]
     if work.taken.pop("node_selector", None):
         work.changes["node selectors: left out, the nodes are proposed"] = 1
-    work.changes[f"nodes: none given, proposed {summary}"] = 1
+    work.changes[f"{PROPOSED_NODES} {summary}"] = 1
     return nodes
 
 

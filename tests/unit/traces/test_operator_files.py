@@ -8,6 +8,7 @@ import pytest
 from ksched import open_results
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import compare
+from ksched.report.data.table_schema import RECORDED
 from ksched.report.page.sections.recorded import section
 from ksched.traces import Trace, from_jobs
 from ksched.traces.check import check
@@ -143,6 +144,8 @@ def test_the_report_compares_with_the_recorded_schedule(tmp_path):
     row = section(comparison, comparison.workloads[0]).data["recorded"].iloc[0]
     assert (row.jobs, row.wait_mean_s, row.recorded_wait_mean_s, row.wait_error_s) == (2, 45, 80, 35)
     assert (row.jct_mean_s, row.recorded_jct_mean_s) == (145, 180)
+    assert recorded_schedule(trace).column_names == RECORDED["recorded"].names
+    assert recorded_schedule(from_jobs({"submit": [0], "start": 20, "run": 100, "cpu": 4})) is None
     assert recorded_schedule(edit_trace(trace, TraceEdits(load=2))) is None
 
 
