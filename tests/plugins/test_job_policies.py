@@ -139,6 +139,14 @@ def test_two_jobs_take_turns_on_one_gpu(tmp_path):
     assert ends(run(tmp_path, FAIR, [(0, 400, 1)] * 2, [{"gpu_count": 1}], pod=gpu)) == [760, 800]
 
 
+def test_a_victim_is_stopped_for_its_device_although_the_total_would_do(tmp_path):
+    shares = [{"t_submit": submit * S, "run_us": length * S} for submit, length in ((0, 100), (0, 200), (10, 5))]
+    pods = [pod | {"gpu_count": 1, "gpu_milli": 600, "cpu_milli": 100.0} for pod in shares]
+    make_trace(tmp_path, pods, [{"gpu_count": 2}])
+    keys = {"policy": {"plugins": ["GpuShare", "ShortestRemainingTime"]}, "job_overheads": {"suspend": 0}}
+    assert ends(run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, **keys)) == [100, 205, 15]
+
+
 def test_an_unknown_owner_is_reported(tmp_path):
     (warning,) = run(tmp_path, "DominantResourceFairness", [(0, 1, 1)], args={"weights": {"nobody": 2}}).warnings
     assert "nobody" in warning

@@ -270,7 +270,7 @@ class JobLevel:
                 self._cancel_unreserved()
             elif self._kernel.now >= start.expires or (is_complete and not self.planner.leaving):
                 self._cancel_start(job)
-                self._needs_plan = True
+                self._needs_plan |= self._planned_for != self._table_version()  # otherwise it would be the same
         return bool(self._admitted)
 
     def _confine(self, job: Job, start: Start, pods: list[PodView]) -> bool:

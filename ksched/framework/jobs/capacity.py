@@ -65,7 +65,7 @@ class Capacity:
         self._numbers: dict[Hashable, int] = {}
         self._constraints: list[str] = []
         self._eligible: dict[str, tuple[int, int, BoolArray]] = {}
-        self._shares_gpus = False
+        self.shares_gpus = False
 
     def shape_of(self, pod: PodView) -> int:
         """Return a pod's shape."""
@@ -78,7 +78,7 @@ class Capacity:
                 if amount and self._ignored.isdisjoint((name, name.partition("/")[0])) and not nodes.served(name)
             }
             if pod.gpu is not None:
-                self._shares_gpus |= pod.gpu.milli < WHOLE
+                self.shares_gpus |= pod.gpu.milli < WHOLE
                 if pod.requests.keys().isdisjoint(GPU_RESOURCES):
                     requests[CLAIMED_GPUS] = pod.gpu.total_milli
             constraints = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
@@ -152,7 +152,7 @@ class Capacity:
     def room(self, shape: int, free: Int64Array, vacated: BoolArray | bool = False) -> Int64Array:
         """Count the pods of a shape that fit on each node. The present GPU devices count unless it is ``vacated``."""
         counts = count_fitting(free, self.requests[shape]) * self.eligible(shape)
-        if self._shares_gpus and self.examples[shape].gpu is not None:
+        if self.shares_gpus and self.examples[shape].gpu is not None:
             on_devices = count_on_devices(self.examples[shape], NodeView(self.table))
             counts = np.where(vacated, counts, np.minimum(counts, on_devices))
         return counts

@@ -132,7 +132,8 @@ class JobPlan:
                 break
             elif not head_of_line:
                 positions = positions[self._still_possible(row, order[positions], positions < running.max(initial=0))]
-        for row in order[running].tolist() if started and not head_of_line else ():
+        # With shared GPUs, the free amounts do not tell whether a victim's device is needed.
+        for row in order[running].tolist() if started and not (head_of_line or self.capacity.shares_gpus) else ():
             if (
                 not self.sizes[row] and jobs.size[row] >= jobs.min_size[row]
             ):  # a later preemption may have freed enough for it to stay

@@ -39,7 +39,7 @@ def test_completion_times_are_those_of_the_published_simulator(tmp_path: Path, p
     output = run_one(
         tmp_path,
         experiment["trace"]["replay"],
-        policy=_by_module(experiment["axes"]["policy"][policy]),
+        policy=experiment["axes"]["policy"][policy],
         faults={"checkpoints": [{"every": 0}]},
     )
     ended = {workload: end for workload, end in columns(output, "pods", "workload", "t_finished_us") if end is not None}
@@ -48,10 +48,3 @@ def test_completion_times_are_those_of_the_published_simulator(tmp_path: Path, p
     assert len(ended) == len(JOBS)
     printed, tolerance = PRINTED[policy]
     assert mean == pytest.approx(printed, rel=tolerance)
-
-
-def _by_module(policy: dict[str, Any]) -> dict[str, Any]:
-    """The policy with plugins that are found without being installed."""
-    modules = {"ShortestRemainingTime": "shortest_remaining_time", "LeastAttainedService": "least_attained_service"}
-    named = [f"ksched_plugins.queues.{modules[name]}:{name}" if name in modules else name for name in policy["filter"]]
-    return {**policy, "filter": named}
