@@ -19,6 +19,7 @@ from ksched.traces.rows import Array, Rows, matches
 UNIX_S = 1e8
 """Seconds from this value on (1973) are Unix times; smaller ones are relative."""
 _UNIX_UNITS = ((1e17, "ns"), (1e14, "us"), (1e11, "ms"))
+_DATE = r"\d[-/:]\d+[-/:]\d|\d\.\d\d?\.\d|\d{4}-\d\d|\d[ /-]\pL{3,}[ /-]\d|\pL{3} +\d\d?,? \d"
 _DAY_MONTH = r"^(\d{1,2})[./-](\d{1,2})[./-](\d{4})"
 _OFFSET = r":\d\d(\.\d+)? ?(Z|[+-]\d\d(:?\d\d)?)$"
 _COMPACT = {14: "%Y%m%d%H%M%S", 12: "%Y%m%d%H%M", 8: "%Y%m%d"}
@@ -51,7 +52,7 @@ class Clock:
             return self._microseconds(pd.to_datetime(cells.to_pandas()), second)
         if rows.is_text(column):
             text = pc.if_else(matches(cells, "(?i)^unknown$"), None, rows.text(column))
-            if self.time_format is not None or matches(text, r"\d[-/:]\d+[-/:]\d|\d\.\d\d?\.\d|\d{4}-\d\d").any():
+            if self.time_format is not None or matches(text, _DATE).any():
                 return self._dates(rows, column, text, self.time_format, second)
             rows = rows.with_columns({column: text})
         values = rows.numbers(column)

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
+from ksched.common.csv_files import column_key
 from ksched.objects.core.tolerations import TAINT_EFFECTS, parse_taint, parse_toleration
 from ksched.objects.node_labels import resolve_label
 from ksched.objects.selector_syntax import parse_selector
@@ -62,6 +63,8 @@ def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
     """Parse one of the four columns; return its distinct values, the last being None, and each row's position."""
     name = taken.meaning.name
     hint = f"write for example '{_EXAMPLES[name]}', or ignore the column: --column {taken.option}="
+    if pa.types.is_nested(rows.columns[column_key(taken.column)].type):
+        raise rows.fault(0, taken.column, "holds lists or mappings, expected text", hint)
     values, codes = rows.parse(taken.column, _PARSERS[name], hint=hint)
     return [*values, None], codes
 

@@ -18,7 +18,7 @@ from ksched.common import limits
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.placement import partition_label, valid_label
-from ksched.traces.jobs.usual_columns import UNITS
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, UNITS, assign
 from ksched.traces.nodes import DEFAULT_MAX_PODS
 from ksched.traces.rows import Array, Rows, matches
 
@@ -104,12 +104,15 @@ def rejoin_free_text(keys: Sequence[str], row: list[str]) -> list[str]:
 
 def is_sacct(rows: Rows) -> bool:
     """Recognize sacct output by its field names or its job steps."""
-    if (
-        not SACCT_FIELDS.isdisjoint(rows.columns)
-        or "alloc_tres" in rows
-        or {"jobid", "ncpus", "submit"} <= rows.columns.keys()
-    ):
+    if not (SACCT_FIELDS - {"nnodes"}).isdisjoint(rows.columns) or "alloc_tres" in rows:
         return True
+    if "nnodes" in rows and any(key in rows for key in ("jobid", "ncpus", "elapsed")):  # alone, it may be torchrun's
+        return True
+    if {"jobid", "ncpus", "submit"} <= rows.columns.keys():  # other tables use these names too
+        taken = assign(rows, JOB_COLUMNS, {}, {})
+        amounts = {column_key(taken[name].column) for name in taken.keys() & {"run", "pods", "memory", "gpu"}}
+        if amounts <= {"elapsed"} or "req_mem" in amounts:
+            return True
     return "jobid" in rows and bool(matches(rows.text("jobid"), r"^\d[\d_+]*\.(ba|ex)").any())
 
 
@@ -125,6 +128,7 @@ def translate_sacct(table: InputTable) -> None:
     table.rows = _allocations(table.rows, identity, table.first("elapsedraw", "elapsed"))
     if identity and "job" not in table.columns:
         _name_jobs(table, identity)
+    table.select("job", "job")
     table.select("run", "elapsedraw", "elapsed")
     table.select("time_limit", "timelimit", "timelimitraw")
     table.select("tenant", "account")
@@ -198,6 +202,9 @@ def _requests(table: InputTable) -> None:
             if (new := np.isnan(total) & (values > 0)).any():
                 total[new] = values[new]
                 used.append(key)
+        if "reqmem" in keys and (zero := np.isnan(total) & matches(rows.text("reqmem"), r"^0\D*$")).any():
+            count = f"{zero.sum():,} of {len(rows):,} jobs"
+            rows.note("reqmem", f"0 read as no request for {count}; in Slurm it can mean all of a node's memory")
         if not used:
             continue
         found[meaning] = np.nan_to_num(total, nan=1) if meaning == "pods" else total

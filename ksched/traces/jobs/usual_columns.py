@@ -10,7 +10,7 @@ from typing import Literal
 
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError, nearest
-from ksched.traces.rows import Rows
+from ksched.traces.rows import Rows, matches
 
 Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration"]
 
@@ -190,7 +190,7 @@ def assign(
             taken[name] = Taken(known[name], column, _unit_behind(column_key(column), known[name].kind)[1])
     for spelling, (name, meaning) in product((column_key, _letters), known.items()):
         found = None if name in columns or name in taken else _find(meaning, free, spelling)
-        if found:
+        if found and (name != "labels" or _may_be_labels(rows, found[0])):
             free.pop(found[0])
             taken[name] = Taken(meaning, rows.names[found[0]], found[1])
     for name, text in units.items():
@@ -198,6 +198,11 @@ def assign(
         if name in taken:
             taken[name] = Taken(known[name], taken[name].column, unit)
     return taken
+
+
+def _may_be_labels(rows: Rows, column: str) -> bool:
+    """Distinguish Kubernetes labels from free-form tags, which often have the same header."""
+    return rows.is_text(column) and bool(matches(rows.text(column), "=").any())
 
 
 def _names(meaning: Meaning) -> tuple[str, ...]:

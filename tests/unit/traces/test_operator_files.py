@@ -101,6 +101,39 @@ def test_job_labels_reach_the_pods():
     assert [one.objects[0].metadata.labels for one in snapshot(trace)] == [{"a": "1", "b": "2"}, {}, {"a": "2"}]
 
 
+@pytest.mark.parametrize("tags", ["nightly build", '{"app": "x"}', ["a", "b"], 3])
+def test_free_form_tags_are_not_labels(tags):
+    job, node = {"submit": 0, "cpu": 1}, {"cpu": 4}
+    trace = from_jobs([job | {"labels": tags}], [node | {"labels": tags}])
+    assert trace.content_hash == from_jobs([job], [node]).content_hash
+    assert sum("labels" in note for note in trace.manifest.notes) == 2
+
+
+@pytest.mark.parametrize(("column", "cell"), [("tolerations", ["a"]), ("node_selector", {"a": "b"})])
+def test_nested_placement_columns_are_refused(column, cell):
+    with pytest.raises(InputError, match=f"--column {column}="):
+        from_jobs([{"submit": 0, column: cell}], [{"cpu": 4}])
+
+
+@pytest.mark.parametrize("shared", [{"JobID": "1.1", "NCPUS": 4}, {"name": "1.1", "cpu": 4, "nnodes": 1}])
+def test_a_plain_table_may_share_column_names_with_sacct(shared):
+    trace = from_jobs([shared | {"Submit": 0, "replicas": 2, "priority": 5}])
+    assert trace.workloads["name"].to_pylist() == ["1.1"]
+    assert trace.pods["cpu_milli"].to_pylist() == [4000, 4000]
+    assert trace.workloads.select(["priority", "gang_min"]).to_pylist() == [{"priority": 5, "gang_min": 1}]
+
+
+def test_a_slurm_memory_request_of_zero_is_reported():
+    trace = from_jobs({"JobID": [1, 2], "Submit": 0, "NCPUS": 4, "ReqMem": ["0n", "0.5Gn"]})
+    assert any("ReqMem" in note and "1 of 2" in note for note in trace.manifest.notes)
+
+
+@pytest.mark.parametrize("date", ["2 Mar 2026 09:00", "02-Mar-26", "March 2, 2026"])
+def test_month_names_need_a_time_format(date):
+    with pytest.raises(InputError, match="--time-format"):
+        from_jobs({"submit": [date]})
+
+
 def test_one_workbook_holds_jobs_and_nodes(tmp_path):
     def sheet(header, *rows):
         names = "".join(f'<c t="str"><v>{name}</v></c>' for name in header.split())
