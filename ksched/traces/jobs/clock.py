@@ -90,10 +90,11 @@ class Clock:
         return None
 
     def _serial_unit(self, rows: Rows, taken: Taken, values: Array) -> str | None:
-        """Refuse values that may be serial dates, unless an earlier column has settled the question."""
+        """Refuse values that may be serial dates with a time of day, unless an earlier column has settled that."""
         if self._first_unit is None and _EXCEL_2000 <= np.nanmin(values) <= np.nanmax(values) < _EXCEL_2050:
             problem = "may be an Excel serial date or seconds"
-            rows.refuse(values > 0, taken.column, problem, taken.unit_hint("excel", "s"))
+            rows.refuse(values % 1 > 0, taken.column, problem, taken.unit_hint("excel", "s"))
+            rows.note(taken.column, f"whole numbers are seconds; for Excel serial dates, {taken.unit_hint('excel')}")
         return "excel" if self._first_unit == "excel" else None
 
     def _dates(self, rows: Rows, column: str, text: pa.Array, form: str | None, second: bool) -> tuple[Array, Array]:

@@ -163,3 +163,8 @@ def test_an_option_settles_an_ambiguous_column(tmp_path, cells, options, gap_s, 
         from_jobs(path)
     first, second = from_jobs(path, **options).pods.to_pylist()
     assert (second["t_submit"], first["run_us"]) == (gap_s * 1e6, run_s * 1e6)
+
+
+def test_whole_seconds_around_noon_are_not_taken_for_excel_dates():
+    trace = from_jobs([{"submit": submit, "run": 5, "cpus": 1} for submit in (43_200, 45_000)])
+    assert trace.pods["t_submit"].to_pylist() == [0, 1_800_000_000]
