@@ -66,18 +66,21 @@ class Pinned:
             plan.run(row, nodes=["n1"])
 
 
+@pytest.mark.slow
 def test_a_policy_may_name_nodes(tmp_path):
     output = run(tmp_path, Pinned, [(0, 9, 1), (1, 9, 1)], [{"cpu_milli": 2e3}] * 3)
     assert columns(output, "pods", "node") == [("n1",)] * 2
 
 
 @pytest.mark.parametrize(("nodes", "size", "words"), [(1, 1, "w0.*'n1'"), (2, 1, "w1.*cpu"), (2, 2, "w0.*size 1")])
+@pytest.mark.slow
 def test_an_impossible_plan_names_the_job_and_the_reason(tmp_path, nodes, size, words):
     with pytest.raises(PluginError, match=words):
         run(tmp_path, Pinned, [(0, 9, size), (1, 9, size)], [{}] * nodes)
 
 
 @pytest.mark.parametrize(("score", "used"), [("BestFit", 1), ("WorstFit", 2)])
+@pytest.mark.slow
 def test_scores_place_the_admitted_pods(tmp_path, score, used):
     policy = {"plugins": ["Fifo"], "score": {score: 1}}
     output = run(tmp_path, "", [(0, 9, 1)] * 2, [{"cpu_milli": 2e3}] * 2, policy=policy)
@@ -94,11 +97,13 @@ class Longest(JobOrder):
         return super().pre_filter(cycle, pod)
 
 
+@pytest.mark.slow
 def test_a_released_subclass_works_at_its_former_point(tmp_path):
     points = {"queueSort": {"disabled": [{"name": "*"}], "enabled": [{"name": f"{__name__}:Longest"}]}}
     assert ends(run(tmp_path, "", [(0, 1, 1), (0, 3, 1), (0, 2, 1)], policy={"plugins": points})) == [6, 3, 5]
 
 
+@pytest.mark.slow
 def test_easy_uses_an_idle_node_that_the_reservation_does_not_need(tmp_path):
     assert ends(run(tmp_path, "Backfill", [(0, 100, 3), (1, 10, 3), (2, 500, 1)], [{}] * 4)) == [100, 110, 502]
 
@@ -112,28 +117,33 @@ def test_an_elastic_job_shrinks_for_another_and_grows_again(tmp_path):
     assert columns(output, "jobs", "useful_cpu_s", "wait_s") == [(400, 0), (60, 50)]
 
 
+@pytest.mark.slow
 def test_a_spread_gang_is_slow_until_it_migrates(tmp_path):
     keys = {"run_time": {"span": {"rack": 0.5}}, "job_overheads": {"migrate": "7s"}}
     output = run(tmp_path, RACKS, [(0, 100, 2), (0, 1000, 2)], [{"rack": rack} for rack in "aaab"], **keys)
     assert ends(output) == [100, 100 + 7 + 950]
 
 
+@pytest.mark.slow
 def test_the_head_of_the_longest_chain_goes_first(tmp_path):
     plugin, jobs = f"{SHIPPED}.critical_path_first:CriticalPathFirst", [(0, length, 1) for length in (20, 20, 5, 5, 30)]
     assert ends(run(tmp_path, plugin, jobs, [{}] * 2, deps={3: [2], 4: [3]})) == [20, 40, 5, 10, 40]
 
 
 @pytest.mark.parametrize(("delay", "end"), [(9000, 7800), (5000, 600)])
+@pytest.mark.slow
 def test_a_job_waits_for_clean_power_within_its_limit(tmp_path, delay, end):
     args = {"intensity": [300, 500, 100], "maxDelaySeconds": delay}
     assert ends(run(tmp_path, f"{SHIPPED}.carbon_delay:CarbonDelay", [(0, 600, 1)], args=args)) == [end]
 
 
+@pytest.mark.slow
 def test_max_min_shares_favour_the_job_that_gains_most_from_the_fast_model():
     shares = max_min_shares(np.array([[4.0, 1], [3, 1], [2, 1]]), np.ones(3), np.ones(2))
     assert shares == pytest.approx(np.array([[5, 0], [5, 1], [1, 10]]) / 11, abs=1e-3)
 
 
+@pytest.mark.slow
 def test_two_jobs_take_turns_on_one_gpu(tmp_path):
     gpu = {"gpu_count": 1, "gpu_milli": 1000}
     assert ends(run(tmp_path, FAIR, [(0, 400, 1)] * 2, [{"gpu_count": 1}], pod=gpu)) == [760, 800]
@@ -147,6 +157,7 @@ def test_a_victim_is_stopped_for_its_device_although_the_total_would_do(tmp_path
     assert ends(run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, **keys)) == [100, 205, 15]
 
 
+@pytest.mark.slow
 def test_an_unknown_owner_is_reported(tmp_path):
     (warning,) = run(tmp_path, "DominantResourceFairness", [(0, 1, 1)], args={"weights": {"nobody": 2}}).warnings
     assert "nobody" in warning
