@@ -19,6 +19,13 @@ policies:
     LeastAttainedService: LeastAttainedService
     DominantResourceFairness: DominantResourceFairness
     Backfill: Backfill
+    MaxMinFairness: "ksched_plugins.job_policies.max_min_fairness:MaxMinFairness"
+    MarginalGain: "ksched_plugins.job_policies.marginal_gain:MarginalGain"
+    RackConsolidation:
+      plugins: ["ksched_plugins.job_policies.rack_consolidation:RackConsolidation"]
+      args: {RackConsolidation: {topologyKey: zone}}
+    CriticalPathFirst: "ksched_plugins.job_policies.critical_path_first:CriticalPathFirst"
+    CarbonDelay: "ksched_plugins.job_policies.carbon_delay:CarbonDelay"
 
 # Experiment keys of every scenario.
 common:
