@@ -29,7 +29,8 @@ axes:
       filter: [GpuShare]
     # In order, and a later one early where that delays none with a reservation.
     backfill:
-      place: Backfill
+      plugins: [Backfill]
+      score: {BestFit: 1}
       filter: [GpuShare]
   # The seed breaks ties between equally good nodes, and draws the errors of the estimates.
   seed: [1, 2, 3]
