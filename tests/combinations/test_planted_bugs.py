@@ -58,6 +58,9 @@ BUGS = {
         "ksched.cluster.kubelet.node.admission.Capacity.refusal",
         do_nothing,
     ),
+    "taints are ignored": Bug(
+        "placement", "taints", "ksched_plugins.kubernetes.taint_toleration.TaintToleration.filter", do_nothing
+    ),
     "pods run half their time": Bug("work", "", "ksched.cluster.kubelet.execution.progress.Progress.start", run_half),
     "the direct path never syncs Jobs": Bug("paths", "direct", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
