@@ -9,7 +9,8 @@
     const theme = dark.matches ? "dark" : "light";
     if (place.dataset.drawn === theme || !specs[place.id]) return;
     place.dataset.drawn = theme;
-    const options = { renderer: "svg", actions: actions, config: themes[theme], downloadFileName: place.id };
+    // The specifications have no $schema. Without a mode some are read as Vega, which silently draws nothing.
+    const options = { mode: "vega-lite", renderer: "svg", actions, config: themes[theme], downloadFileName: place.id };
     vegaEmbed(place, specs[place.id], options).catch(function (error) {
       place.textContent = "This chart cannot be drawn: " + error.message;
       console.error(error);

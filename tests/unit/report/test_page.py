@@ -391,9 +391,11 @@ def test_a_browser_without_network_draws_every_chart(written: Path, tmp_path: Pa
     options += ["--disable-component-update", f"--user-data-dir={tmp_path}", "--enable-logging=stderr", "--v=0"]
     options += ["--virtual-time-budget=8000", "--window-size=1300,3000", "--dump-dom"]
     page = tmp_path / "opened.html"
-    opener = "<script>onload = () => { document.querySelector('.gantt').parentNode.open = true; };</script>"
+    opener = "<script>onload = () => { document.querySelectorAll('details').forEach(d => d.open = true); };</script>"
     page.write_text((written / "report" / "index.html").read_text() + opener)
     done = subprocess.run(["chromium", *options, page.as_uri()], capture_output=True, text=True, timeout=120)
     assert "CONSOLE" not in done.stderr
     assert done.stdout.count("<option>free-memory</option>") == 2, "the Gantt chart has two panels"
     assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 10
+    for chart in re.findall(r'<svg[^>]*class="marks".*?</svg>', done.stdout, flags=re.S):
+        assert re.search(r"role-mark[^>]*><(path|line|text)", chart), "a blank chart is an SVG without data marks"
