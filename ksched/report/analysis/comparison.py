@@ -172,6 +172,11 @@ class Comparison:
             return math.nan
         return self._means.get((policy, workload, metric, part), math.nan)
 
+    def test_count(self, policy: str, workload: str) -> int:
+        """Count the tests in a policy's Holm correction: the distinct primary metrics that have a p-value."""
+        tested = [key for key in self.primary if (row := self.row(policy, workload, *key)) and math.isfinite(row["p"])]
+        return len({_shape(list(self.differences(policy, workload, *key).values())) for key in tested} - {()})
+
     def differences(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, float]:
         """Map each seed to its difference from the baseline; empty without pairs."""
         return self._differences.get((policy, workload, metric, part), {})

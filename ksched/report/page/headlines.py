@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
+from ksched.report.analysis.primary import asked_about
 from ksched.report.page.numbers import Scale, shared_scale
 from ksched.report.page.terms import display_name
 
@@ -139,14 +140,23 @@ def legends(comparison: Comparison) -> list[str]:
 
 
 def separating_column(comparison: Comparison) -> Column:
-    """Return the first headline metric in which the policies differ at all."""
+    """Return the metric of the main finding: the first headline metric in which the policies differ.
+
+    Unless the experiment chose that metric, the first with a significant gain or loss takes precedence. The Holm
+    correction covers this selection.
+    """
     columns = headline_columns(comparison)
     rows = comparison.frame
+    chosen = comparison.primary if comparison.declared else asked_about(comparison.results.experiment)
+    differing = []
     for column in columns:
-        selected = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
-        if len(selected) and (selected["verdict"] != "equal").any():
+        verdicts = set(rows["verdict"][(rows["metric"] == column.metric) & (rows["part"] == column.part)]) - {"equal"}
+        if not verdicts:
+            continue
+        if (column.metric, column.part) in chosen or verdicts & {"better", "worse", INCOMPARABLE}:
             return column
-    return columns[0]
+        differing.append(column)
+    return (differing or columns)[0]
 
 
 def ordered(values: Sequence[str], known: Sequence[str]) -> list[str]:

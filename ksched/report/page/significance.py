@@ -52,7 +52,7 @@ def significance(row: Mapping[str, Any]) -> Significance:
 
 
 def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
-    """State why a difference is not significant, or return "". ``tested`` is the number of primary metrics."""
+    """State why a difference is not significant, or return "". ``tested`` is the size of the Holm family."""
     found = significance(row)
     if found in (Significance.EQUAL, Significance.SHOWN):
         return ""
@@ -66,5 +66,5 @@ def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
         return "not significant"
     if row["p"] >= SIGNIFICANT:
         return f"not significant ({'sign' if math.isnan(row['lo']) else 't'} test, p = {p_text(row['p'])})"
-    family = f" correction for {tested} metrics" if tested else ""
+    family = f" correction for {tested} metrics" if tested > 1 else ""
     return f"not significant after Holm{family} (p = {p_text(row['p_holm'])})"

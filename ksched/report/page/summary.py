@@ -131,7 +131,7 @@ def _answer(comparison: Comparison) -> str:
 
 def _with_caveat(comparison: Comparison, row: Row) -> str:
     """State a difference and why it is not significant."""
-    note = caveat(row, len(comparison.primary))
+    note = caveat(row, comparison.test_count(row["policy"], row["workload"]))
     return f"{_qualified(row)}; {note}" if note else _qualified(row)
 
 
@@ -176,7 +176,7 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     established = level in (Significance.SHOWN, Significance.ONE_RUN)
     verb = ("do best" if tied else "does best") if established else "are ahead" if tied else "is ahead"
     wording = f"{best} {verb}: {clause(row)} than {baseline} ({means})"
-    if note := caveat(row, len(comparison.primary)):
+    if note := caveat(row, comparison.test_count(row["policy"], row["workload"])):
         wording += f"; {note}"
     jct = comparison.row(ahead.best, workload, "job_completion_mean")
     if jct is not None and jct is not row:
@@ -265,4 +265,7 @@ def tested_text(comparison: Comparison) -> str:
     if not names:
         return "No primary metric has a value, so no difference was tested."
     chosen = "from the experiment file" if comparison.declared else "the default set"
-    return f"Holm correction covers the primary metrics ({chosen}): {listed(names)}. All others are exploratory."
+    return (
+        f"Holm correction covers the primary metrics ({chosen}): {listed(names)}. All others are exploratory. "
+        "A metric that is equal in every pair, or restates another, adds no test."
+    )

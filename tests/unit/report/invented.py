@@ -47,7 +47,7 @@ def invented(
     nothing = pd.DataFrame(columns=["policy"])
     done = {(p, w): {"0": (work or {}).get(p, Work(1.0, 1.0))} for p in policies for w in by_workload}
     return Comparison(
-        results=SimpleNamespace(finished=[run], failed=(), planned=1, stopped="", question=question),
+        results=SimpleNamespace(experiment={}, finished=[run], failed=(), planned=1, stopped="", question=question),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
         frame=_frame(known, frame, Collected(work=done), set(tested), policies[0]), pairs=frame, per_run=per_run,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -61,6 +62,19 @@ CHANGES = [
 @pytest.mark.parametrize(("size", "cell", "row"), CHANGES)
 def test_a_difference_as_a_clause_and_in_a_cell(size: str, cell: str, row: dict) -> None:
     assert terms.clause(row).startswith(size) and change(row) == cell
+
+
+def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metric() -> None:
+    names = ("scheduled_pods", "pending_p99", "pending_mean", "makespan", "failed_pods")
+    values = {
+        "default": ([9, 9, 9], [10, 11, 12], [7, 7.1, 7.3], [5, 6, 7], [0, 0, 0]),
+        "other": ([9, 9, 9], [8, 8, 8], [2, 2, 2], [6, 5, 8], [0, 0, 0]),
+    }
+    comparison = invented({policy: dict(zip(names, rows, strict=True)) for policy, rows in values.items()})
+    row = comparison.row("other", "demo", "pending_mean")
+    assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p"]) == 3
+    assert summary.finding(replace(comparison, declared=True)) == Mentions("p99", "3 metrics")
+    assert separating_column(replace(comparison, declared=False)).metric == "pending_mean"
 
 
 def test_a_verdict_that_only_the_correction_explains_names_it() -> None:
