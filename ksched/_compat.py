@@ -508,6 +508,7 @@ MOVED_NAMES = {
         "UncountedTerminatedPods"
     },
     "objects.yaml_text": {"documents.document": "Document load_documents", "documents.text": "read_text"},
+    "framework.explain.obstacles": {"common.nouns": "count"},
     "report.charts.figure": {"report.charts.spec": "colour=policy_colour"},
     "report.departures": {
         "report.analysis.divergence": "Departure=Divergence departures=first_divergences "

@@ -36,6 +36,8 @@ def print_diff(found: RunDiff, *, limit: int) -> None:
         console.print(Text(f"{side}: {run.label} (run {run.run_id})"))
     for note in dict.fromkeys(note for decision in found.decisions for note in decision.notes):
         console.print(Text(note, style="dim"))
+    if found.repeats_omitted:
+        console.print(Text("Repeated failures are left out of the count (decisions: counted).", style="dim"))
     if not found.differing:
         console.print(Text("\nno decision differs", style=_TITLE))
     for number, decision in enumerate(found.decisions, start=1):

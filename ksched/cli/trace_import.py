@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from rich.table import Table
 
+from ksched.common import nouns
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
@@ -101,9 +102,9 @@ def print_import_notes(manifest: Manifest) -> None:
     for reason, count in manifest.changes.items():
         console.print(f"{reason} ({count:,} rows)" if count > 1 else reason, soft_wrap=True)
     for reason, count in manifest.drops.items():
-        console.print(f"left out: {count:,} rows of the source, {reason}", soft_wrap=True)
+        console.print(f"left out: {nouns.count(count, 'row', ',')} of the source, {reason}", soft_wrap=True)
     for value, count in manifest.unknown_values.items():
-        console.print(f"not understood: {value} in {count:,} rows", soft_wrap=True)
+        console.print(f"not understood: {value} in {nouns.count(count, 'row', ',')}", soft_wrap=True)
 
 
 def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str]]:

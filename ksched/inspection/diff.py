@@ -65,7 +65,8 @@ class RunDiff:
 
     ``differing`` counts decisions; ``decisions`` are the first of them. ``pods`` is one row per pod whose outcome
     differs: workload, index, incarnation, then pod, outcome, node and t_scheduled_us of a and of b (``_a``, ``_b``).
-    ``counts`` says how many pods there are, and how many differ in which way.
+    ``counts`` says how many pods there are, and how many differ in which way. ``repeats_omitted`` is true if a run
+    used ``decisions: counted``, so that ``differing`` leaves out repeated failures.
     """
 
     a: RecordedRun
@@ -74,6 +75,7 @@ class RunDiff:
     decisions: tuple[DecisionDiff, ...]
     pods: pd.DataFrame
     counts: Mapping[str, int]
+    repeats_omitted: bool = False
 
     def to_json(self, pods: int | None = None) -> dict[str, Any]:
         """Convert to JSON values, listing at most ``pods`` pods."""
@@ -81,6 +83,7 @@ class RunDiff:
             "a": {"run": self.a.run_id, "axes": dict(self.a.axes)},
             "b": {"run": self.b.run_id, "axes": dict(self.b.axes)},
             "differing_decisions": self.differing,
+            "repeats_omitted": self.repeats_omitted,
             "decisions": [each.to_json() for each in self.decisions],
             "counts": dict(self.counts),
             "pods": self.pods.head(pods if pods is not None else len(self.pods))
@@ -118,7 +121,7 @@ def diff(
     pairs = list(_differing(_Attempts(first, choices[0]), _Attempts(second, choices[1])))
     shown = tuple(_explain_pairs(first, second, pairs[:count], choices, experiment, data)) if count else ()
     pods, counts = _outcomes(first, second, choices[0].offset_us - choices[1].offset_us)
-    return RunDiff(first, second, len(pairs), shown, pods, counts)
+    return RunDiff(first, second, len(pairs), shown, pods, counts, any(each.is_counted for each in choices))
 
 
 # -- which runs ---------------------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ksched.common import nouns
 from ksched.traces.dependencies import dependency_faults
 from ksched.traces.nodes import node_changes, there_at_start
 from ksched.traces.pod_metadata import gang_count
@@ -46,5 +47,5 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
         if count:
             text = f"{count:,} of {trace.pods.num_rows:,} pods have neither a run time nor an end"
             told.append(f"{text}: they run as long as the trace saw them, and count as censored")
-    listed = ", ".join(f"{name}: {count:,} rows" for name, count in left_out(trace, mode).items())
+    listed = ", ".join(f"{name}: {nouns.count(count, 'row', ',')}" for name, count in left_out(trace, mode).items())
     return [*told, *([f"the replay leaves out what the trace says of {listed}"] if listed else [])]

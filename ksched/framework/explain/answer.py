@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ksched.framework.explain.obstacles import count, distinct, first
+from ksched.common.nouns import count
+from ksched.framework.explain.obstacles import distinct, first
 from ksched.objects import CPU, PODS, shown
 from ksched.objects.wellknown import FINISHED
 

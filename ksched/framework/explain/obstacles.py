@@ -199,11 +199,6 @@ def _nominated(explainer: Explainer, status: Status, row: int) -> Obstacle:
     return Obstacle(status.plugin, tuple(f"{NOMINATED}: {reason}" for reason in status.reasons), True, (remedy,))
 
 
-def count(number: int, noun: str) -> str:
-    """Format a count: ``1 pod``, ``2 pods``."""
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
-
-
 def first(names: list[str], most: int = 3) -> str:
     """Join the first names, with an ellipsis if there are more."""
     return ", ".join(names[:most]) + (", ..." if len(names) > most else "")

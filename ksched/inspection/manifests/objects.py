@@ -7,10 +7,11 @@ from collections.abc import Iterable, Iterator
 from typing import TypeVar
 
 from ksched.cluster.apiserver.registry import resource_name
+from ksched.common.nouns import count
 from ksched.errors import InputError
 from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
-from ksched.framework.explain.obstacles import count, first
+from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import Features, known_versions
 from ksched.framework.listers import Listers

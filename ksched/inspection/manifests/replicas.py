@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from ksched.framework.explain.obstacles import count, first
+from ksched.common.nouns import count
+from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
 from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import KubeObject, LabelSelectorMatcher, Pod

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from ksched.common import nouns
 from ksched.traces.check.finding import Finding
 from ksched.traces.load import lifetimes, requests
 from ksched.traces.schema import Quality
@@ -65,7 +66,9 @@ def quality(trace: Trace) -> Iterator[Finding]:
             text = f"{count} pods carry quality bit {quality.name} from their importer"
             yield Finding("quality", "info", text, {"bit": quality.value, "pods": count})
     for reason, count in trace.manifest.drops.items():
-        yield Finding("dropped", "info", f"the importer left out {count} rows: {reason}", {"rows": count})
+        yield Finding(
+            "dropped", "info", f"the importer left out {nouns.count(count, 'row')}: {reason}", {"rows": count}
+        )
     for value, count in trace.manifest.unknown_values.items():
-        text = f"{count} rows of the source have {value}, which the importer does not know"
+        text = f"the importer does not know {value}, found in {nouns.count(count, 'row')} of the source"
         yield Finding("unknown-value", "warning", text, {"rows": count})

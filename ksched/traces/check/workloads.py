@@ -10,6 +10,7 @@ import pyarrow.compute as pc
 from scipy.sparse import csr_array
 from scipy.sparse.csgraph import connected_components
 
+from ksched.common import nouns
 from ksched.traces.check.finding import Finding
 from ksched.traces.remarks import left_out
 from ksched.traces.trace import Trace, column
@@ -41,7 +42,7 @@ def counts(trace: Trace) -> Iterator[Finding]:
     if declared is not None and declared != trace.content_hash:
         now = {name: table.num_rows for name, table in trace.tables().items()}
         rows = [
-            f"{name} has {now.get(name, 0)} rows, not {n}"
+            f"{name} has {nouns.count(now.get(name, 0), 'row')}, not {n}"
             for name, n in trace.manifest.rows.items()
             if now.get(name) != n
         ]
@@ -103,5 +104,7 @@ def ignored(trace: Trace) -> Iterator[Finding]:
     """What the trace says and a replay does not act on."""
     listed = left_out(trace)
     if listed:
-        text = "a replay does not act on " + ", ".join(f"{name}: {count} rows" for name, count in listed.items())
+        text = "a replay does not act on " + ", ".join(
+            f"{name}: {nouns.count(count, 'row')}" for name, count in listed.items()
+        )
         yield Finding("not-replayed", "info", text, {name: float(count) for name, count in listed.items()})

@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common import limits
+from ksched.common import limits, nouns
 from ksched.errors import InputError
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.cells import amounts, extended
@@ -165,7 +165,9 @@ def proposed_nodes(
             "count": [count],
         },
     )
-    summary = f"{count} nodes of {cores} cores, {memory / GIB:,.0f} GiB" + (f" and {gpus} GPUs" if gpus else "")
+    summary = f"{nouns.count(count, 'node')} of {nouns.count(cores, 'core')}, {memory / GIB:,.0f} GiB"
+    if gpus:
+        summary += f" and {nouns.count(gpus, 'GPU')}"
     return table, summary
 
 

@@ -5,6 +5,7 @@ from unittest.mock import patch
 import pytest
 
 import ksched
+from ksched.cli.diff_text import print_diff
 from ksched.contract.warnings import cost_notes
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import find_run
@@ -77,9 +78,12 @@ def test_a_session_reaches_every_attempt(results):
         assert session.run_to(pod=POD, attempt=row["attempt"]).position == row["seq"]
 
 
-def test_diff_finds_the_same_first_difference_and_none_between_the_two_forms(results):
+def test_diff_finds_the_same_first_difference_and_none_between_the_two_forms(results, capsys):
     full, counted = (ksched.diff({"policy": "default"}, {"policy": "packed"}, results=f, count=1) for f in results)
     assert (full.decisions, full.counts) == (counted.decisions, counted.counts)
+    for found in (full, counted):
+        print_diff(found, limit=0)
+        assert ("counted" in capsys.readouterr().out) == found.repeats_omitted == (found is counted)
     folders = [run_of(folder).folder for folder in results]
     assert ksched.diff(*folders).differing == 0
     assert RecordedChoices.first_difference(*map(RecordedChoices.read, folders)) is None
