@@ -109,22 +109,22 @@ def test_failed_runs_are_tried_again_and_finished_ones_kept(folder, cli):
     assert "2 runs done" in cli("run", "experiment.yaml", "-o", "out", "-j", "1").err
 
 
-MILLION = EXPERIMENT.replace("[1, 2]", "{range: [1, 500000]}")
+HUGE = EXPERIMENT.replace("[1, 2]", "{range: [1, 100000]}")
 
 
-def test_a_million_runs_must_be_meant(folder, cli):
-    (folder / "experiment.yaml").write_text(MILLION)
-    assert cli("run", "experiment.yaml", "-o", "out").complains("multiply to 1,000,000 runs", "--yes")
+def test_very_many_runs_must_be_meant(folder, cli):
+    (folder / "experiment.yaml").write_text(HUGE)
+    assert cli("run", "experiment.yaml", "-o", "out").complains("multiply to 200,000 runs", "--yes")
     assert not (folder / "out").exists()
 
 
-def test_a_million_runs_are_asked_about_on_a_terminal(folder, cli, monkeypatch):
-    (folder / "experiment.yaml").write_text(MILLION)
+def test_very_many_runs_are_asked_about_on_a_terminal(folder, cli, monkeypatch):
+    (folder / "experiment.yaml").write_text(HUGE)
     asked = []
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     monkeypatch.setattr("typer.confirm", lambda text, abort: asked.append(text) or sys.exit(1))
     assert cli("run", "experiment.yaml", "-o", "out").code == 1
-    assert asked == [Mentions("1,000,000 runs")]
+    assert asked == [Mentions("200,000 runs")]
     assert not (folder / "out").exists()
 
 
