@@ -23,6 +23,7 @@ from ksched.sim.streams import Streams
     ("members", "through", "median", "p99"),
     [(1, "leader", 0.62, 1.8), (3, "leader", 1.26, 2.95), (3, "follower", 1.31, 2.6)],
 )
+@pytest.mark.slow
 def test_puts_take_as_long_as_measured(members: Literal[1, 3], through: str, median: float, p99: float) -> None:
     kernel = Kernel()
     etcd = Etcd(kernel, Streams(1), EtcdConfig.measured(members))

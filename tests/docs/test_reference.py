@@ -98,6 +98,7 @@ def test_every_recorded_column_is_described_with_its_type(results: Path, name: s
             assert _IS[column.type](written.field(column.name).type), column
 
 
+@pytest.mark.slow
 def test_every_recorded_table_is_described(results: Path) -> None:
     """A generated trace has no recorded schedule; test_operator_files checks that table."""
     assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {"recorded"}
@@ -162,6 +163,7 @@ def test_bars_in_code_do_not_end_a_cell() -> None:
     assert markdown_table(["a"], [["`x|y` or <z>"]]).endswith("| <code>x&#124;y</code> or &lt;z> |")
 
 
+@pytest.mark.slow
 def test_every_key_stands_on_its_page(generated: dict[str, str]) -> None:
     text = "".join(generated.values())
     for model in [*MODELS, *ARGUMENTS.values()]:

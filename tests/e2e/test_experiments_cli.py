@@ -67,6 +67,7 @@ def test_a_plan_can_be_looked_at_without_running(folder: Path, ksched: Ksched) -
     assert not (folder / "results").exists()
 
 
+@pytest.mark.slow
 def test_runs_are_kept_and_listed(folder: Path, ksched: Ksched) -> None:
     code, text = ksched("run", "experiment.yaml", "-o", "out", "-j", "1", "--only", "seed=1")
     assert (code, "2 runs done" in text) == (0, True), text

@@ -53,6 +53,7 @@ def test_a_pod_of_a_recorded_run_is_explained(cli: Cli, recorded: Path, rejected
     assert "no node: 0/8 nodes are available" in done.out
 
 
+@pytest.mark.slow
 def test_the_same_as_json_by_run_id_with_what_would_have_to_change(cli: Cli, recorded: Path, rejected: dict) -> None:
     listed = json.loads((recorded / "out" / "plan.json").read_text())["runs"]
     run = next(r["run_id"] for r in listed if r["axes"] == {"policy": "default", "seed": "1", "trace": "trace"})

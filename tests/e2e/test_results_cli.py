@@ -69,6 +69,7 @@ def test_runs_are_listed_with_status_axes_decisions_and_time(wide):
     assert counts == "4 done"
 
 
+@pytest.mark.slow
 def test_filters_go_by_axis_and_by_status(wide):
     assert wide("results", "one", "--only", "policy=random", "--only", "seed=2").out.count(" done ") == 1
     failed = wide("results", "two", "--status", "failed")
@@ -148,6 +149,7 @@ def test_results_of_an_older_schema_are_one_message(wide, made):
         plan.write_text(text)
 
 
+@pytest.mark.slow
 def test_pruning_removes_what_no_plan_needs_and_nothing_else(made, cli, tmp_path):
     output = tmp_path / "r"
     ksched.run_experiment(made / "one.yaml", output, jobs=1, progress=False)

@@ -211,6 +211,7 @@ RACKS = [{"rack": rack, "zone": rack} for rack in "abab"]
 @pytest.mark.parametrize("order", ["ShortestRemainingTime", "LeastAttainedService"])
 @pytest.mark.parametrize("key", [None, "rack"])
 @pytest.mark.parametrize(("long_gangs", "evicted"), [(1, 0), (2, 2)])
+@pytest.mark.slow
 def test_a_pod_group_preempts_one_whole_gang_if_it_has_to(tmp_path, order, key, long_gangs, evicted):
     long = [pod for job in range(long_gangs) for pod in gang(job, 2, run_us=3000 * S)]
     make_trace(tmp_path, long + gang(9, 2, t_submit=2000 * S), RACKS, gangs=True)

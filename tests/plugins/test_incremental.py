@@ -96,6 +96,7 @@ def test_cached_and_uncached_plugins_together(world: World, incoming: list[Pod],
 
 @settings(max_examples=40, deadline=None)
 @given(world=worlds(), incoming=pods())
+@pytest.mark.slow
 def test_the_order_of_nodes_changes_nothing_when_ties_go_to_the_lowest_name(world: World, incoming: Pod) -> None:
     profile, view = default_configuration().profiles[0], PodView(incoming)
     straight = Framework(profile, world.table(), tie_break=TieBreak.NAME).schedule(view)

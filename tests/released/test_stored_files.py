@@ -54,6 +54,7 @@ def test_stored_results_are_listed_and_timed(version: Path) -> None:
         assert len(ksched.timing(version / "results")) > 50
 
 
+@pytest.mark.slow
 def test_an_experiment_goes_on_in_its_stored_results(version: Path, tmp_path: Path) -> None:
     folder = tmp_path / "sample"
     shutil.copytree(version, folder)

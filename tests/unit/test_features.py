@@ -51,6 +51,7 @@ if __name__ == "__main__":
 }
 
 
+@pytest.mark.slow
 def test_a_feature_registered_by_name_gets_a_key_a_table_and_a_metric(tmp_path: Path) -> None:
     (tmp_path / "toy").mkdir()
     for name, text in FILES.items():

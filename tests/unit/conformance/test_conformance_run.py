@@ -86,6 +86,7 @@ def test_an_answer_agrees_with_itself(lines: list[dict[str, Any]], trajectory: d
 
 @pytest.mark.parametrize("remove", [True, False], ids=["removed", "changed"])
 @pytest.mark.parametrize("number", range(len(TAGS) + 1))
+@pytest.mark.slow
 def test_every_single_part_of_an_answer_matters_in_either_direction(
     lines: list[dict[str, Any]], trajectory: dict[str, Any], number: int, remove: bool
 ) -> None:

@@ -67,6 +67,7 @@ def waits(result):
     return (3 * result.summary("job_wait_mean")["job_wait_mean"]).round().to_dict()
 
 
+@pytest.mark.slow
 def test_a_changed_variable_reruns_one_policy_and_keeps_the_earlier_result():
     notebook = cell()
     first = evaluate({"default": {}, "mine": notebook["Mine"]})

@@ -82,6 +82,7 @@ def test_what_demand_never_reached_is_left_out(script: SimpleNamespace, tmp_path
     assert len(figure.spec["concat"]) == 3  # nothing near saturation
 
 
+@pytest.mark.slow
 def test_figures_are_written_as_svg_and_pdf(script: SimpleNamespace, tmp_path: Path) -> None:
     ours = curves(tmp_path / "ours", CELLS[:1], last=60)
     assert script.main([str(ours), "-o", str(tmp_path / "figures")]) == 0

@@ -83,6 +83,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(tmp_path):
     assert contents(tmp_path / "r") == contents(tmp_path / "calm")
 
 
+@pytest.mark.slow
 def test_workers_that_cannot_start_are_one_message(tmp_path, monkeypatch):
     monkeypatch.setattr("ksched.experiments.executors._serve", os.abort)
     with pytest.raises(InputError, match="worker processes crashed"):
@@ -112,6 +113,7 @@ def test_a_run_says_what_its_identity_is_made_of(tmp_path):
     assert facts["plugins"]["NodeResourcesFit"] == one.plugin_hashes["NodeResourcesFit"]
 
 
+@pytest.mark.slow
 def test_another_ksched_than_the_one_that_planned_a_run_does_not_compute_it(tmp_path):
     from dataclasses import replace
 

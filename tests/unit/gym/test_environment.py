@@ -139,6 +139,7 @@ def test_slots_are_all_nodes_or_the_best_by_the_policys_scores(trace: Path) -> N
     assert best.node_names()[0] == start_trace(trace, seed=1).step().node
 
 
+@pytest.mark.slow
 def test_environments_run_side_by_side(trace: Path) -> None:
     envs = gymnasium.make_vec(ksched.gym.ID, num_envs=2, vectorization_mode="sync", source=trace)
     _, infos = envs.reset(seed=1)

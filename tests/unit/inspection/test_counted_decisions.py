@@ -72,6 +72,7 @@ def test_explain_and_life_agree(results):
     assert not counted.notes
 
 
+@pytest.mark.slow
 def test_a_session_reaches_every_attempt(results):
     session = ksched.open_run(results[1], policy="default")
     for row in (row for row in run_of(results[0]).rows("decisions") if row["pod"] == POD and row["attempt"] % 4 == 0):

@@ -80,6 +80,7 @@ def test_installed_plugins_need_no_profile_file(tmp_path: Path) -> None:
     assert [(score.plugin, score.weight) for score in ksched.open_run(results).explain().scores] == [("BestFit", 2)]
 
 
+@pytest.mark.slow
 def test_moved_inputs_are_found_above_the_results_or_by_name(tmp_path: Path) -> None:
     moved = record(tmp_path / "before").parent.rename(tmp_path / "after")
     assert ksched.open_run(moved / "out").step().node == "n1"

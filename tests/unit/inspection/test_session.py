@@ -76,6 +76,7 @@ def test_a_run_that_is_stepped_and_asked_at_every_decision_ends_with_the_recorde
     assert same_bytes(session, results, tmp_path)
 
 
+@pytest.mark.slow
 def test_a_pod_a_time_and_an_earlier_decision_are_gone_to(results: Path) -> None:
     session = open_run(results, policy="default", seed=1)
     rows = pq.read_table(recorded(session, results) / "decisions.parquet").to_pylist()

@@ -490,6 +490,7 @@ def test_hostile_documents_are_refused_quickly(row):
     ),
     st.dictionaries(st.text(max_size=6), st.text(max_size=10), max_size=4),
 )
+@pytest.mark.slow
 def test_any_data_survives_writing_and_reading(untyped, annotations):
     """Untyped parts and texts of every shape come back as they were."""
     data = {

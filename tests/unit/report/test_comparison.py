@@ -184,6 +184,7 @@ def test_skewed_differences_come_with_the_studentised_interval() -> None:
     assert not list(_skew_note(s.paired_difference(even, np.zeros(6)), even, "s", "key"))
 
 
+@pytest.mark.slow
 def test_an_inflated_replay_has_no_times_and_no_gpu_rows(found_inflated: Comparison) -> None:
     comparison = found_inflated
     names = set(comparison.frame["metric"])

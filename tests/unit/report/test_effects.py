@@ -55,6 +55,7 @@ def test_the_section_says_it_in_two_sentences(slowed: Comparison) -> None:
     assert [figure.name for figure in section.figures] == ["usage"]
 
 
+@pytest.mark.slow
 def test_other_runs_have_no_such_section(found: Comparison) -> None:
     assert usage.section(found, "demo") is None
     assert not run_time.section(found, "demo").has_content

@@ -151,6 +151,7 @@ def test_refusing_the_largest_job_does_not_win(tmp_path):
     assert "16.3 min" in metric_cell(found, "headroom", workload, Column("pending_mean", "", "")).text
 
 
+@pytest.mark.slow
 def test_tuning_rejects_values_that_refuse_work(tmp_path):
     pytest.importorskip("optuna")
     policies = {"default": {}, "headroom": {"filter": ["policy.py:Headroom"], "args": {"Headroom": {"milli": "${m}"}}}}

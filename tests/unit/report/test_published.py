@@ -43,6 +43,7 @@ def comparison(stored_curves: Results) -> Comparison:
     return compare(stored_curves)
 
 
+@pytest.mark.slow
 def test_what_was_published_as_it_came_out_here_agrees_in_every_cell(comparison: Comparison, folder: Path) -> None:
     found = compare_with(comparison, folder)
     assert found.agreement[["policy", "runs", "cells", "equal", "largest"]].values.tolist() == [

@@ -228,6 +228,7 @@ def test_policies_that_serve_other_pods_are_compared_on_that_too(found: Comparis
     assert f"{mean['free-memory']:.0f} only under default" in told["free-memory"]
 
 
+@pytest.mark.slow
 def test_the_censored_pods_stand_in_a_table(found: Comparison) -> None:
     rows = dict(validity.censoring_table(found))
     mean = found.censoring[found.censoring["policy"] == "free-memory"].mean(numeric_only=True)

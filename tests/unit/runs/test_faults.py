@@ -128,6 +128,7 @@ def test_clients_of_a_restarted_api_server_list_again_and_go_on(folder):
     ],
     ids=lambda fault: next(iter(fault)),
 )
+@pytest.mark.slow
 def test_after_any_fault_all_work_is_done(folder, fault):
     output = run(folder, {"at": "35s", "for": "1m", **fault}, cluster={"etcd": {"members": 3}, "images": {}})
     finished = [workload for workload, done in columns(output, "pods", "workload", "t_finished_us") if done is not None]

@@ -152,6 +152,7 @@ def test_columns_equal_a_recount_after_any_events(choose: Drawn) -> None:
 
 @given(choosers())
 @QUICK
+@pytest.mark.slow
 def test_columns_follow_a_what_if_and_its_end(choose: Drawn) -> None:
     world = clusters.world(choose, most_nodes=4, most_pods=6)
     table = world.table()
@@ -165,6 +166,7 @@ def test_columns_follow_a_what_if_and_its_end(choose: Drawn) -> None:
 
 @given(choosers())
 @QUICK
+@pytest.mark.slow
 def test_columns_that_had_to_give_way_come_back_right(choose: Drawn) -> None:
     limits = module._MIN_COLUMNS, module._COLUMN_BYTES
     module._MIN_COLUMNS, module._COLUMN_BYTES = 2, 0

@@ -41,6 +41,7 @@ def test_a_table_after_any_events_equals_one_built_from_the_final_state(choose: 
 
 @given(choosers())
 @QUICK
+@pytest.mark.slow
 def test_what_did_not_change_is_not_logged_and_what_changed_is(choose: Drawn) -> None:
     """Rows a reader is told of since a position cover every row that looks different from then."""
     world = clusters.world(choose, most_nodes=5, most_pods=5)

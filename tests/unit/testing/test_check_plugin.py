@@ -518,6 +518,7 @@ class ReadsOtherNames(Scores):
         return 50 * (nodes.label("disktpye") == "ssd") + np.clip(nodes.free("nvidia.com/gpu"), 0, 50)
 
 
+@pytest.mark.slow
 def test_a_resource_kubernetes_does_not_know_breaks_the_contract():
     with pytest.raises(PluginContractError, match=pattern("resource", '"memroy"', '"memory"')):
         check_plugin(ReadsATypo)
@@ -571,6 +572,7 @@ class FillsAGlobalByPod(Scores):
         self.seen.add(str(pod.request("cpu")))
 
 
+@pytest.mark.slow
 def test_what_was_left_behind_while_another_clause_was_tested_is_found() -> None:
     with pytest.raises(PluginContractError, match=r"no_memory: it changes FillsAGlobalByPod\.seen"):
         check_plugin(FillsAGlobalByPod)

@@ -30,6 +30,7 @@ def planned(parent: Any, pods: list[dict[str, Any]], gpus: str, version: str = "
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
 @pytest.mark.parametrize("pods", [WHOLE, SHARES, OF_MODEL], ids=["whole", "shares", "of a model"])
+@pytest.mark.slow
 def test_pods_start_when_those_do_that_request_their_gpus(tmp_path: Any, pods: list[Any], expand: str) -> None:
     times = {}
     for gpus in ("resource", "claims"):

@@ -193,6 +193,7 @@ class TestReal:
         assert sum(column(trace, "pods", "censor_right")) == 34
         assert len(cluster_nodes(trace)) == 1213
 
+    @pytest.mark.slow
     def test_check_says_by_itself_that_policies_will_tie(self) -> None:
         findings = {f.code: f for f in check(load_trace("openb:default"))}
         low = findings["low-load"]

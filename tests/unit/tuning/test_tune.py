@@ -73,6 +73,7 @@ def test_the_search_finds_the_values_that_pack_and_judges_them_on_the_other_trac
     assert ksched.open_run(tuned.search, policy="trial-000").spec.axes["policy"] == "trial-000"
 
 
+@pytest.mark.slow
 def test_the_same_command_finds_all_runs_again(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = written(folder)
     first = ksched.tune(path, folder / "out", jobs=1)
@@ -83,6 +84,7 @@ def test_the_same_command_finds_all_runs_again(folder: Path, monkeypatch: pytest
     assert not again.sweep.result.done
 
 
+@pytest.mark.slow
 def test_several_goals_give_the_policies_that_no_other_beats(folder: Path) -> None:
     path = written(folder, goal=["pending_mean", "imbalance_mean.cpu"])
     tuned = ksched.tune(path, folder / "out-2", jobs=1)

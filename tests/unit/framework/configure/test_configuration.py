@@ -151,6 +151,7 @@ def test_a_profile_means(sentence: str, points: dict, wanted: dict[str, str], ba
 
 
 @pytest.mark.parametrize(("sentence", "points", "wanted"), MEANINGS, ids=[r[0] for r in MEANINGS])
+@pytest.mark.slow
 def test_the_effective_configuration_means_itself(sentence: str, points: dict, wanted: dict, base: Path) -> None:
     configuration = load(base, **points)
     effective = configuration.effective()

@@ -38,6 +38,7 @@ def test_on_few_skewed_values_the_studentised_interval_covers_more_than_t_and_t_
 
 
 @pytest.mark.parametrize(("method", "least", "most"), [("studentised", 0.92, 0.98), ("BCa", 0.90, 0.97)])
+@pytest.mark.slow
 def test_bootstrap_intervals_of_many_normal_values_come_near_95_percent(
     method: Method, least: float, most: float
 ) -> None:

@@ -58,6 +58,7 @@ def test_block_intervals_cover_the_mean_of_a_correlated_series_where_single_valu
     assert singles / 100 < 0.75
 
 
+@pytest.mark.slow
 def test_job_intervals_cover_the_mean_of_clustered_pods_where_single_pods_do_not() -> None:
     jobs, single = 0, 0
     names = np.repeat(np.arange(60), 10)

@@ -120,6 +120,7 @@ def _commit_what_one_member_has(patch: pytest.MonkeyPatch) -> None:
         _commit_what_one_member_has,
     ],
 )
+@pytest.mark.slow
 def test_a_broken_rule_is_noticed(
     break_rule: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
