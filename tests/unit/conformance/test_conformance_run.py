@@ -199,7 +199,7 @@ def dies(line: Any, kubernetes: str | None = None) -> Any:
 def test_cases_lost_with_their_process_are_disagreements(
     lines: list[dict[str, Any]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(conformance_run, "judge", dies)
+    monkeypatch.setattr(conformance_run, "check_case", dies)
     result = list(run(lines, jobs=2))
     assert [j.case for j in result] == [line["case"]["id"] for line in lines]
     assert all("died" in j.error and not j.agrees for j in result)
