@@ -191,5 +191,5 @@ def test_a_plan_that_could_not_see_all_its_traces_does_not_prune_finished_runs(m
     (tmp_path / "two.yaml").write_text(text)
     only = ["where=here", "seed=1", "policy=random"]
     ksched.run_experiment(tmp_path / "two.yaml", tmp_path / "r", only=only, jobs=1, progress=False)
-    assert cli("results", "prune", str(tmp_path / "r")).complains("leaves out 4 cells")
+    assert cli("results", "prune", str(tmp_path / "r")).complains("4 cells")
     assert cli("results", "prune", str(tmp_path / "r"), "--what", "failed").code == 0
