@@ -86,8 +86,11 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
 
 
 def _replays(figures: dict[str, Any]) -> str:
-    def cost(run: dict[str, float] | None) -> str:
-        return f"{run['cpu_s']:,.1f} s, {run['memory_mib']:,} MiB" if run else ""
+    def cost(name: str, run: dict[str, float] | None) -> str:
+        if run is None:
+            return ""
+        # A process inherits the peak memory of the benchmark that starts it, which exceeds that of a burst.
+        return f"{run['cpu_s']:,.1f} s" + ("" if name.startswith("burst") else f", {run['memory_mib']:,} MiB")
 
     def row(name: str) -> list[str]:
         before, now = figures[name].get("baseline"), figures[name]["current"]
@@ -95,8 +98,8 @@ def _replays(figures: dict[str, Any]) -> str:
         return [
             REPLAY_ROWS[name].format(**figures[name]),
             f"{figures[name]['attempts']:,}",
-            cost(before),
-            cost(now),
+            cost(name, before),
+            cost(name, now),
             ratio,
         ]
 
