@@ -386,6 +386,19 @@ class KeepsAFunction:
         return self.enough(nodes.free("cpu"))
 
 
+class RunsEverything:
+    """job_plans: cannot run as planned
+
+    `plan.run` requires that the job fits. Use `plan.start`, which returns whether it does, or `plan.fill`.
+    """
+
+    name = "RunsEverything"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        for row in np.flatnonzero(plan.waiting):
+            plan.run(row)
+
+
 class HalfMisspelt:
     """warning: is never used; did you mean
 

@@ -35,7 +35,7 @@ probes: [fragmentation]
 cluster: {scheduler: {decision: 1ms}, usage: {}, run_time: {overload: true}}
 baseline: {policy: default}
 axes:
-  policy: {default: {}, best-fit: {score: {BestFit: 1}}}
+  policy: {default: {}, best-fit: {score: {BestFit: 1}, plugins: [Fifo]}}
   seed: [1, 2]
 trace: {path: trace, replay: {mode: timestamp, expand: pods}}
 faults: {schedule: [{at: 1s, for: 1m, node_crash: {share: 0.5}}]}
