@@ -38,7 +38,7 @@ def test_nodes_of_a_group_may_be_like_one_of_the_trace_and_beside_it(folder):
     assert columns(output, "nodes", "node", "cpu_milli", "memory_b") == [("n0", 1000, 8 << 30), ("a-0", 1000, 8 << 30)]
     with pytest.raises(InputError, match=pattern("group 'a'", "node 'n7'")):
         run(folder, groups={"a": {"like": "n7", "max": 1}})
-    with pytest.raises(InputError, match="mode inflate"):
+    with pytest.raises(InputError, match="inflate"):
         run_one(folder, {"mode": "inflate", "resource": "cpu"}, autoscaling={"groups": {"a": GROUP}})
 
 

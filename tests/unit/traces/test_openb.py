@@ -114,7 +114,7 @@ def test_unknown_phases_and_totals_rows_are_counted_and_told(tmp_path: Path) -> 
     assert trace.manifest.unknown_values == {"pod_phase Runing": 1}
     messages = {f.code: f.message for f in check(trace)}
     assert messages["dropped"] == Mentions("1", "totals row")
-    assert messages["unknown-value"] == Mentions("1", "pod_phase", "Runing")
+    assert messages["unknown-value"] == Mentions("pod_phase", "Runing", "1")
 
 
 def changed(old: str, new: str) -> str:

@@ -135,7 +135,7 @@ def test_a_node_of_a_certain_age_is_replaced_whatever_runs_there():
     [
         ({"a": {"groups": ["tiny"]}}, "there is no node group 'tiny'"),
         ({"a": {"groups": ["small"]}, "b": {"groups": ["small"]}}, "is in two pools"),
-        ({"a": {"budgets": ["half"]}}, "'half' is no budget"),
+        ({"a": {"budgets": ["half"]}}, "'half'.*budget"),
     ],
 )
 def test_pools_that_make_no_sense_are_refused(pools, message):

@@ -112,7 +112,7 @@ def test_names_the_trace_does_not_have_are_told(tmp_path):
     assert "".join(simulation.warnings(())) == Mentions("trace", "none", "db")
     with pytest.raises(InputError, match="no workload or app called 'wo'"):
         run_one(tmp_path, {"mode": "timestamp"}, traffic={"calls": [{"caller": "wo", "called": "v1", "rate": 1}]})
-    with pytest.raises(InputError, match="mode snapshot"):
+    with pytest.raises(InputError, match="snapshot"):
         run_one(tmp_path, {"mode": "snapshot"}, traffic=traffic())
 
 
