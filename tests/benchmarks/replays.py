@@ -3,7 +3,7 @@
     KSCHED_DATA=DIR python tests/benchmarks/replays.py [--baseline COMMIT] [--only NAME ...]
 
 Both versions run each workload in turn, as a command with one worker, on the same stored trace. A figure is the CPU
-time of the whole process, including start-up. The baseline needs about half an hour, mostly for the million pods.
+time of the whole process, including start-up. The baseline needs about 45 minutes, mostly for the million pods.
 """
 
 from __future__ import annotations
