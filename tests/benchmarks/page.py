@@ -17,7 +17,7 @@ SIZES = ("500", "1000", "5000")
 
 REPLAY_ROWS = {
     "burst-1000": "burst of 1,000 jobs, every attempt recorded",
-    "burst-1000-own-policy": "the same with the README's policy",
+    "burst-1000-own-policy": "the same with a user's Score plugin",
     "burst-1000-full-model": "the same with `full_model: true`",
     "burst-1000-counted": "burst of 1,000 jobs, repeats counted",
     "burst-10000-counted": "burst of 10,000 jobs, repeats counted",
