@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import wraps
 from time import perf_counter_ns
 from typing import Any
 
@@ -73,6 +74,7 @@ class Meter:
     def _timed(self, method: Callable[..., Any], cell: Cell) -> Callable[..., Any]:
         inner = self._inner_ns
 
+        @wraps(method)  # some hooks are recognized by their parameter names
         def timed(plugin: Any, *args: Any) -> Any:
             start = perf_counter_ns()
             inner.append(0)
@@ -87,7 +89,7 @@ class Meter:
                 if args and isinstance(args[-1], NodeView):
                     cell.rows += len(args[-1])
                     # A cached column calls with a node-local cycle; what-ifs do too, from inside another plugin.
-                    if args[0].node_local and not inner:
+                    if getattr(args[0], "node_local", False) and not inner:
                         cell.computed += len(args[-1])
 
         return timed
