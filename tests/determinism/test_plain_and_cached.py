@@ -53,5 +53,5 @@ def test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables(half_an
 
 
 @pytest.mark.slow
-def test_one_draw_of_the_quickstart_experiment_gives_the_same_tables(tmp_path: Path) -> None:
-    assert same(QUICKSTART, tmp_path, "--only", "seed=1") == 3
+def test_the_whole_quickstart_experiment_gives_the_same_tables(tmp_path: Path) -> None:
+    assert same(QUICKSTART, tmp_path) == 24
