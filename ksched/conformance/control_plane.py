@@ -35,6 +35,7 @@ CONTROLLERS = (
 )
 """The controllers that scheduling depends on. The node lifecycle controller would taint nodes without a kubelet."""
 _HOST = "127.0.0.1"
+_TLS_FILES = ("--tls-cert-file=server.crt", "--tls-private-key-file=server.key")
 _READY_S = 120
 _REQUEST_S = 30
 
@@ -103,8 +104,7 @@ class ControlPlane:
             f"--advertise-address={_HOST}",
             f"--secure-port={self._port}",
             "--endpoint-reconciler-type=none",
-            "--tls-cert-file=server.crt",
-            "--tls-private-key-file=server.key",
+            *_TLS_FILES,
             "--token-auth-file=tokens.csv",
             "--authorization-mode=RBAC",
             "--service-account-key-file=server.crt",
@@ -141,7 +141,14 @@ class ControlPlane:
         }
         file = self.folder / f"kube-scheduler-{len(self._programs)}.yaml"
         file.write_text(yaml.safe_dump(whole))
-        return self._start("kube-scheduler", f"--config={file}", "--secure-port=0", *flags)
+        (self._metrics_port,) = free_ports(1)
+        serving = (f"--bind-address={_HOST}", f"--secure-port={self._metrics_port}", *_TLS_FILES)
+        open_metrics = "--authorization-always-allow-paths=/metrics"
+        return self._start("kube-scheduler", f"--config={file}", *serving, open_metrics, *flags)
+
+    def scheduler_metrics(self) -> str:
+        """Fetch the Prometheus metrics of the kube-scheduler that was started last."""
+        return self._open(urllib.request.Request(f"https://{_HOST}:{self._metrics_port}/metrics"))[1].decode()
 
     def start_controller_manager(self, controllers: Sequence[str] = CONTROLLERS) -> Program:
         """Start kube-controller-manager with these controllers."""
@@ -177,13 +184,12 @@ class ControlPlane:
     ) -> tuple[int, bytes]:
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": content_type}
         data = None if body is None else json.dumps(body).encode()
-        opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self._tls)
-        )
+        return self._open(urllib.request.Request(self.url + path, data, headers, method=method))
+
+    def _open(self, request: urllib.request.Request) -> tuple[int, bytes]:
+        handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self._tls)
         try:
-            with opener.open(
-                urllib.request.Request(self.url + path, data, headers, method=method), None, _REQUEST_S
-            ) as answer:
+            with urllib.request.build_opener(*handlers).open(request, timeout=_REQUEST_S) as answer:
                 return answer.status, answer.read()
         except urllib.error.HTTPError as refused:
             with refused:
