@@ -112,10 +112,13 @@ def _pace(kernel: Any, speed: str) -> RealTime | WhileWaiting:
 def listen(host: str, port: int) -> socket.socket:
     """Open the listening socket."""
     try:
-        return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+        listening = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
     except OSError as error:
         raise InputError(
             f"cannot listen on {host} port {port}: {error.strerror}",
             where="--port",
             hint="choose another, or 0 for any",
         ) from None
+    # Connections inherit this. Without it, each response body waits for the delayed ACK of its headers.
+    listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return listening

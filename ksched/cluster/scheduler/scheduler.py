@@ -104,6 +104,7 @@ class Scheduler:
     node assumed there.
 
     ``client`` is a ClusterPort or an api-server client. ``clock`` parses the timestamps in objects.
+    ``new_framework`` creates the framework of each profile.
 
     With ``stepwise`` it pauses before every decision: the pod is ``held``, and time must not advance until
     :meth:`decide` is called. Results are unchanged, because a decision is the last action of its event.
@@ -120,6 +121,7 @@ class Scheduler:
         config: SchedulerModel | None = None,
         instance: int = 0,
         clock: Clock | None = None,
+        new_framework: Callable[..., Framework] = Framework,
     ) -> None:
         self.config = config or SchedulerModel()
         self._features = features = configuration.kubernetes.features
@@ -133,7 +135,7 @@ class Scheduler:
         self.nominator = Nominator(self.cache.table, self._is_pending)
         pods = OtherPodsView(self.cache.table)
         self.frameworks = {
-            profile.scheduler_name: Framework(
+            profile.scheduler_name: new_framework(
                 profile,
                 self.cache.table,
                 seed=seed,
@@ -557,12 +559,15 @@ class Scheduler:
 
     def _rejected(self, attempt: Attempt, status: Status) -> None:
         plugins = frozenset({status.plugin}) if status.rejected and status.plugin else frozenset()
-        self._failed(attempt, "; ".join(status.reasons), plugins, "")
+        self._failed(attempt, "; ".join(status.reasons), plugins, "", is_error=status.code is Code.ERROR)
 
-    def _failed(self, attempt: Attempt, message: str, plugins: frozenset[str], nominated: str | None) -> None:
+    def _failed(
+        self, attempt: Attempt, message: str, plugins: frozenset[str], nominated: str | None, *, is_error: bool = False
+    ) -> None:
         """Queue the pod again and write the reason to its status (upstream: handleSchedulingFailure).
 
         ``nominated``: the node the pod is nominated to from now on, "" for none, None for no change.
+        ``is_error``: an error ended the attempt after a node was chosen.
         """
         pod = attempt.pod
         current = self.known(pod)
@@ -582,7 +587,7 @@ class Scheduler:
         self.nominator.add(attempt.pod, nominated)
         for recorder in self.recorders:
             recorder.failed(attempt.decision, message)
-        reason = "SchedulerError" if attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
+        reason = "SchedulerError" if is_error or attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
         if attempt.cycle.awaits_admission:
             reason = "SchedulingGated"
         if attempt.announced or not _is_reported(current, reason, message, nominated):
