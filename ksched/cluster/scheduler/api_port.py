@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.framework_objects import start_informers
 from ksched.cluster.apiserver.informer import Informer
+from ksched.cluster.apiserver.rate_limit import RateLimitedClient, TokenBucket
 from ksched.cluster.scheduler.port import ClusterPort, Done, Handlers, OnEvent, Subscription
 from ksched.framework import Api
+from ksched.framework.configure.configuration import ClientRateLimit
 from ksched.framework.listers import Listers
 from ksched.objects import Condition, KubeObject, Node, Pod, PodGroup
 from ksched.objects.machinery.meta import with_condition
 from ksched.objects.wellknown import SUCCEEDED
+from ksched.sim.kernel import Kernel
 from ksched.tables import Namespaces, PodView
 
 NOT_FINISHED = "status.phase!=Succeeded,status.phase!=Failed"
@@ -89,10 +92,13 @@ class ApiServerPort(ClusterPort):
     """A :class:`ClusterPort` that subscribes with informers and writes with API requests."""
 
     def __init__(self, client: Client) -> None:
-        self._client = client
+        self._connection = self._client = client
         self._informers: list[Informer[Any]] = []
         self._writes: WeakValueDictionary[str, _StatusWrites] = WeakValueDictionary()
         """By uid, while a write is in flight."""
+
+    def limit_rate(self, kernel: Kernel, limit: ClientRateLimit) -> None:
+        self._client = cast(Client, RateLimitedClient(self._connection, kernel, TokenBucket(*limit)))
 
     def watch_nodes(self, handlers: Handlers) -> Subscription:
         return self._watch(Node, handlers)
@@ -135,13 +141,17 @@ class ApiServerPort(ClusterPort):
     def nominate(self, pod: PodView, node: str | None) -> None:
         self._write_status(pod, None, node or "")
 
-    def report_unschedulable(self, pod: PodView, reason: str, message: str, nominated: str | None) -> None:
-        self._write_status(pod, _NOT_SCHEDULED.replaced(reason=reason, message=message), nominated)
+    def report_unschedulable(
+        self, pod: PodView, reason: str, message: str, nominated: str | None, done: Done | None = None
+    ) -> None:
+        self._write_status(pod, _NOT_SCHEDULED.replaced(reason=reason, message=message), nominated, done)
 
-    def _write_status(self, pod: PodView, condition: Condition | None, nominated: str | None) -> None:
+    def _write_status(
+        self, pod: PodView, condition: Condition | None, nominated: str | None, done: Done | None = None
+    ) -> None:
         writes = self._writes.setdefault(pod.uid, _StatusWrites())
         writes.issued += 1
-        self._patch_status(pod.pod, partial(writes.apply, writes.issued, condition, nominated))
+        self._patch_status(pod.pod, partial(writes.apply, writes.issued, condition, nominated), done)
 
     def report_group(self, group: PodGroup, condition: Condition) -> None:
         self._patch_status(group, partial(_set_condition, condition))
@@ -156,7 +166,7 @@ class ApiServerPort(ClusterPort):
     def close(self) -> None:
         while self._informers:
             self._informers.pop().stop()
-        vars(self._client).clear()
+        vars(self._connection).clear()
 
 
 def _set_condition(condition: Condition, obj: Any) -> Any:

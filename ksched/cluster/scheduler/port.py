@@ -10,8 +10,10 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, NamedTuple, Protocol
 
 from ksched.framework import Api, ClusterEvent
+from ksched.framework.configure.configuration import ClientRateLimit
 from ksched.framework.listers import Listers
 from ksched.objects import Condition, PodGroup
+from ksched.sim.kernel import Kernel
 from ksched.tables import Namespaces, PodView
 
 Done = Callable[[Any, Exception | None], object]
@@ -47,6 +49,9 @@ class ClusterPort(Protocol):
     stores_conditions: bool = True
     """Whether :meth:`report_unschedulable` stores the message. If not, it is needed only to change a nomination."""
 
+    def limit_rate(self, kernel: Kernel, limit: ClientRateLimit) -> None:
+        """Delay later writes so that they keep within a client-side rate limit."""
+
     def watch_nodes(self, handlers: Handlers) -> Subscription:
         """Subscribe to nodes."""
 
@@ -73,7 +78,9 @@ class ClusterPort(Protocol):
     def nominate(self, pod: PodView, node: str | None) -> None:
         """Set a pod's nominated node, or clear it with None."""
 
-    def report_unschedulable(self, pod: PodView, reason: str, message: str, nominated: str | None) -> None:
+    def report_unschedulable(
+        self, pod: PodView, reason: str, message: str, nominated: str | None, done: Done | None = None
+    ) -> None:
         """Record why a pod is pending and its nominated node ("" clears it, None keeps it), unless it is bound."""
 
     def report_group(self, group: PodGroup, condition: Condition) -> None:

@@ -97,7 +97,10 @@ class DirectPort(ApiServerPort):
         if stored is not None and stored.pod.status.nominated_node_name != (node or None):
             self._store.set_status(stored, nominated_node_name=node or None)
 
-    def report_unschedulable(self, pod: PodView, reason: str, message: str, nominated: str | None) -> None:
+    def report_unschedulable(
+        self, pod: PodView, reason: str, message: str, nominated: str | None, done: Done | None = None
+    ) -> None:
+        assert done is None  # only a scheduler with a rate limit waits, and that needs the full model
         stored = None if nominated is None else self._store.find(pod.name, pod.uid)
         if stored is not None and not stored.pod.spec.node_name:
             self.nominate(pod, nominated)
