@@ -63,10 +63,9 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
 
     @property
     def has_latencies(self) -> bool:
-        """Whether any component has a non-zero latency."""
-        return self.images is not None or any(
-            _has_delays(getattr(self, part)) for part in ("etcd", "apiserver", "runtime", "scheduler")
-        )
+        """Whether any component has a non-zero latency or a rate limit."""
+        parts = (self.etcd, self.apiserver, self.runtime, self.scheduler)
+        return self.images is not None or self.scheduler.rate_limit or any(map(_has_delays, parts))
 
     @property
     def has_faults(self) -> bool:

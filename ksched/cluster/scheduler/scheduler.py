@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from pydantic import Field
+from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import SCHEDULE
@@ -78,7 +78,9 @@ class SchedulerModel(Options):
     on since 1.32). ``algorithm``: ``cached`` reuses a node's filter and score results until it changes; ``plain``
     recomputes them for every pod, as a slower check with the same results. ``instances``: the number of schedulers that
     share the pods, each with its own cache, which lags by the cluster's latencies. If two choose the same capacity, the
-    kubelet rejects the second pod (OutOfcpu) and its controller replaces it.
+    kubelet rejects the second pod (OutOfcpu) and its controller replaces it. ``rate_limit``: limit the scheduler's
+    requests to ``clientConnection.qps`` and ``burst`` of its configuration, and let each failed attempt wait for the
+    update of the pod's status, as kube-scheduler does.
     """
 
     decision: Delay = Constant()
@@ -87,6 +89,12 @@ class SchedulerModel(Options):
     queueing_hints: bool | None = None
     algorithm: Algorithm = Algorithm.CACHED
     instances: int = Field(default=1, ge=1, le=100)
+    rate_limit: bool = False
+
+    @model_serializer(mode="wrap")
+    def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Omit a later addition that is unset, so that it leaves stored configurations unchanged."""
+        return {key: value for key, value in dump(self).items() if value or key != "rate_limit"}
 
 
 class Considered(NamedTuple):
@@ -180,6 +188,8 @@ class Scheduler:
         self._kernel = kernel
         self.client = client  # released attribute; the scheduler itself uses only the port
         self.cluster = cluster = as_port(client)
+        if self.config.rate_limit:
+            cluster.limit_rate(kernel, configuration.rate_limit)
         self._candidates = self.config.candidates
         self._decision_time = Sampler(self.config.decision, streams, "scheduler/decision")
         self._busy = False
@@ -191,8 +201,9 @@ class Scheduler:
         self._evictions = Evictions(
             cluster, self.nominator, self._reject_victim, self.still_wanted, recorders=self.recorders
         )
-        self._is_disconnected = False
-        """Whether the connection to the api-server is lost: nothing is decided until the cache is up to date again."""
+        self._awaited_writes = 0
+        self._is_paused = False
+        """Whether no cycle may begin: the cache is stale after a lost connection, or a status update is awaited."""
         self._groups = self._group_cycles()
         planning = [framework for framework in self.frameworks.values() if framework.profile.points.get("jobs")]
         self.jobs = JobLevel(self, kernel, planning) if planning else None
@@ -202,7 +213,7 @@ class Scheduler:
         self.nodes = cluster.watch_nodes(Handlers(handlers.node_added, handlers.node_updated, handlers.node_deleted))
         self.pods = cluster.watch_pods(pod_handlers(handlers, self.objects.pod_groups))
         for subscription in (self.nodes, self.pods):
-            subscription.on_connection += (self._connection_changed,)
+            subscription.on_connection += (self._pause_or_resume,)
         watch_ended_pods(cluster, self.frameworks.values())
 
     def _group_cycles(self) -> GroupCycles | None:
@@ -214,7 +225,8 @@ class Scheduler:
             or not any(map(feasibility_plugins, self.frameworks.values()))
         ):
             return None
-        steps = Steps(self._place, self._post_filter, self._preempt, self._failed, self._cycle_over, self._others)
+        failed = partial(self._failed, in_cycle=True)
+        steps = Steps(self._place, self._post_filter, self._preempt, failed, self._cycle_over, self._others)
         return GroupCycles(self, self._kernel, self._features, groups, self._decision_time, steps)
 
     def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
@@ -230,9 +242,13 @@ class Scheduler:
         for part in (*parts, *filter(None, [self.jobs]), self._events, self):
             vars(part).clear()
 
-    def _connection_changed(self) -> None:
-        self._is_disconnected = self.nodes.is_lost or self.pods.is_lost
+    def _pause_or_resume(self) -> None:
+        self._is_paused = self.nodes.is_lost or self.pods.is_lost or self._awaited_writes > 0
         self.wake()
+
+    def _status_written(self, result: object, error: Exception | None) -> None:
+        self._awaited_writes -= 1
+        self._pause_or_resume()
 
     def next_change(self) -> int | None:
         """Return the earliest time (ns) at which a waiting pod may be placed without a further cluster event.
@@ -261,11 +277,11 @@ class Scheduler:
     @property
     def is_idle(self) -> bool:
         """Whether the cache is current and no scheduling cycle is running or due."""
-        return not (self._busy or self._is_disconnected or self.queue.has_active)
+        return not (self._busy or self._is_paused or self.queue.has_active)
 
     def wake(self) -> None:
         """Schedule the next cycle or the next timed flush of the queue."""
-        if self._is_disconnected:
+        if self._is_paused:
             return
         kernel = self._kernel
         if self.queue.has_active:
@@ -299,9 +315,7 @@ class Scheduler:
 
     def _run_due_cycles(self) -> None:
         """Run further cycles inline while no other event is due before them."""
-        while (
-            self.queue.has_active and not self._busy and not self._is_disconnected and self._kernel.comes_next(SCHEDULE)
-        ):
+        while self.queue.has_active and not self._busy and not self._is_paused and self._kernel.comes_next(SCHEDULE):
             self._busy = True
             self._next_cycle()
         if not self._busy:
@@ -478,7 +492,7 @@ class Scheduler:
         decision = attempt.decision
         # No event helps against an error: it is retried after back-off.
         plugins = frozenset() if decision.outcome is Outcome.ERROR else decision.plugins
-        self._failed(attempt, decision.message(), plugins, nominated)
+        self._failed(attempt, decision.message(), plugins, nominated, in_cycle=True)
 
     def _reject_victim(self, uid: str) -> bool:
         """Reject a victim that Permit holds."""
@@ -562,11 +576,19 @@ class Scheduler:
         self._failed(attempt, "; ".join(status.reasons), plugins, "", is_error=status.code is Code.ERROR)
 
     def _failed(
-        self, attempt: Attempt, message: str, plugins: frozenset[str], nominated: str | None, *, is_error: bool = False
+        self,
+        attempt: Attempt,
+        message: str,
+        plugins: frozenset[str],
+        nominated: str | None,
+        *,
+        is_error: bool = False,
+        in_cycle: bool = False,
     ) -> None:
         """Queue the pod again and write the reason to its status (upstream: handleSchedulingFailure).
 
         ``nominated``: the node the pod is nominated to from now on, "" for none, None for no change.
+        ``in_cycle``: the scheduling cycle failed, not the binding cycle, which runs concurrently.
         ``is_error``: an error ended the attempt after a node was chosen.
         """
         pod = attempt.pod
@@ -590,7 +612,13 @@ class Scheduler:
         reason = "SchedulerError" if is_error or attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
         if attempt.cycle.awaits_admission:
             reason = "SchedulingGated"
-        if attempt.announced or not _is_reported(current, reason, message, nominated):
+        if not attempt.announced and _is_reported(current, reason, message, nominated):
+            return
+        if in_cycle and self.config.rate_limit:
+            self._awaited_writes += 1
+            self._is_paused = True
+            self.cluster.report_unschedulable(attempt.pod, reason, message, nominated, self._status_written)
+        else:
             self.cluster.report_unschedulable(attempt.pod, reason, message, nominated)
 
 

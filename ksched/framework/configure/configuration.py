@@ -1,11 +1,12 @@
 """KubeSchedulerConfiguration v1: the file a kube-scheduler is given, read strictly.
 
 Keys are upstream's (k8s.io/kube-scheduler/config/v1/types.go). Keys that only concern the process kube-scheduler runs
-in (leader election, client connection, profiling) are accepted and have no effect here.
+in (leader election, profiling) are accepted and have no effect here.
 """
 
+import math
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 
 from pydantic import AliasGenerator, ConfigDict, Field, field_validator, model_validator
 from pydantic.alias_generators import to_camel
@@ -18,6 +19,7 @@ from ksched.objects.wellknown import DEFAULT_SCHEDULER
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
 KIND = "KubeSchedulerConfiguration"
+_MIN_QPS = 0.01
 
 
 class _Strict(Options):
@@ -178,13 +180,32 @@ class ExtenderSpec(_Strict):
         return self
 
 
+class ClientRateLimit(NamedTuple):
+    """Requests a second, and how many may be sent at once. The defaults are kube-scheduler's."""
+
+    qps: float = 50.0
+    burst: int = 100
+
+    @classmethod
+    def of(cls, connection: dict[str, Any]) -> Self:
+        """Read ``clientConnection``, where zero means the default. Raise ValueError for an invalid value."""
+        qps, burst = (connection.get(key) or default for key, default in cls._field_defaults.items())
+        if type(qps) not in (int, float) or not math.isfinite(qps) or 0 < qps < _MIN_QPS:
+            raise ValueError(f"qps must be a number of at least {_MIN_QPS}, or negative for no limit, not {qps!r}")
+        if type(burst) is not int or burst < 0:
+            raise ValueError(f"burst must be a positive whole number, not {burst!r}")
+        return cls(float(qps), burst)
+
+
 class ConfigurationSpec(_Strict):
     """A KubeSchedulerConfiguration file.
 
     ``apiVersion`` and ``kind`` must have their default values. ``percentageOfNodesToScore``: the search ends when that
     share of the nodes was found feasible; 0 is upstream's adaptive sampling, upstream's own default.
     ``podInitialBackoffSeconds``, ``podMaxBackoffSeconds``: back-off of an unschedulable pod, doubled each time.
-    ``parallelism``, ``leaderElection``, ``clientConnection``, ``enableProfiling``, ``enableContentionProfiling``,
+    ``clientConnection``: its ``qps`` (default 50; negative: no limit) and ``burst`` (default 100) apply with the
+    cluster option ``scheduler.rate_limit``, which the preset ``realistic`` sets; its other keys are ignored.
+    ``parallelism``, ``leaderElection``, ``enableProfiling``, ``enableContentionProfiling``,
     ``delayCacheUntilActive``: accepted and ignored.
     """
 
@@ -216,6 +237,12 @@ class ConfigurationSpec(_Strict):
         if kind != KIND:
             raise ValueError(f"expected {KIND}")
         return kind
+
+    @field_validator("client_connection")
+    @classmethod
+    def _valid_rate_limit(cls, connection: dict[str, Any]) -> dict[str, Any]:
+        ClientRateLimit.of(connection)
+        return connection
 
     @field_validator("extenders")
     @classmethod

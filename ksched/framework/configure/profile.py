@@ -17,6 +17,7 @@ from ksched.documents import Document, validated
 from ksched.errors import InputError, nearest
 from ksched.framework.configure import configuration, registry
 from ksched.framework.configure.configuration import (
+    ClientRateLimit,
     ConfigurationSpec,
     ExtenderSpec,
     PluginEntry,
@@ -125,6 +126,13 @@ class SchedulerConfiguration:
     pod_max_backoff_seconds: int = 10
     kubernetes: Version = DEFAULT
     """The version whose kube-scheduler is modelled."""
+    client_connection: ClientRateLimit | None = None
+    """The rate limit, if the configuration sets ``qps`` or ``burst``."""
+
+    @property
+    def rate_limit(self) -> ClientRateLimit:
+        """The rate limit of kube-scheduler with this configuration."""
+        return self.client_connection or ClientRateLimit()
 
     def profile(self, scheduler_name: str) -> Profile | None:
         """Return the profile that places pods with this schedulerName."""
@@ -139,6 +147,7 @@ class SchedulerConfiguration:
             "podMaxBackoffSeconds": self.pod_max_backoff_seconds,
             "profiles": [profile.effective(self.kubernetes) for profile in self.profiles],
             **self._effective_extenders(),
+            **({} if self.client_connection is None else {"clientConnection": self.client_connection._asdict()}),
         }
 
     def _effective_extenders(self) -> dict[str, Any]:
@@ -198,7 +207,11 @@ def load_configuration(
     if any(own and own != next(filter(None, policies)) for own in policies):
         hint = "give them the same job policies and arguments, or none"
         raise InputError("the profiles of one scheduler have different job policies", where=where, hint=hint)
-    return SchedulerConfiguration(profiles, spec.pod_initial_backoff_seconds, spec.pod_max_backoff_seconds, version)
+    connection = spec.client_connection
+    limit = ClientRateLimit.of(connection) if connection.keys() & set(ClientRateLimit._fields) else None
+    return SchedulerConfiguration(
+        profiles, spec.pod_initial_backoff_seconds, spec.pod_max_backoff_seconds, version, limit
+    )
 
 
 def _check_args(profile: Profile, spec: ProfileSpec, document: Document, index: int, base: Path | None) -> None:
