@@ -29,6 +29,10 @@ class Api(Protocol):
         """Create an object; ``then`` is called as in :meth:`update`."""
         ...
 
+    def patch(self, obj: K, change: Callable[[K], K], then: Callable[[Any, str | None], object]) -> None:
+        """Apply the pure function ``change`` to the stored object, except for its status."""
+        ...
+
     def patch_status(self, obj: K, change: Callable[[K], K], then: Callable[[Any, str | None], object]) -> None:
         """Apply the pure function ``change`` to the stored status; ``then`` is called as in :meth:`update`."""
         ...

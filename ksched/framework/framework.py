@@ -465,6 +465,10 @@ class Framework(ReleasedFramework):
                 return status
         return None
 
+    def recover(self, error: Exception) -> Status:
+        """Raise an exception that occurred during an attempt. A live scheduler returns the attempt's status instead."""
+        raise error
+
     def events(self) -> dict[str, list[EventToRegister]]:
         """Return the requeueing events that each plugin registers."""
         results = {

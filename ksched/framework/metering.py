@@ -6,7 +6,7 @@ wall clock, so they belong beside results and never into them.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import wraps
 from time import perf_counter_ns
@@ -27,6 +27,14 @@ METHODS = {method: point for point, method in POINTS.items()} | {
     "skips": "skips",
 }
 """Method -> the point it is reported under; ``unreserve`` counts with ``reserve``."""
+
+
+def override_methods(plugin: Any, methods: Mapping[str, Callable[..., Any]]) -> None:
+    """Give a plugin instance a subclass with these methods."""
+    cls = type(plugin)
+    kept = {"is_dormant": cls.is_dormant} if "is_dormant" in vars(cls) else {}  # not inherited
+    # A subclass without attributes of its own has the same layout, so a living instance can be given it.
+    plugin.__class__ = type(cls.__name__, (cls,), {"__slots__": (), "__module__": cls.__module__, **methods, **kept})
 
 
 @dataclass(slots=True)
@@ -63,10 +71,7 @@ class Meter:
             for method, point in METHODS.items()
             if callable(getattr(cls, method, None))
         }
-        if "is_dormant" in vars(cls):  # not inherited
-            methods["is_dormant"] = cls.is_dormant
-        # A subclass without attributes of its own has the same layout, so a living instance can be given it.
-        plugin.__class__ = type(cls.__name__, (cls,), {"__slots__": (), "__module__": cls.__module__, **methods})
+        override_methods(plugin, methods)
 
     def _cell(self, plugin: str, point: str) -> Cell:
         return self._cells.setdefault((plugin, point), Cell(plugin, point))

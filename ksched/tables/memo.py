@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar, cast
+from weakref import WeakValueDictionary
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -17,6 +18,10 @@ class Memo(dict[K, V]):
     This is the only state that a node-local plugin may keep. It is cleared when it grows too large, and copies are
     empty.
     """
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        _memos[id(self)] = self
 
     def __setitem__(self, key: K, value: V) -> None:
         if len(self) >= _LIMIT:
@@ -36,3 +41,12 @@ class Memo(dict[K, V]):
 
     def __reduce__(self) -> tuple[Any, ...]:
         return (Memo, ())
+
+
+_memos: WeakValueDictionary[int, Memo[Any, Any]] = WeakValueDictionary()
+
+
+def clear_memos() -> None:
+    """Clear every :class:`Memo` to release the objects that are its keys."""
+    for memo in list(_memos.values()):
+        memo.clear()

@@ -55,6 +55,7 @@ class FieldSelector:
     """A comma-separated list of ``field=value``, ``field==value`` and ``field!=value``; all must hold."""
 
     def __init__(self, model: type[KubeObject], text: str) -> None:
+        self.text = text
         self._equal: list[tuple[str, FieldGetter, str]] = []
         self._not_equal: dict[str, tuple[FieldGetter, set[str]]] = {}
         known = selectable_fields(model)

@@ -48,6 +48,11 @@ class PluginApi:
         """Create an object."""
         self._client.create(obj, self._callback(then))
 
+    def patch(self, obj: K, change: Callable[[K], K], then: Then) -> None:
+        """Apply ``change`` to all but the status, as stored when the request arrives."""
+        meta = obj.metadata
+        self._client.patch(type(obj), meta.namespace, obj.name, change, self._callback(then), uid=meta.uid)
+
     def patch_status(self, obj: K, change: Callable[[K], K], then: Then) -> None:
         """Apply ``change`` to the status as stored when the request arrives."""
         meta, answered = obj.metadata, self._callback(then)

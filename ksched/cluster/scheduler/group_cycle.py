@@ -139,7 +139,10 @@ class GroupCycles:
             else:
                 scheduler.queue.done(queued.pod.uid)
         if wanted:
-            trial = self._best_trial(self._info(name, wanted), wanted)
+            try:
+                trial = self._best_trial(self._info(name, wanted), wanted)
+            except Exception as error:
+                trial = _Trial("", None, status=scheduler.frameworks[wanted[0].pod.scheduler_name].recover(error))
             if trial.status is None and not trial.evictions:
                 self._start(trial)
                 self._report(name, "True", "Scheduled", "")
@@ -214,32 +217,36 @@ class GroupCycles:
         """Simulate placing the pods in order, then restore the table and the plugins."""
         scheduler, nominator = self._scheduler, self._scheduler.nominator
         nominated = {pod.uid: node for pod in group.pods if (node := nominator.node_of(pod.uid)) is not None}
-        progress = PlacementProgress(len(group.nodes), len(members))
         with scheduler.cache.table.fork():
-            trial.status = status = self._check_feasible(trial, group, members[0], progress)
-            for queued in members:
-                if status is not None and status.code is not Code.WAIT:
-                    break
-                attempt = self._attempt(trial, queued)
-                trial.attempts.append(attempt)
-                if trial.evicts_for_all:
-                    trial.status = None
-                    break
-                if attempt.decision.outcome is Outcome.ERROR:
-                    trial.status = Status.error(
-                        f"failed to schedule other pod from a pod group: {attempt.decision.message()}"
-                    )
-                    break
-                progress = PlacementProgress(progress.scheduled + bool(attempt.node), progress.remaining - 1)
-                trial.status = status = self._check_feasible(trial, group, queued, progress)
-            for attempt in reversed(trial.attempts):
-                if attempt.node:
-                    framework.unreserve(attempt.cycle, attempt.pod, attempt.node)
-                    attempt.cycle.devices = attempt.cycle.claimed_devices = None
+            try:
+                self._attempt_all(trial, group, members)
+            finally:
+                for attempt in reversed(trial.attempts):
+                    if attempt.node:
+                        framework.unreserve(attempt.cycle, attempt.pod, attempt.node)
+                        attempt.cycle.devices = attempt.cycle.claimed_devices = None
         for pod in group.pods:
             if pod.uid in nominated:
                 nominator.add(pod, nominated[pod.uid])
         return trial
+
+    def _attempt_all(self, trial: _Trial, group: PodGroupInfo, members: Sequence[QueuedPod]) -> None:
+        progress = PlacementProgress(len(group.nodes), len(members))
+        trial.status = status = self._check_feasible(trial, group, members[0], progress)
+        for queued in members:
+            if status is not None and status.code is not Code.WAIT:
+                break
+            attempt = self._attempt(trial, queued)
+            trial.attempts.append(attempt)
+            if trial.evicts_for_all:
+                trial.status = None
+                break
+            if attempt.decision.outcome is Outcome.ERROR:
+                reason = f"failed to schedule other pod from a pod group: {attempt.decision.message()}"
+                trial.status = Status.error(reason)
+                break
+            progress = PlacementProgress(progress.scheduled + bool(attempt.node), progress.remaining - 1)
+            trial.status = status = self._check_feasible(trial, group, queued, progress)
 
     def _attempt(self, trial: _Trial, queued: QueuedPod) -> Attempt:
         """Simulate one pod and assume it on its selected or nominated node."""

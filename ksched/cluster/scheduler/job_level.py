@@ -58,6 +58,8 @@ class JobLevel:
         self.planner = planner = Planner(frameworks[0])
         self.reports = JobReports(scheduler, kernel, planner)
         self.workers: Workers | None = None
+        self.make_plan: Callable[[int], tuple[JobPlan, JobTable]] = planner.plan
+        """A live scheduler replaces this with a function that recovers from a policy's exception."""
         self._scheduler = scheduler
         self._kernel = kernel
         self._store, self._capacity = planner.store, planner.capacity
@@ -181,7 +183,7 @@ class JobLevel:
         if planner.leaving:
             planner.leaving = {uid: pod for uid, pod in planner.leaving.items() if pod.expires > now}
         self._needs_plan = False
-        plan, jobs = planner.plan(now)
+        plan, jobs = self.make_plan(now)
         self._planned_for = self._table_version()
         self._count_plan(len(jobs))
         reserves = bool(planner.leaving or planner.starting) or any(

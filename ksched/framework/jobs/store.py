@@ -100,6 +100,8 @@ class JobStore:
         self.dirty: dict[Job, None] = {}
         self.changed: set[int] = set()
         """The ids of jobs that changed since the last plan."""
+        self.hidden: set[int] = set()
+        """The ids of jobs that are left out of the job table."""
         self.successors: dict[str, dict[str, Successor]] = {}
         self.dependency_count = 0
         self.speed_of: Callable[[PodView, Node], float] = lambda pod, node: 1.0
@@ -240,6 +242,8 @@ class JobStore:
             self._entered.clear()
         else:
             self._order = order[listed[order]]
+        if self.hidden:
+            return self._order[np.isin(self.fixed["id"][self._order], list(self.hidden), invert=True)]
         return self._order
 
     def placement(self, job: Job) -> Placement:

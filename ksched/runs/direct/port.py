@@ -30,7 +30,7 @@ class _NoApi:
     def _give_up(self) -> None:
         raise NeedsFullModel("a plugin writes through cycle.api")
 
-    update = create = patch_status = delete = _write
+    update = create = patch = patch_status = delete = _write
 
 
 class DirectPort(ApiServerPort):

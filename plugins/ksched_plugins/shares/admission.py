@@ -108,6 +108,12 @@ class Admission:
         """Enqueue a workload."""
         insort(self._lines[queue.name].untried, _waiting(workload))
 
+    def admit(self, queue: ClusterQueue, workload: Workload) -> None:
+        """Charge a workload to its queue, whether or not it fits."""
+        self._admitted += 1
+        workload.admitted = self._admitted
+        queue.admit(workload)
+
     def remove(self, queue: ClusterQueue, workload: Workload) -> None:
         """Dequeue a workload."""
         line, waiting = self._lines[queue.name], _waiting(workload)
@@ -145,10 +151,8 @@ class Admission:
                 continue  # another took the quota or the victims; the next cycle retries
             chosen |= names
             if head.fits:
-                self._admitted += 1
-                workload.admitted = self._admitted
                 head.line.untried.pop(0)
-                queue.admit(workload)
+                self.admit(queue, workload)
                 admitted.append(workload)
                 goes_on = True
                 continue

@@ -80,6 +80,10 @@ class FairShare:
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         """Start jobs by pod priority, then by Slurm's priority, then by age."""
+        for row in jobs.changed.tolist():
+            for pod in jobs.members(row):
+                if pod.spec.node_name:  # bound before this scheduler started
+                    self._change(self._holdings.take(pod), pod, round(plan.now_s * SECOND), 1)
         if not plan.waiting.any():
             return
         args, (names, owner) = self._args, jobs.groups(self._args.column)

@@ -103,7 +103,9 @@ class Kueue:
             job = self._job_of.get(pod.uid)
             if job is not None and (job.workload.evicted or not (has_quorum or jobs.running[row] or jobs.stalled[row])):
                 self._leave(job, pod)
-            if has_quorum and pod.uid not in self._job_of and not pod.spec.node_name:
+            if job is None and pod.spec.node_name:
+                self._adopt(pod, jobs.id.item(row))
+            elif has_quorum and pod.uid not in self._job_of and not pod.spec.node_name:
                 self._join(pod, jobs.id.item(row))
 
     def _join(self, pod: PodView, row_id: int) -> None:
@@ -122,6 +124,23 @@ class Kueue:
                 self._additions += 1
                 name = f"{name}+{self._additions}"
             job = self._open[key] = self._jobs[name] = _Job(key, queue, Workload(name, {}, pod.priority, number))
+        job.pods[pod.uid] = row_id
+        self._job_of[pod.uid] = job
+        self._resize(job, pod, 1)
+
+    def _adopt(self, pod: PodView, row_id: int) -> None:
+        """Charge a pod that was bound before this scheduler saw it, as after a restart."""
+        queue = self._queue_of(pod)
+        if queue is None or self._undeclared(pod, queue):
+            return
+        key = (pod.namespace, pod.job)
+        name = f"{_name_of(key)} (running)"
+        job = self._jobs.get(name)
+        if job is None:
+            self._arrivals += 1
+            workload = Workload(name, {}, pod.priority, self._arrivals)
+            job = self._jobs[name] = _Job(key, queue, workload, is_admitted=True)
+            self._admission.admit(queue, workload)
         job.pods[pod.uid] = row_id
         self._job_of[pod.uid] = job
         self._resize(job, pod, 1)
