@@ -24,7 +24,7 @@ _Member = tuple[str, int]
 class _LivePods:
     """The uids of a gang's pods that have not ended."""
 
-    uids: set[str] = field(default_factory=set)
+    bound: set[str] = field(default_factory=set)
     pending: dict[str, None] = field(default_factory=dict)
     leaving: set[str] = field(default_factory=set)
 
@@ -49,6 +49,11 @@ class Gangs:
         """Return how many of ``uids``, which are pods of its gang, are not leaving."""
         return len(uids) - sum(uid in uids for uid in self.leaving(pod))
 
+    def bound(self, pod: PodView) -> Set[str]:
+        """Return the uids of the pods of its gang that are bound, by whichever scheduler."""
+        live = self._live.get(_key(pod))
+        return frozenset() if live is None else live.bound
+
     def pending(self, pod: PodView) -> list[str]:
         """Return the uids of the pods of its gang that are not bound."""
         live = self._live.get(_key(pod))
@@ -59,8 +64,8 @@ class Gangs:
         key, member = _key(pod), _member(pod)
         live = self._live.get(key) or self._live.setdefault(key, _LivePods())
         succeeded = self._succeeded.get(key, set())
-        live.uids.add(pod.uid)
         if pod.pod.spec.node_name:
+            live.bound.add(pod.uid)
             live.pending.pop(pod.uid, None)
         else:
             live.pending[pod.uid] = None
@@ -76,10 +81,10 @@ class Gangs:
         live = self._live.get(key)
         if live is None:
             return
-        live.uids.discard(pod.uid)
+        live.bound.discard(pod.uid)
         live.pending.pop(pod.uid, None)
         live.leaving.discard(pod.uid)
-        if not live.uids:
+        if not live.bound and not live.pending:
             del self._live[key]
             if not _is_from_trace(pod):
                 self._succeeded.pop(key, None)
@@ -90,7 +95,7 @@ class Gangs:
         live = self._live.get(key)
         if live is not None or _is_from_trace(pod):
             self._succeeded.setdefault(key, set()).add(_member(pod))
-        if live is not None and pod.uid in live.uids:
+        if live is not None and (pod.uid in live.bound or pod.uid in live.pending):
             live.leaving.add(pod.uid)  # or it would count twice
 
 

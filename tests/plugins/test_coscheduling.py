@@ -100,3 +100,10 @@ def test_a_policy_may_say_itself_what_becomes_of_gangs(tmp_path, policy, whole, 
     output = run_one(tmp_path, {"mode": "timestamp"}, policy=policy)
     assert all(len(times) == 1 for times in starts(output).values()) == whole
     assert any("start one by one" in warning for warning in output.warnings) == warned
+
+
+def test_members_that_an_earlier_scheduler_bound_count_toward_the_quorum():
+    cluster = Cluster(1, plugins=[Coscheduling])
+    cluster.apply([member("a", 0, 3, node_name="n0"), member("a", 1, 3, node_name="n0"), member("a", 2, 3)])
+    cluster.run(20 * SECOND)
+    assert cluster.pods()["default/a-2"].spec.node_name == "n0"

@@ -53,7 +53,7 @@ class _Gang:
         self.held: set[str] = set()
         """Pods that hold a node."""
         self.started: set[str] = set()
-        """The pods that have passed Permit."""
+        """The pods that have passed Permit or are bound."""
         self.first: str | None = None
         """The pod that found no node last time, and so is tried before the others."""
 
@@ -95,6 +95,10 @@ class Coscheduling:
 
     def _missing(self, gang: _Gang, pod: PodView) -> int:
         """Return how many more pods must start together; not positive while the gang has its quorum."""
+        for uid in self._objects.gangs.bound(pod) - gang.started:  # by an earlier scheduler, or created with a node
+            gang.started.add(uid)
+            gang.pods.pop(uid, None)
+            gang.held.discard(uid)
         return quorum(self._objects, pod) - self._objects.gangs.count_staying(pod, gang.started)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
