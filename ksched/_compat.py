@@ -476,6 +476,7 @@ MOVED_MODULES = {
     "traces.edit.rate": "traces.edit.edits",
     "traces.formats.plain_csv": "common.csv_files",
     "traces.openb": "traces.formats.openb",
+    "ksched_plugins.backfilling.waiting_jobs": "ksched_plugins.compat.reservations",
     "ksched_plugins.batches.room": "ksched_plugins.capacity",
     "ksched_plugins.groups.room": "ksched_plugins.capacity",
     "ksched_plugins.kubernetes.affinity_hints": "ksched_plugins.kubernetes.inter_pod_affinity",
@@ -483,6 +484,7 @@ MOVED_MODULES = {
     "ksched_plugins.kubernetes.pod_claims": "ksched_plugins.kubernetes.dynamic_resources",
     "ksched_plugins.kubernetes.storage_score": "ksched_plugins.kubernetes.volume_binding",
     "ksched_plugins.queues.making_room": "ksched_plugins.queues.job_preemption",
+    "ksched_plugins.queues.waiting_line": "ksched_plugins.compat.waiting_line",
 }
 """Module or package that no longer exists -> its successor. Each module of a moved package needs its own line."""
 
@@ -552,6 +554,9 @@ MOVED_NAMES = {
     "verify.etcd_clients": {"verify.etcd_clients": "Asked=ClientCall"},
     "verify.etcd_faults": {"verify.etcd_faults": "Trouble=FaultInjector"},
     "verify.swarm": {"verify.swarm": "tell=run_and_report"},
+    "ksched_plugins.backfilling.forecast": {
+        "ksched_plugins.compat.reservations": "Forecast=NodeForecast Release Start packed"
+    },
     "ksched_plugins.batches.room": {"ksched_plugins.capacity": "Room=FreeCapacity"},
     "ksched_plugins.groups.room": {"ksched_plugins.capacity": "too_little_room=capacity_shortfall"},
     "ksched_plugins.kubernetes.shared_devices": {"ksched_plugins.kubernetes.shared_devices": "has_room=has_capacity"},

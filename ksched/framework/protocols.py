@@ -585,12 +585,17 @@ def retired(method: _Method) -> _Method:
     return method
 
 
+def had_point(cls: type, point: str) -> bool:
+    """Return whether a class or one of its bases has retired the hook of an extension point."""
+    return any(hasattr(vars(base).get(POINTS[point]), "is_retired") for base in cls.__mro__)
+
+
 def has_method(plugin: object, method: str) -> bool:
     """Return whether a plugin (class or instance) has a method of the contract."""
     found = getattr(plugin, method, None)
-    if method not in _LATER:
-        return callable(found) and not hasattr(found, "is_retired")
-    return callable(found) and _parameters(getattr(found, "__func__", found)) == _LATER[method]
+    if not callable(found) or hasattr(found, "is_retired"):
+        return False
+    return method not in _LATER or _parameters(getattr(found, "__func__", found)) == _LATER[method]
 
 
 @cache

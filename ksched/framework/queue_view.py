@@ -125,6 +125,9 @@ class OtherPodsView:
         self._table = table
         self.queue: SchedulingQueue | None = None
         self.started: Callable[[str], int] = lambda text: 0
+        self.not_admitted: Callable[[], list[tuple[str, QueuedPod]]] = list
+        """Returns the pods that a job policy keeps out of the queue: the same list for as long as they are the same."""
+        self._all: tuple[Hashable, object, QueuedPods] | None = None
         self._queued = QueuedPods((), 0)
         self._entries: list[QueuedPod] = []
         self._queue_version: tuple[Hashable, int] | None = None
@@ -135,9 +138,14 @@ class OtherPodsView:
         """Return the pods that wait, without the one of uid ``placing``."""
         if self.queue is None:
             return self._queued
-        self._refresh(self.queue, now)
+        if others := self.not_admitted():
+            if self._all is None or self._all[0] != self.queue.version() or self._all[1] is not others:
+                self._all = (self.queue.version(), others, QueuedPods([*self.queue.waiting(), *others], now))
+            found = self._all[2]._at(now)
+        else:
+            self._refresh(self.queue, now)
+            found = self._queued._at(now)
         current = self.queue.find(placing)
-        found = self._queued._at(now)
         return found._without(placing) if current is not None and current.waits else found
 
     def _refresh(self, queue: SchedulingQueue, now: int) -> None:

@@ -68,6 +68,10 @@ class JobLevel:
         self._limits: dict[str, NodeLimits] = {}
         for framework in frameworks if planner.allocates else ():
             framework.plugins[PlannedNodes.name].limits = self._limits
+        frameworks[0].pods.not_admitted = self.reports.not_admitted
+        self._asks_post_filters = planner.allocates and any(each.preempts_any_priority for each in frameworks)
+        self._offered: set[int] = set()
+        """The ids of the jobs that PostFilter plugins have seen since a pod last ended."""
         self._admitted: list[tuple[Job, Start, list[str]]] = []
         """The jobs last handed to the queue, with the uids of those pods."""
         self._stalled: dict[Job, None] = {}
@@ -126,6 +130,7 @@ class JobLevel:
             self._store.remove(uid, interrupted=is_leaving(pod))
         self.planner.leaving.pop(uid, None)
         self.reports.attempts.pop(uid, None)
+        self._offered.clear()
         self.replan()
 
     def touch(self, job: Job | None) -> None:
@@ -139,6 +144,7 @@ class JobLevel:
     def replan(self) -> None:
         """Ask for a new plan at this instant."""
         self._needs_plan = self._needs_step = True
+        self.reports.version += 1
         if not self._is_scheduled:
             self.resume()
 
@@ -184,23 +190,41 @@ class JobLevel:
             planner.leaving = {uid: pod for uid, pod in planner.leaving.items() if pod.expires > now}
         self._needs_plan = False
         plan, jobs = self.make_plan(now)
-        self._planned_for = self._table_version()
+        self._planned_for, planned_before = self._table_version(), self._planned_for
         self._count_plan(len(jobs))
         reserves = bool(planner.leaving or planner.starting) or any(
             change.stops or change.limits is not None or plan.sizes[row] > jobs.pods[row]
             for row, change in plan.changes.items()
         )
+        if reserves:
+            self.reports.report_preemptions(plan, jobs)
         for row, change in plan.changes.items():
             self._carry_out(jobs.record(row), change, reserves)
         if not planner.allocates:
             self._admit_all(plan, jobs)
         self.reports.report_waiting(plan, jobs)
         self._needs_plan |= plan.repeats and bool(plan.changes)
+        if self._asks_post_filters and plan.changes:
+            self._needs_plan |= self._planned_for != planned_before  # to offer the jobs that are left
+        elif self._asks_post_filters and not planner.starting:
+            self._offer_to_post_filters(plan, jobs)
         if self._timer is not None and self._timer.time != plan.wake_ns:
             self._timer.cancel()
             self._timer = None
         if self._timer is None and plan.wake_ns is not None:
             self._timer = self._kernel.call_at(plan.wake_ns, self.replan, priority=PLAN_JOBS - 1)
+
+    def _offer_to_post_filters(self, plan: JobPlan, jobs: JobTable) -> None:
+        """Give the jobs that do not fit one attempt, for a PostFilter plugin that chooses victims by its own rule.
+
+        The next plan takes back those that it has not nominated.
+        """
+        rows, free = plan.order if plan.blocked is None else np.array([plan.blocked]), self._capacity.free()
+        for job in map(jobs.record, rows[plan.waiting[rows]]):
+            if job.id not in self._offered and not self._fits(job, free):
+                self._offered.add(job.id)
+                self._stalled[job], self._needs_plan = None, True
+                self._add_to_queue(job, job.held_back())
 
     def _table_version(self) -> list[int]:
         return [log.position for log in self._capacity.table.logs.values()]
@@ -302,8 +326,11 @@ class JobLevel:
         return True
 
     def _enqueue(self, job: Job, pods: list[PodView]) -> None:
-        scheduler, attempts = self._scheduler, self.reports.attempts
         self.reports.emit(job, "start", len(job.nodes) + len(pods), self.planner.policies[-1].name, "", pods)
+        self._add_to_queue(job, pods)
+
+    def _add_to_queue(self, job: Job, pods: list[PodView]) -> None:
+        scheduler, attempts = self._scheduler, self.reports.attempts
         self._store.dirty[job] = None
         scheduler.progress.version += 1
         for pod in pods:

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from ksched.cluster.scheduler.group_cycle import rejected
-from ksched.framework import Decision, JobPlan, JobTable, Outcome, Status
+from ksched.framework import Decision, JobPlan, JobTable, Outcome, QueuedPod, Status
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
-from ksched.sim.kernel import Kernel
+from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
 
 if TYPE_CHECKING:
@@ -40,6 +40,10 @@ class JobReports:
         """Whether a pod's first wait is also published as a failed attempt. Timed replays have a table instead."""
         self.attempts: dict[str, int] = {}
         """Attempts of pods that are outside the scheduling queue, by uid."""
+        self.latest: tuple[JobPlan, JobTable] | None = None
+        self.version = 0
+        """Changes with the pods that wait."""
+        self._listed: tuple[object, list[tuple[str, QueuedPod]]] = (None, [])
         self._scheduler = scheduler
         self._kernel = kernel
         self._planner = planner
@@ -58,6 +62,7 @@ class JobReports:
     def report_waiting(self, plan: JobPlan, jobs: JobTable) -> None:
         """Report the jobs that a plan leaves waiting for a new reason."""
         reported = self._planner.store.memory[_REPORTED][0]
+        self.latest, self.version = (plan, jobs), self.version + 1
         for row in ((plan.sizes < jobs.pods) & (reported[jobs.slots] != plan.reasons)).nonzero()[0].tolist():
             job, code = jobs.record(row), plan.reasons.item(row)
             reported[job.slot] = code
@@ -67,6 +72,43 @@ class JobReports:
                 if self.as_attempts or self._scheduler.cluster.stores_conditions:
                     for pod in pods:
                         self._mark(pod, Status.unschedulable(reason, resolvable=False).by(plugin), is_held=bool(code))
+
+    def report_preemptions(self, plan: JobPlan, jobs: JobTable) -> None:
+        """Publish each preemption of a plan as a failed attempt with victims, as a PostFilter plugin's would be."""
+        victims: dict[tuple[int, str], dict[str, tuple[PodView, str]]] = {}
+        for row, change in plan.changes.items():
+            if change.preemptor is not None and (job := jobs.record(row)).nodes:
+                own = victims.setdefault((change.preemptor, change.policy.name), {})
+                own |= {job.pods[uid].key: (job.pods[uid], node) for uid, node in job.nodes.items()}
+        scheduler, reason = self._scheduler, "waiting for preempted pods to terminate"
+        for (row, plugin), own in victims.items():
+            for pod in jobs.record(row).held_back()[:1]:
+                planned = [scheduler.cache.table.node_names[node] for node in plan.nodes(row)]
+                decision = self._failed_attempt(pod, Status.unschedulable(reason).by(plugin))
+                decision.victims = tuple(own)
+                decision.nominated_node = planned[-1] if planned else next(iter(own.values()))[1]
+                self._publish(decision, f"{plugin}: {reason}")
+                for recorder in scheduler.recorders:
+                    for victim, _ in own.values():
+                        recorder.preempted(PodView(scheduler.known(victim) or victim.pod), pod)
+
+    def not_admitted(self) -> list[tuple[str, QueuedPod]]:
+        """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan."""
+        store, version = self._planner.store, (self.version, self._scheduler.progress.version)
+        if self._listed[0] != version:
+            order = self.latest[0].given_order if self.latest else None
+            slots = [] if self.latest is None or order is None else self.latest[1].slots[order].tolist()
+            ranks, pods = {slot: rank for rank, slot in enumerate(slots)}, []
+            waiting = store.by_slot.values()
+            for job in sorted(
+                waiting, key=lambda job: (ranks.get(job.slot, len(ranks)), -job.template.priority, job.id)
+            ):
+                for pod in job.held_back():
+                    queued = QueuedPod(pod, round(store.fixed["submit_s"].item(job.slot) * SECOND))
+                    queued.attempts = self.attempts.get(pod.uid, 0)
+                    pods.append(("unschedulable", queued))
+            self._listed = (version, pods)
+        return self._listed[1]
 
     def _default_reason(self, job: Job) -> tuple[str, str]:
         capacity, plugin = self._planner.capacity, self._planner.policies[-1].name
@@ -81,10 +123,15 @@ class JobReports:
         scheduler, message = self._scheduler, f"{status.plugin}: {status.reasons[0]}"
         scheduler.cluster.report_unschedulable(pod, "SchedulingGated" if is_held else "Unschedulable", message, None)
         if self.as_attempts and pod.uid not in self.attempts:
-            self.attempts[pod.uid] = 1
-            blank = Decision(pod, Outcome.UNSCHEDULABLE, self._kernel.now, 1, scheduler.cache.table.n, 0)
-            decision = rejected(blank, status)
-            for observe in scheduler.on_decision:
-                observe(decision)
-            for recorder in scheduler.recorders:
-                recorder.failed(decision, message)
+            self._publish(self._failed_attempt(pod, status), message)
+
+    def _failed_attempt(self, pod: PodView, status: Status) -> Decision:
+        attempt = self.attempts[pod.uid] = self.attempts.get(pod.uid, 0) + 1
+        nodes = self._scheduler.cache.table.n
+        return rejected(Decision(pod, Outcome.UNSCHEDULABLE, self._kernel.now, attempt, nodes, 0), status)
+
+    def _publish(self, decision: Decision, message: str) -> None:
+        for observe in self._scheduler.on_decision:
+            observe(decision)
+        for recorder in self._scheduler.recorders:
+            recorder.failed(decision, message)

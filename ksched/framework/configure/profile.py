@@ -29,7 +29,8 @@ from ksched.framework.configure.input_files import check_files, file_hashes, loc
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
-from ksched.framework.protocols import GROUP_POINTS, JOB_STAGES, POINTS, implements, job_stage
+from ksched.framework.protocols import GROUP_POINTS, JOB_STAGES, POINTS, had_point, implements, job_stage
+from ksched.objects.machinery.base import camel
 
 EVERYTHING = "*"
 _PLANNED_NODES = "ksched.framework.jobs.node_limits:PlannedNodes"
@@ -237,22 +238,28 @@ def _profile(
         return found[name]
 
     sets = {point: _without_removed(spec.plugins.at(point), point, version, where) for point in (*POINTS, "multiPoint")}
-    _move_job_policies(sets, find)
+    switched_off = _move_job_policies(sets, find)
     multi = _merge(_default_plugins(version), sets["multiPoint"])
     listed = {point: _expand(point, multi, sets[point], find, version, where) for point in POINTS}
+    if listed["jobs"] and not listed["queueSort"]:  # the job policy was meant to replace the default
+        listed["queueSort"] = (Enabled(find("PrioritySort")),)
     points = {
         point: tuple(entry for entry in entries if implements(entry.plugin.cls, point))
         for point, entries in listed.items()
     }
     known = {plugin.name for plugin in found.values()} | set(found)
     _check_disabled(sets, known | {plugin["name"] for plugin in version.plugins} | set(version.removed), where)
+    args = _args(spec, found, base, where)
+    for name, switches in switched_off.items():
+        written = {key: value for key, value in args.get(name, {}).items() if camel(key) not in switches}
+        args[name] = written | dict.fromkeys(switches, False)
     profile = Profile(
         spec.scheduler_name,
         whole.percentage_of_nodes_to_score
         if spec.percentage_of_nodes_to_score is None
         else spec.percentage_of_nodes_to_score,
         points,
-        _without_ignored(_args(spec, found, base, where), whole.extenders),
+        _without_ignored(args, whole.extenders),
         where,
         whole.extenders,
         version.features,
@@ -273,19 +280,28 @@ def _profile(
     return profile
 
 
-def _move_job_policies(sets: dict[str, PluginSet], find: Callable[[str], PluginClass]) -> None:
-    """Enable job policies at ``jobs`` if they are named at a point that they had in earlier releases."""
+def _move_job_policies(sets: dict[str, PluginSet], find: Callable[[str], PluginClass]) -> dict[str, list[str]]:
+    """Enable job policies at ``jobs`` if they are named at a point that they had in earlier releases.
+
+    Returns, by plugin, the switches that are off because they took effect only at PostFilter, where it is not named.
+    """
+    complete = {find(entry.name).cls for point in ("multiPoint", "jobs", "postFilter") for entry in sets[point].enabled}
+    switched_off = {}
     for point in ("preEnqueue", "queueSort", "preFilter", "place", "postFilter", "reserve", "postBind"):
         for entry in sets[point].enabled:
-            cls, own, jobs = find(entry.name).cls, sets[point], sets["jobs"]
-            if not implements(cls, "jobs") or implements(cls, point):
+            plugin, own, jobs = find(entry.name), sets[point], sets["jobs"]
+            cls = plugin.cls
+            if not implements(cls, "jobs") or (implements(cls, point) and not had_point(cls, point)):
                 continue
             if all(find(other.name).cls is not cls for other in jobs.enabled):
                 sets["jobs"] = PluginSet(enabled=(*jobs.enabled, entry), disabled=jobs.disabled)
-            rest = tuple(other for other in own.enabled if other is not entry)
-            if point == "queueSort" and not rest:
-                rest = (PluginEntry(name="PrioritySort"),)
-            sets[point] = PluginSet(enabled=rest, disabled=own.disabled)
+            if cls not in complete:
+                known = {camel(name) for name in getattr(getattr(cls, "Args", None), "model_fields", ())}
+                switched_off[plugin.name] = [name for name in getattr(cls, "post_filter_args", ()) if name in known]
+            if not implements(cls, point):
+                rest = tuple(other for other in own.enabled if other is not entry)
+                sets[point] = PluginSet(enabled=rest, disabled=own.disabled)
+    return switched_off
 
 
 def _check_job_stages(policies: Iterable[Enabled], where: str | None) -> set[str]:

@@ -162,12 +162,12 @@ class Capacity:
     ) -> list[int]:
         """Assign nodes to the longest prefix of some pods that fits, tightest nodes first and within ``limits``."""
         if not shapes or shapes.count(shapes[0]) == len(shapes):
-            return _tightest(self.room(shapes[0], free, vacated), limits, len(shapes)) if shapes else []
+            return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes)) if shapes else []
         left, unused = free.copy(), None if limits is None else limits.copy()
         largest = np.maximum(free.max(axis=1, initial=0), 1)
         found = {}
         for shape, count in sorted(Counter(shapes).items(), key=lambda item: -(self.requests[item[0]] / largest).max()):
-            rows = found[shape] = _tightest(self.room(shape, left, vacated), unused, count)
+            rows = found[shape] = tightest_nodes(self.room(shape, left, vacated), unused, count)
             self.add(left, Placement(rows, [shape] * len(rows)), -1)
             if unused is not None:
                 np.subtract.at(unused, rows, 1)
@@ -193,7 +193,8 @@ class Capacity:
         return f"{placed} of {len(shapes)} pods fit" + (f" (Insufficient {', '.join(short)})" if short else "")
 
 
-def _tightest(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:
+def tightest_nodes(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:
+    """Return a node row for up to ``count`` pods, on the nodes with the least ``room`` first."""
     if limits is not None:
         room = np.minimum(room, limits)
     order: IntArray = (room > 0).nonzero()[0]

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from functools import cached_property
-from itertools import chain
+from itertools import chain, islice
 from math import ceil, isfinite
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -34,6 +33,8 @@ class Change(NamedTuple):
     """The plugin that decided it."""
     limits: Int64Array | None = None
     reason: str = ""
+    preemptor: int | None = None
+    """The row of the job that it is stopped for."""
 
 
 class JobPlan:
@@ -56,16 +57,25 @@ class JobPlan:
         self.memories: dict[Hashable, FloatArray] = {}
         self.wake_ns: int | None = None
         self.repeats = False
+        self.given_order: IntArray | None = None
+        self.blocked: int | None = None
+        """The row at which :meth:`fill` stopped because of head-of-line blocking."""
         self.policy: Any = None
         self.free, self._vacated = planner.free()
         self._planner = planner
         self._jobs = jobs
         self._now = now
 
-    @cached_property
+    @property
     def order(self) -> IntArray:
         """The order last given to :meth:`fill`; before that, by priority and submission."""
-        return np.argsort(-self._jobs.priority, kind="stable")
+        if self.given_order is None:
+            self.given_order = np.argsort(-self._jobs.priority, kind="stable")
+        return self.given_order
+
+    @order.setter
+    def order(self, rows: IntArray) -> None:
+        self.given_order = rows
 
     @property
     def waiting(self) -> BoolArray:
@@ -123,12 +133,14 @@ class JobPlan:
         while len(positions) and len(started) != count:
             position, positions = positions[0], positions[1:]
             row = order.item(position)
-            victims = order[running[running > position][::-1]] if preempt else self.outranked(row)
             if preempt and not self.sizes[row] and position in running:
                 continue  # it has just been preempted
+            later = order[running[running > position][::-1]] if preempt else None
+            victims = self.outranked(row) if later is None else self._protected_last(row, later)
             if self.start(row, victims=victims):
                 started.append(row)
             elif head_of_line and not self.sizes[row]:
+                self.blocked = row
                 break
             elif not head_of_line:
                 positions = positions[self._still_possible(row, order[positions], positions < running.max(initial=0))]
@@ -157,7 +169,20 @@ class JobPlan:
         if not self._planner.preempts_by_priority or jobs.pod(row).spec.preemption_policy == "Never":
             return _NO_ROWS
         rows = ((jobs.priority < jobs.priority[row]) & jobs.running).nonzero()[0][::-1]
-        return np.asarray(rows[jobs.priority[rows].argsort(kind="stable")])
+        return self._protected_last(row, rows[jobs.priority[rows].argsort(kind="stable")])
+
+    def _protected_last(self, row: int, victims: IntArray) -> IntArray:
+        """Reorder the victims of lower priority as DefaultPreemption does: last those that violate a budget."""
+        jobs, budgets = self._jobs, self._planner.budgets
+        if budgets is None:
+            return victims
+        lower = np.flatnonzero(jobs.priority[victims] < jobs.priority[row])
+        members = [[job.pods[uid] for uid in job.nodes] for job in map(jobs.record, victims[lower])]
+        violations = iter(budgets.violations(chain.from_iterable(members)))
+        protected = [sum(islice(violations, len(pods))) > 0 for pods in members]
+        reordered = victims.copy()
+        reordered[lower] = victims[lower[np.argsort(protected, kind="stable")]]
+        return reordered
 
     def start(
         self,
@@ -202,11 +227,14 @@ class JobPlan:
             problem = problem or self.capacity.shortage(job.shapes_at(size or job.min_size), free, limits)
             raise self._impossible(row, problem, "suspend other jobs first, or use plan.start, which returns False")
 
-    def suspend(self, rows: npt.ArrayLike, reason: str = "") -> None:
-        """Stop jobs and free their capacity. One that the plan starts again in the same place is not disturbed."""
+    def suspend(self, rows: npt.ArrayLike, reason: str = "", *, preemptor: int | None = None) -> None:
+        """Stop jobs and free their capacity. One that the plan starts again in the same place is not disturbed.
+
+        ``preemptor`` is the row of a job that they are stopped for; the table ``decisions`` lists them as its victims.
+        """
         for row in self._rows(rows).tolist():
             if self.sizes[row] or self._jobs.stalled[row]:
-                self._set(row, Change(_NOWHERE, True, self.policy, None, reason))
+                self._set(row, Change(_NOWHERE, True, self.policy, None, reason, preemptor))
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
         """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""
@@ -301,7 +329,7 @@ class JobPlan:
             return found
         nodes, evicted = found
         for other in evicted:
-            self._set(other, Change(_NOWHERE, True, self.policy, None, f"preempted for {job.template.job}"))
+            self._set(other, Change(_NOWHERE, True, self.policy, None, f"preempted for {job.template.job}", row))
         rows = kept.rows + nodes
         self._set(row, Change(Placement(rows, job.shapes_at(len(rows))), kept is not present, self.policy, limits))
         if not nodes:

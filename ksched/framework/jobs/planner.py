@@ -17,8 +17,10 @@ from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.placements import Placements
 from ksched.framework.pod_groups import GroupName, PodGroupInfo
+from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import JOB_STAGES, job_stage
 from ksched.framework.status import Status
+from ksched.objects import PodDisruptionBudget
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.interning import Interner
@@ -66,6 +68,13 @@ class Planner:
     def preempts_by_priority(self) -> bool:
         """Whether jobs may displace those of lower pod priority."""
         return self._has_preemption and len(self.store.priorities) > 1
+
+    @property
+    def budgets(self) -> DisruptionBudgets | None:
+        """The PodDisruptionBudgets, if there have been any."""
+        objects = self._framework.objects
+        has_budgets = PodDisruptionBudget in objects.kinds_seen
+        return DisruptionBudgets(objects.list(PodDisruptionBudget)) if has_budgets else None
 
     def plan(self, now: int) -> tuple[JobPlan, JobTable]:
         """Call the policies, unless there are no jobs."""

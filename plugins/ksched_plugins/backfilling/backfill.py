@@ -9,21 +9,24 @@ System, 1995), with one for every job conservative backfilling, both as in Mu'al
 
 from __future__ import annotations
 
+import inspect
 import math
 
 import numpy as np
 from pydantic import Field
 
-from ksched.framework import JobPlan, JobTable
+from ksched.framework import Batch, Cycle, JobPlan, JobTable
+from ksched.framework.protocols import retired
 from ksched.tables import NodeView
 from ksched.tables.arrays import IntArray
-from ksched_plugins.backfilling.forecast import US, Forecast
+from ksched_plugins.backfilling.forecast import US, CapacityForecast
+from ksched_plugins.batches.best_fit_decreasing import BestFitDecreasing, BestFitDecreasingArgs
 from ksched_plugins.plugin_args import PluginArgs
 
 
 class BackfillArgs(PluginArgs):
     """``reservations``: how many of the jobs that have to wait keep a reservation. 1 is EASY; null is conservative
-    backfilling, where all have one. ``batchSize`` has no effect."""
+    backfilling, where all have one. ``batchSize`` applies only to subclasses that override ``place``."""
 
     reservations: int | None = Field(default=1, ge=0)
     batch_size: int = Field(default=1000, gt=0)
@@ -43,7 +46,14 @@ class Backfill:
     job_stage = "backfill"
     saves_work = False
 
+    def __init_subclass__(cls) -> None:
+        """Leave a subclass that replaces ``place``, and does not extend it, to decide by itself which pods start."""
+        codes = [inspect.unwrap(each).__code__ for each in vars(cls).values() if inspect.isfunction(each)]
+        if "place" in vars(cls) and "plan_jobs" not in vars(cls) and all("place" not in c.co_names for c in codes):
+            cls.plan_jobs = None  # type: ignore[assignment, method-assign]
+
     def __init__(self, args: BackfillArgs) -> None:
+        self.batch_size = args.batch_size
         self._reservations = args.reservations
         self._expected: tuple[set[int], int] = (set(), 0)
         """The jobs and the number of nodes that the reservations were made for."""
@@ -68,9 +78,14 @@ class Backfill:
                 self._easy(plan, jobs, waiting, self._reservations)
         plan.repeat()  # a forecast needs to know where the scores have placed the jobs that start
 
+    @retired
+    def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
+        """Pack the pods of the jobs that the plan has started."""
+        return BestFitDecreasing(BestFitDecreasingArgs()).place(cycle, pods, nodes)
+
     def _easy(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, reservations: int) -> None:
         """Reserve for the first jobs, and start others that delay none of them."""
-        forecast, rest = Forecast(plan, jobs, np.full(len(jobs), math.nan)), waiting
+        forecast, rest = CapacityForecast(plan, jobs, np.full(len(jobs), math.nan)), waiting
         while reservations and len(rest):
             if forecast.fit_now(rest[:1])[0] and _start(plan, forecast, rest.item(0), waiting):
                 return
@@ -87,7 +102,7 @@ class Backfill:
     def _conservative(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, nodes: int) -> None:
         """Keep a reservation for every job, move each forward once when a job has ended, and start one that is due."""
         starts = plan.memory("reservation", math.nan)
-        forecast, is_new = Forecast(plan, jobs, starts), np.isnan(starts[waiting])
+        forecast, is_new = CapacityForecast(plan, jobs, starts), np.isnan(starts[waiting])
         (known, known_nodes), self._expected = self._expected, (set(jobs.id.tolist()), nodes)
         moving = waiting[is_new | (not known <= self._expected[0] or nodes != known_nodes)]
         jumps_queue = (is_new[:-1] & ~is_new[1:]).any()
@@ -96,7 +111,7 @@ class Backfill:
         if jumps_queue or forecast.is_overbooked:
             moving = waiting if jumps_queue else waiting[starts[waiting].argsort(kind="stable")]
             starts[:] = math.nan
-            forecast = Forecast(plan, jobs, starts)
+            forecast = CapacityForecast(plan, jobs, starts)
         for row in moving.tolist() or waiting[np.isinf(starts[waiting])].tolist():
             forecast.reserve(row, later=False)
         for position in np.flatnonzero(starts[waiting] <= forecast.now).tolist():
@@ -107,7 +122,7 @@ class Backfill:
             plan.wake_at(starts[waiting].min() / US)
 
 
-def _start(plan: JobPlan, forecast: Forecast, row: int, ahead: IntArray) -> bool:
+def _start(plan: JobPlan, forecast: CapacityForecast, row: int, ahead: IntArray) -> bool:
     among = forecast.spare_nodes(row, ahead)
     if among is not None:
         among += np.bincount(plan.nodes(row), minlength=len(among))

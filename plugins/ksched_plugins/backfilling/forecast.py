@@ -15,7 +15,7 @@ US = 1e6
 """A second, which is also how much longer a job that has overrun its estimate is expected to run."""
 
 
-class Forecast:
+class CapacityForecast:
     """The cluster's total free resources over time, less the reservations ``starts`` (by row; not finite for none).
 
     A reservation names no nodes, so it never ties up an idle node that a busy one could replace. Instead each is

@@ -27,8 +27,9 @@ from ksched.framework import (
 )
 from ksched.framework.eviction_order import EvictionOrder, padded
 from ksched.framework.extender_transport import ExtenderError
+from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import PreemptionHelper, Victims
-from ksched.objects import LabelSelectorMatcher, Pod, PodDisruptionBudget
+from ksched.objects import Pod, PodDisruptionBudget
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER
 from ksched.tables import Interner, PlacedPod, PodView
@@ -102,7 +103,9 @@ class _Potential:
         self.priority: Int64Array = np.zeros((n, 0), dtype=np.int64)
         self.start: Int64Array = np.zeros((n, 0), dtype=np.int64)
 
-    def evaluate_rows(self, rows: IntArray, helper: PreemptionHelper, priority: int, budgets: _Budgets) -> None:
+    def evaluate_rows(
+        self, rows: IntArray, helper: PreemptionHelper, priority: int, budgets: DisruptionBudgets
+    ) -> None:
         """Order the lower-priority pods on ``rows``: budget violations first, then by importance."""
         for row in rows.tolist():
             lower = [placed for placed in helper.pods_on(row) if placed.pod.priority < priority]
@@ -288,7 +291,7 @@ class DefaultPreemption:
         rows = helper.rows
         if not len(rows):
             return _Search(potential, findings, rows, rows, rows)
-        budgets = _Budgets(cycle.objects.list(PodDisruptionBudget))
+        budgets = DisruptionBudgets(cycle.objects.list(PodDisruptionBudget))
         order = np.roll(rows, -(cycle.random() % len(rows)))
         wanted = self._wanted(len(rows))
         end = 0
@@ -401,38 +404,6 @@ def _is_leaving_for_another(pod: Pod) -> bool:
         return False
     target = condition_of(pod.status.conditions, DISRUPTION_TARGET)
     return target is not None and target.status == "True" and target.reason == PREEMPTION_BY_SCHEDULER
-
-
-class _Budgets:
-    """Disruption budget accounting over an ordered list of victims (upstream: filterPodsWithPDBViolation)."""
-
-    def __init__(self, budgets: Iterable[PodDisruptionBudget]) -> None:
-        self._budgets = [
-            (budget, LabelSelectorMatcher(budget.spec.selector))
-            for budget in budgets
-            if budget.spec.selector is not None
-            and (budget.spec.selector.match_labels or budget.spec.selector.match_expressions)
-        ]
-
-    def split(self, pods: Sequence[PlacedPod]) -> tuple[list[PlacedPod], list[PlacedPod]]:
-        """Split pods, in order, into those that violate a budget and the rest. Every pod consumes budget."""
-        if not self._budgets:
-            return [], list(pods)
-        left = [budget.status.disruptions_allowed or 0 for budget, _ in self._budgets]
-        breaking: list[PlacedPod] = []
-        others: list[PlacedPod] = []
-        for placed in pods:
-            pod = placed.pod
-            broken = False
-            for number, (budget, matcher) in enumerate(self._budgets):
-                if (budget.metadata.namespace or "default") != pod.namespace or not pod.labels:
-                    continue
-                if not matcher.matches(pod.labels) or pod.name in budget.status.disrupted_pods:
-                    continue
-                left[number] -= 1
-                broken = broken or left[number] < 0
-            (breaking if broken else others).append(placed)
-        return breaking, others
 
 
 def _importance(placed: PlacedPod) -> tuple[int, int]:

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any, ClassVar
 
 import numpy as np
 from pydantic import Field
 
-from ksched.framework import Cycle, EventToRegister, JobPlan, JobTable, PostFilterResult, Status
-from ksched.framework.protocols import PreemptionHelper, has_method, retired
+from ksched.framework import JobPlan, JobTable
+from ksched.framework.protocols import has_method, retired
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, IntArray
-from ksched.units import SECOND
+from ksched_plugins.compat.pod_hooks import OrderHooks, order_by_key
 from ksched_plugins.plugin_args import PluginArgs
 
 PREEMPT = "running jobs make room for a waiting one that comes before them"
@@ -25,7 +24,7 @@ class OrderArgs(PluginArgs):
     preempt: bool = Field(default=False, description=PREEMPT)
 
 
-class JobOrder:
+class JobOrder(OrderHooks):
     """Starts jobs by priority, :meth:`rank` and submission time. A running job wins a tie.
 
     A waiting job is ranked once, unless the class sets ``order_changes = True``.
@@ -34,9 +33,13 @@ class JobOrder:
     Args: ClassVar[type[OrderArgs]] = OrderArgs
     order_changes = False
     saves_work = False
+    post_filter_args = ("preempt", "headOfLine")
+    """Switches that are off in a profile that names the policy at its former extension points, except PostFilter."""
 
     def __init__(self, args: OrderArgs) -> None:
         self._args = args
+        self._has_key, self._has_pre_enqueue = has_method(self, "queue_sort_key"), has_method(self, "pre_enqueue")
+        self._ran_s: dict[str, float] = {}
 
     @property
     def cluster_wide_state(self) -> bool:
@@ -54,9 +57,17 @@ class JobOrder:
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         if not np.count_nonzero(plan.waiting):
             return
+        if self._has_pre_enqueue:  # a subclass may note there what its ranks depend on
+            for pod in (pod for row in jobs.changed.tolist() for pod in jobs.record(row).held_back()):
+                self.pre_enqueue(pod)  # type: ignore[attr-defined]
+        if self._has_key and not self._args.preempt:
+            self._fill(plan, self._order_by_key(plan, jobs))
+            return
         ranks = self._job_ranks(plan, jobs)
-        order = self._job_order(plan, jobs, ranks)
-        plan.fill(order, preempt=self._args.preempt, head_of_line=self._args.head_of_line)
+        if self._has_key:
+            self._preempt_by_rank(plan, jobs, ranks)
+        else:
+            self._fill(plan, np.lexsort((~jobs.running, ranks, -jobs.priority)))
         if self._args.preempt and type(self).falls_behind_in is not JobOrder.falls_behind_in:
             waiting = np.unique(ranks[plan.waiting])
             for row in np.flatnonzero(plan.sizes).tolist():
@@ -76,34 +87,32 @@ class JobOrder:
             ranks[row], ranked_at[row] = float(rank), jobs.ran_s[row]
         return ranks
 
-    def _job_order(self, plan: JobPlan, jobs: JobTable, ranks: FloatArray) -> IntArray:
-        if has_method(self, "queue_sort_key") and not self._args.preempt:
-            keys = [self.queue_sort_key(jobs.pod(row), round(time * SECOND)) for row, time in enumerate(jobs.submit_s)]
-            return np.array(sorted(range(len(jobs)), key=keys.__getitem__))
-        return np.lexsort((~jobs.running, ranks, -jobs.priority))
+    def _fill(self, plan: JobPlan, order: IntArray) -> None:
+        count = 1 if self.order_changes else None  # a start may change the other ranks
+        plan.fill(order, preempt=self._args.preempt, head_of_line=self._args.head_of_line, count=count)
+        if count:
+            plan.repeat()
 
-    # -- pod-level hooks of earlier releases, which subclasses may extend -----------------------------------
+    # -- subclasses that extend the pod-level hooks of earlier releases --------------------------------------
 
     @retired
     def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[Any, ...]:
         """Sort by priority, rank and submission time."""
-        return (-pod.priority, self.rank(pod, 0.0), queued_at)
+        rank, created = self.rank(pod, self._ran_s.get(pod.uid, 0.0)), pod.pod.metadata.creation_timestamp
+        return (-pod.priority, rank, created or "", pod.gang or "", queued_at)
 
-    @retired
-    def events_to_register(self) -> Sequence[EventToRegister]:
-        """Register no events."""
-        return ()
+    def _order_by_key(self, plan: JobPlan, jobs: JobTable) -> IntArray:
+        self._ran_s = {jobs.pod(row).uid: jobs.ran_s.item(row) for row in np.flatnonzero(jobs.ran_s).tolist()}
+        return order_by_key(self, plan, jobs)
 
-    @retired
-    def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Accept the pod, whose job has been admitted."""
-        return None
-
-    @retired
-    def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
-        """Preempt nothing."""
-        return Status.unschedulable()
-
-    @retired
-    def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Do nothing."""
+    def _preempt_by_rank(self, plan: JobPlan, jobs: JobTable, ranks: FloatArray) -> None:
+        """Start jobs in the order of the subclass's keys, and choose their victims by rank."""
+        plan.order = self._order_by_key(plan, jobs)
+        running = np.lexsort((ranks, -jobs.priority))[::-1]
+        running = running[jobs.running[running]]
+        priorities = jobs.priority[running]
+        for row in plan.order[plan.waiting[plan.order]].tolist():
+            own = jobs.priority[row]
+            victims = running[(priorities < own) | ((priorities == own) & (ranks[running] > ranks[row]))]
+            if not plan.start(row, victims=victims) and self._args.head_of_line:
+                break

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import math
+from typing import Any
 
 import numpy as np
 from pydantic import Field
 
 from ksched.framework import Cycle, JobPlan, JobTable, Status
+from ksched.framework.protocols import has_method, retired
+from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import NodeView, PodView
 from ksched.units import SECOND
+from ksched_plugins.compat.pod_hooks import start_next_by_key
 from ksched_plugins.plugin_args import PluginArgs
-from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of, cluster_shares
+from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of, owner_of
 
 _UNITS = {"cpu": 1000, "memory": 1 << 30, GPU_MILLI: 1000}
 
@@ -68,6 +72,7 @@ class FairShare:
 
     name = "FairShare"
     Args = FairShareArgs
+    order_changes = True
     saves_work = False
 
     def __init__(self, args: FairShareArgs) -> None:
@@ -76,6 +81,7 @@ class FairShare:
         self._usage: dict[str, _Usage] = {}
         self.named_owners = [(args.column, name) for name in args.weights]
         self._now = 0
+        self._cluster_cpu = math.inf
         self._factors: dict[str, float] = {}
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
@@ -86,13 +92,35 @@ class FairShare:
                     self._change(self._holdings.take(pod), pod, round(plan.now_s * SECOND), 1)
         if not plan.waiting.any():
             return
-        args, (names, owner) = self._args, jobs.groups(self._args.column)
+        names, owner = jobs.groups(self._args.column)
         self._usage |= {name: _Usage() for name in names if name not in self._usage}
         self._now, self._factors = max(self._now, round(plan.now_s * SECOND)), {}
-        points = args.priority_weight_fairshare * np.array([self.factor(name) for name in names])[owner]
-        points += args.priority_weight_age * np.minimum((plan.now_s - jobs.submit_s) / args.priority_max_age, 1)
-        points += args.priority_weight_job_size * cluster_shares(jobs, nodes)[:, 0] * jobs.pods
+        self._cluster_cpu = float(nodes.allocatable(CPU).sum()) or math.inf
+        if has_method(self, "queue_sort_key"):
+            start_next_by_key(self, plan, jobs)
+            return
+        factors = np.array([self.factor(name) for name in names])[owner]
+        points = self._points(factors, plan.now_s - jobs.submit_s, jobs.request(CPU) / self._cluster_cpu * jobs.pods)
         plan.fill(np.lexsort((-points, -jobs.priority)))
+
+    def _points(self, factor: Any, age_s: Any, size: Any) -> Any:
+        """Return Slurm's priority of one job or of an array of jobs."""
+        args = self._args
+        age = np.minimum(age_s / args.priority_max_age, 1)
+        return (
+            args.priority_weight_fairshare * factor
+            + args.priority_weight_age * age
+            + args.priority_weight_job_size * size
+        )
+
+    @retired
+    def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:
+        """Sort by pod priority, Slurm's priority and submission time."""
+        if (owner := owner_of(pod, self._args.by)) not in self._usage:
+            self._usage[owner], self._factors = _Usage(), {}
+        size = pod.requests.get(CPU, 0) / self._cluster_cpu * pod.gang_min
+        points = self._points(self.factor(owner), (self._now - queued_at) / SECOND, size)
+        return (-pod.priority, -float(points), queued_at)
 
     def factor(self, owner: str) -> float:
         """Return Slurm's fair-share factor: 1 for an owner that used nothing, 0.5 for one that used its share."""

@@ -11,6 +11,7 @@ from ksched.framework import JobPlan, JobTable
 from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables import NodeView, PodView
+from ksched_plugins.compat.pod_hooks import QuotaHooks
 from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues, requests_of
 from ksched_plugins.shares.owners import owner_of
@@ -31,7 +32,7 @@ class _Job:
     is_admitted: bool = False
 
 
-class Kueue:
+class Kueue(QuotaHooks):
     """Workloads start when their queue has quota for all of their pods; idle quota is lent, and reclaimed.
 
     Source: Kueue (kubernetes-sigs/kueue): ClusterQueues, cohorts, preemption, fair sharing
@@ -183,7 +184,8 @@ class Kueue:
                     target.workload.evicted, self._changed = False, True
                 else:
                     rows = _rows(jobs, self._jobs[target.workload.name])
-                    plan.suspend(rows, f"preempted for the quota of {name} ({target.reason})")
+                    preemptor = next(iter(_rows(jobs, self._jobs[name])), None)
+                    plan.suspend(rows, f"preempted for the quota of {name} ({target.reason})", preemptor=preemptor)
                     changed += rows
         for row in changed:
             if not (jobs.running[row] or jobs.stalled[row]):  # nothing has to be stopped first

@@ -7,10 +7,10 @@ from typing import Annotated, Literal
 import numpy as np
 from pydantic import Field
 
-from ksched.framework import JobTable
+from ksched.framework import Cycle, JobTable
 from ksched.objects import CPU, MEMORY
 from ksched.objects.gpu import GPU_MILLI
-from ksched.tables import NodeView, PodView
+from ksched.tables import WHOLE, NodeView, PodView
 from ksched.tables.arrays import FloatArray
 from ksched_plugins.plugin_args import PluginArgs
 
@@ -70,13 +70,25 @@ class Holdings:
             self._add(owner, amounts, -1)
         return owner
 
+    give_back = release  # released name
+
     def _add(self, owner: str, amounts: dict[str, int], sign: int) -> None:
         held = self.of.setdefault(owner, {})
         for resource, amount in amounts.items():
             held[resource] = held.get(resource, 0) + sign * amount
 
 
+def offered(cycle: Cycle) -> dict[str, int]:
+    """Return the cluster's total cpu, memory and milli-GPUs, where it has any."""
+    cpu, memory, gpus = _totals(cycle.cluster)
+    return {name: total for name, total in ((CPU, cpu), (MEMORY, memory), (GPU_MILLI, gpus * WHOLE)) if total}
+
+
+def _totals(nodes: NodeView) -> list[int]:
+    return [int(each.sum()) for each in (nodes.allocatable(CPU), nodes.allocatable(MEMORY), nodes.devices.count)]
+
+
 def cluster_shares(jobs: JobTable, nodes: NodeView) -> FloatArray:
     """Return the shares of the cluster's cpu, memory and GPUs that one pod of each job takes, float64[jobs, 3]."""
-    totals = np.array([nodes.allocatable(CPU).sum(), nodes.allocatable(MEMORY).sum(), nodes.devices.count.sum()])
+    totals = np.array(_totals(nodes))
     return np.array([jobs.request(CPU), jobs.request(MEMORY), jobs.gpus]).T / np.where(totals, totals, np.inf)

@@ -1,0 +1,43 @@
+"""PodDisruptionBudgets in the choice of victims (upstream: filterPodsWithPDBViolation)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from ksched.objects import LabelSelectorMatcher, PodDisruptionBudget
+from ksched.tables import PlacedPod, PodView
+
+
+class DisruptionBudgets:
+    """Disruption budget accounting over an ordered list of victims, each of which consumes budget."""
+
+    def __init__(self, budgets: Iterable[PodDisruptionBudget]) -> None:
+        self._budgets = [
+            (budget, LabelSelectorMatcher(budget.spec.selector))
+            for budget in budgets
+            if budget.spec.selector is not None
+            and (budget.spec.selector.match_labels or budget.spec.selector.match_expressions)
+        ]
+
+    def violations(self, pods: Iterable[PodView]) -> list[bool]:
+        """Return whether each pod violates a budget."""
+        left = [budget.status.disruptions_allowed or 0 for budget, _ in self._budgets]
+        found = []
+        for pod in pods:
+            violates = False
+            for number, (budget, matcher) in enumerate(self._budgets):
+                if (budget.metadata.namespace or "default") != pod.namespace or not pod.labels:
+                    continue
+                if not matcher.matches(pod.labels) or pod.name in budget.status.disrupted_pods:
+                    continue
+                left[number] -= 1
+                violates = violates or left[number] < 0
+            found.append(violates)
+        return found
+
+    def split(self, pods: Sequence[PlacedPod]) -> tuple[list[PlacedPod], list[PlacedPod]]:
+        """Split pods, in order, into those that violate a budget and the rest."""
+        if not self._budgets:
+            return [], list(pods)
+        pairs = list(zip(pods, self.violations(placed.pod for placed in pods), strict=True))
+        return [pod for pod, violates in pairs if violates], [pod for pod, violates in pairs if not violates]
