@@ -54,6 +54,13 @@ DEVIATIONS = (
         "jobs",
         ".metadata.resourceVersion",
     ),
+    Deviation(
+        "watch-lists",
+        "the recorded api-server refused them, because its etcd was too old to report the progress of a watch",
+        "watch",
+        "configmaps",
+        " has 2 entries, not 1",
+    ),
 )
 
 

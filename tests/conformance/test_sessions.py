@@ -20,7 +20,7 @@ def test_the_modelled_api_server_answers_as_kube_apiserver_did() -> None:
     assert not wrong, "\n".join(f"{one.session} {one.step} {one.request}: {one.differences[0]}" for one in wrong[:20])
     named = Counter(answered.deviation for answered in answers if not answered.agrees)
     assert named.keys() == {deviation.name for deviation in DEVIATIONS}
-    assert named.total() <= 3
+    assert named.total() <= 4
 
 
 def test_a_changed_recording_is_noticed() -> None:

@@ -128,6 +128,9 @@ _LONGEST_WATCH_S = 3600
 _REVISION_TIMEOUT_S = 3
 """Timeout for a revision that the API server has not reached."""
 _BOOKMARK_PERIOD_S = 60
+_BOOKMARK = "BOOKMARK"
+_INITIAL_EVENTS_END = "k8s.io/initial-events-end"
+"""Annotates the bookmark that follows the initial objects of a watch-list."""
 
 
 class Reader:
@@ -191,12 +194,6 @@ class Reader:
         form = Form(request)
         selection = selection_of(served.model, namespace, request)
         _check_list_options(request, watch=True)
-        if request.option("sendInitialEvents") == "true":
-            message = (
-                "a watch stream was requested by the client but the required storage feature RequestWatchProgress is "
-                "disabled"
-            )
-            return Response(200, stream=_refusal(ApiError(500, "InternalError", message)))
         version = request.option("resourceVersion")
         timeout = min(int(request.option("timeoutSeconds") or _LONGEST_WATCH_S), _LONGEST_WATCH_S)
         return Response(200, stream=self._events(served, selection, form, version or "0", timeout, request))
@@ -206,14 +203,27 @@ class Reader:
     ) -> AsyncIterator[dict[str, Any]]:
         api, pace = self._backend.api, self._backend.pace
         waiting: deque[WatchEvent] = deque()
-        since = int(version)
-        if since == 0:
-            listed = await self._backend.ask(api.page_cached, served.model, selection)
+        since, initial = int(version), request.option("sendInitialEvents")
+        bookmarks = request.option("allowWatchBookmarks") == "true"
+        if initial == "true":
+            try:
+                await self._await_revision(since)
+            except ApiError as error:
+                yield _event(ERROR, failure(error).body)
+                return
+            listed = await self._backend.ask(api.page, served.model, selection, Revision(revision=0))
             waiting.extend(WatchEvent(ADDED, item) for item in listed.items)
             since = int(listed.resource_version)
-        bookmarks = request.option("allowWatchBookmarks") == "true"
+            if bookmarks:
+                waiting.append(WatchEvent(_BOOKMARK, _bookmark(served, since, {_INITIAL_EVENTS_END: "true"})))
+        elif since == 0:
+            listed = await self._backend.ask(api.page_cached, served.model, selection)
+            if initial is None:
+                waiting.extend(WatchEvent(ADDED, item) for item in listed.items)
+            since = int(listed.resource_version)
+        limit = MOST_WAITING + len(waiting)
         try:
-            watcher = api.watch(served.model, selection, since, lambda event: _put(waiting, event, pace))
+            watcher = api.watch(served.model, selection, since, lambda event: _put(waiting, event, pace, limit))
         except ApiError as error:
             yield _event(ERROR, failure(error).body)
             return
@@ -226,39 +236,36 @@ class Reader:
                     if event.type == ERROR:
                         yield _event(ERROR, failure(event.object).body)
                         return
-                    document = form.present(served, [served.encode(event.object)], None)
-                    yield _event(event.type, document)
+                    document = event.object if event.type == _BOOKMARK else served.encode(event.object)
+                    yield _event(event.type, form.present(served, [document], None))
                 now = pace.now()
                 if now >= deadline:
                     return
                 if bookmarks and now >= next_bookmark:
                     next_bookmark += _BOOKMARK_PERIOD_S
                     bookmark = _bookmark(served, self._backend.cluster.etcd.store.revision)
-                    yield _event("BOOKMARK", form.present(served, [bookmark], None))
+                    yield _event(_BOOKMARK, form.present(served, [bookmark], None))
                 await pace.wait_for_change(min(deadline, next_bookmark) - now)
         finally:
             api.unwatch(served.model, watcher)
 
 
-def _put(waiting: deque[WatchEvent], event: WatchEvent, pace: Any) -> None:
-    if len(waiting) >= MOST_WAITING:
+def _put(waiting: deque[WatchEvent], event: WatchEvent, pace: Any, limit: int) -> None:
+    if len(waiting) >= limit:
         waiting.clear()
         event = WatchEvent(ERROR, errors.gone(0, 0))
     waiting.append(event)
     pace.changed()
 
 
-async def _refusal(error: ApiError) -> AsyncIterator[dict[str, Any]]:
-    yield _event(ERROR, failure(error).body)
-
-
 def _event(kind: str, document: Any) -> dict[str, Any]:
     return {"type": kind, "object": document}
 
 
-def _bookmark(served: Served, revision: int) -> dict[str, Any]:
-    """Build a bookmark object, which carries only the revision."""
-    resource, metadata = served.resource, {"resourceVersion": str(revision)}
+def _bookmark(served: Served, revision: int, annotations: dict[str, str] | None = None) -> dict[str, Any]:
+    """Build a bookmark object, which carries only the revision and annotations."""
+    resource = served.resource
+    metadata = {"resourceVersion": str(revision), **({"annotations": annotations} if annotations else {})}
     return encode({"kind": resource.kind, "apiVersion": resource.api_version, "metadata": metadata}, served.go_type)
 
 
@@ -288,9 +295,9 @@ def _check_list_options(request: Request, *, watch: bool = False) -> None:
     _revision(version, watch=watch)
     violated = FieldErrors()
     path = "resourceVersionMatch"
-    if request.option("sendInitialEvents") is not None and match != "NotOlderThan":
+    if watch and request.option("sendInitialEvents") is not None and match != "NotOlderThan":
         violated.forbidden(path, "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan")
-    elif match and not version and request.option("sendInitialEvents") is None:
+    elif match and not version and not (watch and request.option("sendInitialEvents") is not None):
         violated.forbidden(path, "resourceVersionMatch is forbidden unless resourceVersion is provided")
     elif match and request.option("continue"):
         violated.forbidden(path, "resourceVersionMatch is forbidden when continue is provided")
@@ -298,6 +305,8 @@ def _check_list_options(request: Request, *, watch: bool = False) -> None:
         violated.unsupported(path, match, ("Exact", "NotOlderThan", ""))
     elif match == "Exact" and version == "0":
         violated.forbidden(path, 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
+    if not watch and request.option("sendInitialEvents") is not None:
+        violated.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list")
     if violated:
         raise errors.invalid("ListOptions.meta.k8s.io", "", violated)
 
