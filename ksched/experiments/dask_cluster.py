@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import queue
+import sys
 import uuid
 from types import TracebackType
 from typing import Any, Self
@@ -52,6 +53,7 @@ class DaskCluster:
             ) from error
         self._futures: dict[Any, str] = {}
         self._group = ""
+        self._had_workers = True
         self._ended: queue.SimpleQueue[Any] = queue.SimpleQueue()
         self._progress: queue.SimpleQueue[tuple[str, int, int]] = queue.SimpleQueue()
         self._topic = f"ksched-{uuid.uuid4()}"
@@ -66,6 +68,12 @@ class DaskCluster:
             workers: dict[str, int] = self._client.nthreads()
         except (OSError, ValueError) as error:
             raise self._scheduler_lost() from error
+        if self._had_workers and not workers:
+            sys.stderr.write(
+                f"waiting for workers: the Dask scheduler at {self._address} has none; "
+                f"start them with 'dask worker {self._address} --nthreads 1'\n"
+            )
+        self._had_workers = bool(workers)
         for worker, threads in workers.items():
             if threads != 1:
                 raise InputError(
@@ -94,6 +102,8 @@ class DaskCluster:
                 on_progress(*self._progress.get_nowait())
         if self._client.status in ("closing", "closed"):
             raise self._scheduler_lost()
+        if not outcomes:
+            self._workers()  # the last one may have left while runs were submitted
         return outcomes
 
     def _outcome(self, future: Any) -> Outcome:

@@ -127,6 +127,12 @@ def test_no_scheduler_there_is_one_message(monkeypatch):
         make_executor("dask://localhost:1", 1)
 
 
+def test_a_cluster_without_workers_is_reported_once(capsys):
+    with distributed.LocalCluster(n_workers=0, dashboard_address=":0") as local, on(local) as executor:
+        assert executor.room() == executor.room() == []
+    assert capsys.readouterr().err.count("waiting for workers: the Dask scheduler at 127.0.0.1:") == 1
+
+
 def test_workers_with_several_threads_are_refused(tmp_path):
     with (
         distributed.LocalCluster(n_workers=1, threads_per_worker=2, processes=True, dashboard_address=":0") as local,
