@@ -20,6 +20,8 @@ from ksched.objects.validation.field_errors import FieldErrors
 
 EXACT_COUNT: Final = "ExactCount"
 ALL: Final = "All"
+CLAIM_FINALIZER: Final = "resource.kubernetes.io/delete-protection"
+"""Marks a claim that a scheduler allocated. kube-controller-manager deallocates no other."""
 _ALLOCATION_MODES: Final = (EXACT_COUNT, ALL)
 _OLDER: Final = ("resource.k8s.io/v1beta2", "resource.k8s.io/v1beta1")
 _R = TypeVar("_R", bound="DeviceSubRequest")

@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 from typing import Any
+from uuid import NAMESPACE_OID, uuid5
 
 from ksched.framework import Api, Status
 from ksched.objects import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, Pod, Quantity
 from ksched.objects.apis.devices import (
+    CLAIM_FINALIZER,
     AllocationResult,
     DeviceAllocationConfiguration,
     DeviceAllocationResult,
@@ -33,17 +35,20 @@ def is_reserved_for(claim: ResourceClaim, pod: PodView) -> bool:
 
 
 class Reservations:
-    """A pod's claim reservations: ``pending`` are allocated for it, and ``created`` is its generated claim, if any."""
+    """A pod's claim reservations. ``pending`` are allocated for it."""
 
     def __init__(self, pod: PodView, claims: Sequence[ResourceClaim], offer: Offer | None) -> None:
         self._pod = pod
         self._extended = offer.extended if offer is not None else None
         self.pending: list[Pending] = []
-        self.created: ResourceClaim | None = None
+        self.stored: list[tuple[Pending, ResourceClaim]] = []
+        """The allocations that the api-server has accepted, each with its claim as stored."""
         self._sharing = [c for c in claims if c.status.allocation is not None and not is_reserved_for(c, pod)]
         self._outstanding: int | None = None
         self._error: str | None = None
         self._written: list[ResourceClaim] = []
+        self._created: ResourceClaim | None = None
+        self._is_withdrawn = False
         if offer is None:
             return
         wanted: list[tuple[ResourceClaim | None, ResourceClaim]]
@@ -60,47 +65,77 @@ class Reservations:
             self._outstanding = len(self.pending) + len(self._sharing)
             for change in self.pending:
                 if change.before is None:
-                    api.create(_to_create(change.after, self._pod), partial(self._created, api, change.after))
+                    api.create(_to_create(change.after, self._pod), partial(self._protected, api, change))
+                elif CLAIM_FINALIZER in change.before.metadata.finalizers:
+                    self._reserve(api, change.before, change)
                 else:
-                    self._reserve(api, change.before, change.after.status.allocation)
+                    api.patch(change.before, _with_finalizer, partial(self._protected, api, change))
             for claim in self._sharing:
                 self._reserve(api, claim, None)
-        if self._error is not None:
-            return Status.error(self._error)
-        return Status.wait(0) if self._outstanding else None
+        if self._outstanding:
+            return Status.wait(0)
+        return None if self._error is None else Status.error(self._error)
 
     def withdraw(self, api: Api) -> None:
-        """Withdraw the pod's reservations."""
+        """Withdraw the pod's reservations, including those that are still being written."""
+        self._is_withdrawn = True
         for claim in self._written:
-            if self.created is not None and claim.name == self.created.name:
-                api.delete(claim)
-            else:
-                api.patch_status(claim, partial(_released, self._pod.uid), lambda result, error: None)
-        self._written = []
+            api.patch_status(claim, partial(_released, self._pod.uid), lambda result, error: None)
+        if self._created is not None:
+            api.delete(self._created)
+        self._written, self._created = [], None
 
-    def _created(self, api: Api, assumed: ResourceClaim, created: Any, error: str | None) -> None:
+    def _protected(self, api: Api, change: Pending, claim: Any, error: str | None) -> None:
+        """Allocate a claim that has the finalizer now."""
         if error is not None:
-            self._answered(None, None, error)
+            self._answered(api, None, None, error)
             return
-        self.created = created
-        self._reserve(api, created, assumed.status.allocation)
-        assert self._extended is not None
-        status = {"resourceClaimName": created.name, "requestMappings": [r.to_dict() for r in self._extended.requests]}
-        api.patch_status(self._pod.pod, partial(_with_extended_claim, status), lambda result, error: None)
+        if change.before is None:
+            assert self._extended is not None
+            self._created = claim
+            status = {
+                "resourceClaimName": claim.name,
+                "requestMappings": [r.to_dict() for r in self._extended.requests],
+            }
+            api.patch_status(self._pod.pod, partial(_with_extended_claim, status), lambda result, error: None)
+        if self._is_withdrawn:
+            self.withdraw(api)
+        else:
+            self._reserve(api, claim, change)
 
-    def _reserve(self, api: Api, claim: ResourceClaim, allocation: AllocationResult | None) -> None:
+    def _reserve(self, api: Api, claim: ResourceClaim, change: Pending | None) -> None:
         consumer = ResourceClaimConsumerReference(resource="pods", name=self._pod.name, uid=self._pod.uid)
-        api.patch_status(claim, partial(_reserved, allocation, consumer), partial(self._answered, allocation))
+        allocation = None if change is None else change.after.status.allocation
+        api.patch_status(claim, partial(_reserved, allocation, consumer), partial(self._answered, api, change))
 
-    def _answered(self, allocation: AllocationResult | None, claim: Any, error: str | None) -> None:
+    def _answered(self, api: Api, change: Pending | None, claim: Any, error: str | None) -> None:
         assert self._outstanding is not None
         self._outstanding -= 1
-        if error is None and allocation is not None and claim.status.allocation is not allocation:
-            error = f"claim {claim.key} got allocated elsewhere in the meantime"
+        if error is None:
+            is_ours = change is None or _devices(claim) == _devices(change.after)
+            if not (is_ours and is_reserved_for(claim, self._pod)):
+                what = "deallocated" if claim.status.allocation is None else "allocated elsewhere"
+                error = f"claim {claim.key} got {what} in the meantime"
         if error is not None:
             self._error = f"add reservation to claim: {error}"
-        else:
-            self._written.append(claim)
+            return
+        self._written.append(claim)
+        if change is not None:
+            self.stored.append((change, claim))
+        if self._is_withdrawn:
+            self.withdraw(api)
+
+
+def _devices(claim: ResourceClaim) -> list[tuple[str | None, ...]]:
+    allocation = claim.status.allocation
+    return [(one.driver, one.pool, one.device) for one in allocation.devices.results] if allocation else []
+
+
+def _with_finalizer(claim: ResourceClaim) -> ResourceClaim:
+    meta = claim.metadata
+    if CLAIM_FINALIZER in meta.finalizers:
+        return claim
+    return claim.replaced(metadata=meta.replaced(finalizers=(*meta.finalizers, CLAIM_FINALIZER)))
 
 
 def _reserved(
@@ -108,15 +143,29 @@ def _reserved(
 ) -> ResourceClaim:
     """Return the claim with the pod as a consumer, and with the allocation if that is for this pod."""
     status = claim.status
-    if (status.allocation is None) != (allocation is not None):
+    if (status.allocation is None) != (allocation is not None) or consumer in status.reserved_for:
         return claim
+    if allocation is not None and CLAIM_FINALIZER not in claim.metadata.finalizers:
+        return claim  # the controller has just removed it, and would never free these devices
     reserved_for = (*status.reserved_for, consumer)
     return claim.replaced(status=status.replaced(allocation=allocation or status.allocation, reserved_for=reserved_for))
 
 
 def _released(uid: str, claim: ResourceClaim) -> ResourceClaim:
+    """Remove a consumer, and the allocation with the last one.
+
+    Upstream leaves the allocation, but its controller frees devices only when it removes the last consumer itself.
+    """
     left = tuple(consumer for consumer in claim.status.reserved_for if consumer.uid != uid)
+    if not left and claim.status.reserved_for and CLAIM_FINALIZER in claim.metadata.finalizers:
+        return deallocated(uid, claim)
     return claim.replaced(status=claim.status.replaced(reserved_for=left))
+
+
+def deallocated(uid: str, claim: ResourceClaim) -> ResourceClaim:
+    """Return the claim without its allocation, unless it has a consumer other than the pod ``uid``."""
+    is_shared = any(consumer.uid != uid for consumer in claim.status.reserved_for)
+    return claim if is_shared else claim.replaced(status=type(claim.status)())
 
 
 def _with_extended_claim(status: dict[str, Any], pod: Pod) -> Pod:
@@ -125,7 +174,7 @@ def _with_extended_claim(status: dict[str, Any], pod: Pod) -> Pod:
 
 def _to_create(claim: ResourceClaim, pod: PodView) -> ResourceClaim:
     metadata = claim.metadata.replaced(name=None, generate_name=f"{pod.name}-extended-resources-")
-    return ResourceClaim(metadata=metadata, spec=claim.spec)
+    return _with_finalizer(ResourceClaim(metadata=metadata, spec=claim.spec))
 
 
 # -- what is allocated -------------------------------------------------------------------------------------------------
@@ -145,7 +194,7 @@ def _result(share: str, allocated: Allocated) -> DeviceRequestAllocationResult:
         fields["admin_access"] = True
     if consumed is not None:
         fields["consumed_capacity"] = {name: Quantity(nano) for name, nano in consumed.items()}
-        fields["share_id"] = share
+        fields["share_id"] = str(uuid5(NAMESPACE_OID, share))  # the api-server requires a UUID
     return DeviceRequestAllocationResult(**device.id._asdict(), **fields)
 
 

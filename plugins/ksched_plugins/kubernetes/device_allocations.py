@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, TypeGuard
 
 from ksched.framework.claimed_devices import ClaimedDevices
 from ksched.framework.listers import Key, Listers, key_of
@@ -27,6 +27,17 @@ class Pending(NamedTuple):
 
     before: ResourceClaim | None
     after: ResourceClaim
+
+
+class _Unconfirmed(NamedTuple):
+    """A ``stored`` allocation that the watch has yet to show, while the listers hold ``assumed``.
+
+    ``version`` is that of the listers' claims before it was allocated.
+    """
+
+    assumed: ResourceClaim
+    stored: ResourceClaim
+    version: int
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -64,8 +75,8 @@ class DeviceAllocations:
         """By node, with its labels."""
         self._searches: OrderedDict[tuple[str, ...], _Search] = OrderedDict()
         self._pending: dict[Key, Pending] = {}
-        self._created: dict[Key, tuple[ResourceClaim, Key]] = {}
-        """Assumed claims that the api-server has under another name, until the watch shows them allocated."""
+        self._assumed_at: dict[Key, int] = {}
+        self._unconfirmed: dict[Key, _Unconfirmed] = {}
 
     def offers(
         self,
@@ -153,11 +164,7 @@ class DeviceAllocations:
             self._classes = {device_class.name: device_class for device_class in objects.list(DeviceClass)}
             self._pools.clear()
             self._searches.clear()
-        for key, (assumed, created) in tuple(self._created.items()):
-            claim = objects.get(ResourceClaim, *created)
-            if claim is not None and claim.status.allocation is not None:
-                del self._created[key]
-                objects.remove(assumed)
+        self.keep_assumptions(objects)
         for device in self._claimed.refresh(objects):
             self._forget(self._inventory.node_of(device[:2]))
 
@@ -171,23 +178,56 @@ class DeviceAllocations:
         """Assume that claims are allocated, withholding their devices from others."""
         for change in pending:
             self._pending[key_of(change.after)] = change
+            self._assumed_at[key_of(change.after)] = objects.version(ResourceClaim)
             objects.put(change.after)
 
+    def keep_assumptions(self, objects: Listers) -> None:
+        """Assume allocations again that an older version from the watch has replaced, and drop the confirmed ones."""
+        for key, (before, after) in self._pending.items():
+            seen = objects.get(ResourceClaim, *key)
+            if before is not None and _is_same_claim(seen, before) and seen.status.allocation is None:
+                self._pending[key] = Pending(seen, seen.replaced(status=after.status))
+                objects.put(self._pending[key].after)
+        for key, one in tuple(self._unconfirmed.items()):
+            if self._is_confirmed(one, objects):
+                del self._unconfirmed[key]
+                if key != key_of(one.stored):
+                    objects.remove(one.assumed)
+            elif objects.get(ResourceClaim, *key) is not one.assumed:
+                objects.put(one.assumed)
+
+    def _is_confirmed(self, one: _Unconfirmed, objects: Listers) -> bool:
+        """Return whether the watch has shown the stored claim, a later version of it, or its deletion."""
+        key = key_of(one.stored)
+        seen = objects.get(ResourceClaim, *key)
+        if _is_same_claim(seen, one.stored):
+            return _revision(seen) >= _revision(one.stored)
+        changed = objects.changed_since(ResourceClaim, one.version)
+        return changed is None or key in changed
+
     def restore(self, pending: Iterable[Pending], objects: Listers) -> None:
-        """Revert claims to their stored state, unless the watch has updated them since."""
-        for change in pending:
-            key = key_of(change.after)
-            if self._pending.pop(key, None) is None or objects.get(ResourceClaim, *key) is not change.after:
+        """Revert claims that were not written to their stored state, unless the watch has updated them since."""
+        for key in [key_of(change.after) for change in pending]:
+            change = self._pending.pop(key, None)
+            self._assumed_at.pop(key, None)
+            if change is None or objects.get(ResourceClaim, *key) is not change.after:
                 continue
             if change.before is None:
                 objects.remove(change.after)
             else:
                 objects.put(change.before)
 
-    def written(self, pending: Iterable[Pending], created: ResourceClaim | None) -> None:
-        """Record that the allocations are stored; ``created`` is the generated claim."""
-        for change in pending:
+    def written(self, stored: Iterable[tuple[Pending, ResourceClaim]]) -> None:
+        """Record allocations that the api-server has accepted, each with its claim as stored."""
+        for change, claim in stored:
             key = key_of(change.after)
-            self._pending.pop(key, None)
-            if change.before is None and created is not None:
-                self._created[key] = (change.after, key_of(created))
+            if (latest := self._pending.pop(key, None)) is not None:
+                self._unconfirmed[key] = _Unconfirmed(latest.after, claim, self._assumed_at.pop(key))
+
+
+def _is_same_claim(seen: ResourceClaim | None, claim: ResourceClaim) -> TypeGuard[ResourceClaim]:
+    return seen is not None and seen.metadata.uid == claim.metadata.uid
+
+
+def _revision(claim: ResourceClaim) -> int:
+    return int(claim.metadata.resource_version or 0)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 import numpy as np
 from pydantic import field_validator
@@ -37,7 +38,7 @@ from ksched.objects.apis.devices import DeviceClass, DeviceRequest, ResourceClai
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
-from ksched_plugins.kubernetes.claim_reservations import Reservations, is_reserved_for
+from ksched_plugins.kubernetes.claim_reservations import Reservations, deallocated, is_reserved_for
 from ksched_plugins.kubernetes.device_allocations import DeviceAllocations, Offer
 from ksched_plugins.kubernetes.device_allocator import Allocated, Found
 from ksched_plugins.kubernetes.extended_resource_claims import may_be_served
@@ -155,6 +156,7 @@ class DynamicResources:
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         """Reject the pod if a claim is missing, full, being allocated or of an unknown class."""
         cycle.state[_STATE] = _State()
+        self._allocations.keep_assumptions(cycle.objects)
         try:
             claims = claims_of(pod.pod, cycle.objects)
         except ClaimProblem as problem:
@@ -253,7 +255,7 @@ class DynamicResources:
             claim = state.claims[place]
             if all(consumer.uid == pod.uid for consumer in claim.status.reserved_for):
                 if cycle.api is not None:
-                    cycle.api.patch_status(claim, _deallocated, lambda result, error: None)
+                    cycle.api.patch_status(claim, partial(deallocated, pod.uid), lambda result, error: None)
                 return PostFilterResult(Status.unschedulable("deallocation of ResourceClaim completed"))
         return PostFilterResult(Status.unschedulable("still not schedulable"))
 
@@ -293,6 +295,7 @@ class DynamicResources:
         state: _State | None = cycle.state.get(_STATE)
         if state is None or state.reservations is None:
             return
+        self._allocations.written(state.reservations.stored)
         self._allocations.restore(state.reservations.pending, cycle.objects)
         if cycle.api is not None:
             state.reservations.withdraw(cycle.api)
@@ -305,7 +308,7 @@ class DynamicResources:
             return None
         status = state.reservations.write(cycle.api)
         if status is None:
-            self._allocations.written(state.reservations.pending, state.reservations.created)
+            self._allocations.written(state.reservations.stored)
         return status
 
 
@@ -338,10 +341,6 @@ def _points(claim: ResourceClaim, chosen: set[str | None]) -> int:
         for place, sub in enumerate(request.first_available)
         if f"{request.name}/{sub.name}" in chosen
     )
-
-
-def _deallocated(claim: ResourceClaim) -> ResourceClaim:
-    return claim.replaced(status=type(claim.status)())
 
 
 class ClaimProblem(Exception):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from ksched.cluster.apiserver.client import Client
@@ -42,12 +42,14 @@ def same_status(left: KubeModel, right: KubeModel) -> bool:
     return all((value or None) == (others[field] or None) for field, value in left.__dict__.items())
 
 
-def without_finalizer(client: Client, obj: KubeObject, finalizer: str) -> Call:
-    """Return the call that removes one finalizer of an object."""
+def without_finalizer(
+    client: Client, obj: KubeObject, finalizer: str, only_if: Callable[[Any], bool] = lambda stored: True
+) -> Call:
+    """Return the call that removes one finalizer of an object, if ``only_if`` holds for it as stored."""
 
     def change(current: Any) -> Any:
         finalizers = tuple(f for f in current.metadata.finalizers if f != finalizer)
-        if finalizers == current.metadata.finalizers:
+        if finalizers == current.metadata.finalizers or not only_if(current):
             return current
         return current.replaced(metadata=current.metadata.replaced(finalizers=finalizers))
 

@@ -7,8 +7,9 @@ from functools import partial
 
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.pods import controller_reference
+from ksched.cluster.controllers.common.status import without_finalizer
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
-from ksched.objects.apis.devices import ResourceClaim, ResourceClaimTemplate
+from ksched.objects.apis.devices import CLAIM_FINALIZER, ResourceClaim, ResourceClaimTemplate
 from ksched.objects.core.pod import Pod, PodResourceClaimStatus
 from ksched.objects.machinery.meta import ObjectMeta
 from ksched.objects.wellknown import FINISHED
@@ -29,6 +30,11 @@ class ResourceClaimController:
         self._owned = context.dependents(ResourceClaim)
         self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._pods.add_handler(self._pod_added, self._pod_updated, self._release)
+        self._claims.add_handler(on_update=self._claim_updated)
+
+    def _claim_updated(self, old: ResourceClaim, new: ResourceClaim) -> None:
+        if new.metadata.deletion_timestamp is not None and not new.status.reserved_for:
+            self.queue.add((ResourceClaim.KIND, new.namespace, new.name))
 
     def _pod_added(self, pod: Pod) -> None:
         if pod.spec.resource_claims:
@@ -83,7 +89,7 @@ class ResourceClaimController:
         return next((claim for claim in own if claim.metadata.annotations.get(POD_CLAIM_ANNOTATION) == name), None)
 
     def _take_back(self, claim: ResourceClaim) -> Steps:
-        """Remove the reservations of finished pods, and deallocate after the last."""
+        """Remove the reservations of finished pods, and after the last the allocation and the finalizer."""
         gone = set()
         for consumer in claim.status.reserved_for:
             pod = self._pods.get(claim.namespace, consumer.name or "")
@@ -96,12 +102,22 @@ class ResourceClaimController:
             claim, error = yield call(self._client.patch, *arguments, subresource="status", uid=claim.metadata.uid)
             if error is not None and not error.is_not_found:
                 raise error
-        owner = claim.metadata.controller if claim is not None else None
-        if owner is None or owner.kind != Pod.KIND or claim.status.reserved_for:
+        if claim is None or claim.status.reserved_for:
+            return
+        if CLAIM_FINALIZER in claim.metadata.finalizers and (gone or claim.metadata.deletion_timestamp is not None):
+            _, error = yield without_finalizer(self._client, claim, CLAIM_FINALIZER, only_if=_is_unused)
+            if error is not None and not error.is_not_found:
+                raise error
+        owner = claim.metadata.controller
+        if owner is None or owner.kind != Pod.KIND:
             return
         pod = self._pods.get(claim.namespace, owner.name or "")
         if pod is not None and (pod.metadata.uid != owner.uid or _is_done(pod)):
             yield call(self._client.delete, ResourceClaim, claim.namespace, claim.name, uid=claim.metadata.uid)
+
+
+def _is_unused(claim: ResourceClaim) -> bool:
+    return not claim.status.reserved_for
 
 
 def _is_done(pod: Pod) -> bool:

@@ -8,8 +8,9 @@ import pytest
 
 from ksched.framework import load_configuration
 from ksched.objects import Pod, parse
-from ksched.objects.apis.devices import ResourceClaim
+from ksched.objects.apis.devices import CLAIM_FINALIZER, ResourceClaim
 from ksched.testing import Cluster
+from ksched.units import MILLISECOND
 
 DEVICES = """
 apiVersion: resource.k8s.io/v1
@@ -102,6 +103,26 @@ def test_pods_share_a_claim_which_is_free_when_the_last_is_gone(cluster: Cluster
     assert claims(cluster)["default/shared"].status.allocation is not None
     cluster.client.delete(Pod, "default", "second")
     cluster.until(lambda c: claims(c)["default/shared"].status.allocation is None)
+
+
+def test_an_allocated_claim_is_protected_until_its_pod_is_gone(cluster: Cluster) -> None:
+    cluster.apply(pod("first", claim="shared"))
+    cluster.until("first is Running")
+    assert claims(cluster)["default/shared"].metadata.finalizers == (CLAIM_FINALIZER,)
+    cluster.client.delete(ResourceClaim, "default", "shared")
+    cluster.until(lambda c: claims(c)["default/shared"].metadata.deletion_timestamp is not None)
+    cluster.client.delete(Pod, "default", "first")
+    cluster.until(lambda c: not claims(c))
+
+
+def test_a_claim_that_gets_its_finalizer_keeps_its_device_from_others(cluster: Cluster) -> None:
+    cluster.apply(DEVICES.split("---")[2].replace("name: shared", "name: other"))
+    cluster.apply(pod("first", claim="shared"))
+    for number in range(30):  # one attempt each millisecond, while the first pod's writes are in flight
+        cluster.run(cluster.kernel.now + MILLISECOND)
+        cluster.apply(pod(f"late-{number}", claim="other"))
+    cluster.until("first is Running")
+    assert claims(cluster)["default/other"].status.allocation is None
 
 
 def test_an_extended_resource_is_claimed_by_the_scheduler(cluster: Cluster) -> None:
