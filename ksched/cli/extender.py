@@ -28,6 +28,14 @@ def extender(
     ] = None,
     port: Annotated[int, typer.Option(min=0, max=65535, help="The port; 0 selects a free one.")] = 8888,
     host: Annotated[str, typer.Option(help="The address to listen on.")] = "127.0.0.1",
+    scheduler_kubeconfig: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            help="The kubeconfig of kube-scheduler in the printed configuration.",
+            show_default="--kubeconfig",
+        ),
+    ] = None,
 ) -> None:
     """Serve a policy as a kube-scheduler extender (filter and prioritize).
 
@@ -48,5 +56,10 @@ def extender(
     answering = configure(None).profiles[0]
     with listen(host, port) as listening:
         url = f"http://{f'[{host}]' if ':' in host else host}:{listening.getsockname()[1]}"
-        text = yaml.safe_dump(caller(answering, url, by_name=kubeconfig is not None), sort_keys=False)
+        credentials = scheduler_kubeconfig or kubeconfig
+        text = yaml.safe_dump(
+            caller(answering, url, by_name=kubeconfig is not None, kubeconfig=credentials), sort_keys=False
+        )
+        if credentials is None:
+            text += "# For a kube-scheduler inside a pod. For any other, pass --scheduler-kubeconfig FILE.\n"
         asyncio.run(serve(kubeconfig, configure, listening, lambda: typer.echo(text, nl=False), warn))

@@ -1,52 +1,40 @@
-"""An adapter that gives a real api-server the interface of the modelled one."""
+"""An adapter that gives a real api-server the interface of the modelled one: its writes, and its clients."""
 
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import aclosing
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, TypeVar, cast
 
-from pydantic import ValidationError
-
-from ksched.cluster.apiserver.cacher import ERROR, WatchEvent
 from ksched.cluster.apiserver.client import Client, Then
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.deletion import DeleteOptions
-from ksched.cluster.apiserver.errors import ApiError, conflict
-from ksched.cluster.apiserver.selection import Selection
-from ksched.cluster.apiserver.server import ApiServer, ObjectList
+from ksched.cluster.apiserver.errors import ApiError, conflict, internal
+from ksched.cluster.apiserver.informer import Informer
+from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.apiserver.subresources import Assignment
 from ksched.common.times import format_timestamp
 from ksched.live.clock import RealClock
-from ksched.live.connection import Connection, Unreachable, refusal
-from ksched.objects import KubeObject
-from ksched.objects.machinery.base import KubeModel
+from ksched.live.connection import JSON, MERGE_PATCH, Backoff, Connection, Unreachable
+from ksched.live.diagnostics import describe
+from ksched.live.parsing import Parser
+from ksched.live.watches import Source, Watches, key_of, path_of
+from ksched.objects import KubeObject, Pod
 from ksched.objects.machinery.meta import Condition, condition_of
 from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
 
 K = TypeVar("K", bound=KubeObject)
-M = TypeVar("M", bound=KubeModel)
-Send = Callable[[WatchEvent], object]
-_Key = tuple[type[KubeObject], str]
 
-_PAGE = 500
 _WRITES_AT_ONCE = 16
-_SHORTEST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 30.0
-_REFUSED_PAUSE_S = 5.0
-_ABSENT = "0"
-"""The revision of the list of a kind that the cluster does not serve."""
+_MAX_CONFLICTS = 10
+_FINISH_S = 2.0
 
 
-class RemoteApi:
-    """Carries out over ``connection`` what a :class:`Client` asks for, in ``tasks``; answers come through ``clock``.
-
-    ``field_selectors`` say of a kind which objects are wanted at all. ``log`` is called with a line about what cannot
-    be read.
-    """
+class RemoteApi(Watches):
+    """Carries out what a :class:`Client` asks for. Responses arrive as events of ``kernel``."""
 
     def __init__(
         self,
@@ -54,144 +42,33 @@ class RemoteApi:
         clock: RealClock,
         kernel: Kernel,
         tasks: asyncio.TaskGroup,
-        field_selectors: Mapping[type[KubeObject], str],
-        log: Callable[[str], object],
+        parser: Parser,
+        warn: Callable[[str], object],
     ) -> None:
+        super().__init__(connection, clock, tasks, parser, warn)
         self.kernel, self.streams, self.config = kernel, Streams(0), ApiServerConfig()
-        self.load = None  # what a real api-server has to do, it counts itself
-        self._connection = connection
-        self._clock = clock
-        self._tasks = tasks
-        self._field_selectors = field_selectors
-        self._log = log
-        self._logged: set[str] = set()
-        self._pending_lists: list[tuple[type[KubeObject], Then]] = []
-        self._writing = asyncio.Semaphore(_WRITES_AT_ONCE)
-        self._last: dict[_Key, KubeObject] = {}
-        """Every object as it was last read."""
+        self.load = None
+        self._slots = asyncio.Semaphore(_WRITES_AT_ONCE)
+        self._in_flight: set[asyncio.Task[Any]] = set()
+        self._is_closed = False
 
     def client(self, user: str) -> Client:
-        """Create a client of this api-server."""
-        return Client(cast(ApiServer, self), user)
+        """Create a client of this api-server. An object that makes one of its handlers raise is rejected."""
+        return _Client(cast(ApiServer, self), user, self._parser)
 
-    # -- reading ----------------------------------------------------------------------------------------------
-
-    def list_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
-        """Answer concurrent list requests together, so that a starting scheduler never decides on a partial view."""
-        if not self._pending_lists:
-            self._tasks.create_task(self._answer_lists())
-        self._pending_lists.append((cls, then))
-
-    async def _answer_lists(self) -> None:
-        pending, self._pending_lists = self._pending_lists, []
-        found = await asyncio.gather(*(self._list(cls) for cls, _ in pending))
-        for (_, then), listed in zip(pending, found, strict=True):
-            self._clock.call(then, listed, None)
-
-    async def _list(self, cls: type[K]) -> ObjectList:
-        """List all objects of a kind, retrying until it succeeds."""
-        pause = _Pause()
-        while True:
-            try:
-                return await self._pages(cls)
-            except ApiError as error:
-                if error.code == 404:
-                    return ObjectList([], _ABSENT)
-                if not isinstance(error, Unreachable):  # the connection has logged it
-                    self._log_once(f"cannot list {cls.PLURAL}: {error.message}")
-                await pause.wait()
-
-    async def _pages(self, cls: type[K]) -> ObjectList:
-        query = {**self._selected(cls), "limit": _PAGE}
-        items: list[K] = []
-        while True:
-            page = await self._connection.request("GET", path_of(cls), query)
-            items += [obj for document in page["items"] or () if (obj := self.read(cls, document)) is not None]
-            if not page["metadata"].get("continue"):
-                return ObjectList(items, page["metadata"]["resourceVersion"])
-            query["continue"] = page["metadata"]["continue"]
-
-    def watch(
-        self, cls: type[KubeObject], selection: Selection, revision: int, send: Send
-    ) -> asyncio.Task[None] | None:
-        """Send every change after ``revision``; an ERROR when the api-server cannot go on from there."""
-        if str(revision) == _ABSENT:
-            return None
-        return self._tasks.create_task(self._follow(cls, str(revision), send))
-
-    def unwatch(self, cls: type[KubeObject], watcher: asyncio.Task[None] | None) -> None:
-        """End a watch."""
-        if watcher is not None:
-            watcher.cancel()
-
-    async def _follow(self, cls: type[KubeObject], revision: str, send: Send) -> None:
-        pause = _Pause()
-        while True:
-            try:
-                query = {**self._selected(cls), "resourceVersion": revision}
-                async with aclosing(self._connection.watch(path_of(cls), query)) as events:
-                    async for event in events:
-                        if event["type"] == ERROR:
-                            raise refusal(event["object"])
-                        revision = event["object"]["metadata"]["resourceVersion"]
-                        pause = _Pause()
-                        self._received(cls, event, send)
-            except Unreachable:
-                pass
-            except ApiError as error:
-                if error.code != 410:
-                    self._log_once(f"cannot watch {cls.PLURAL}: {error.message}")
-                    await asyncio.sleep(_REFUSED_PAUSE_S)
-                self._clock.call(send, WatchEvent(ERROR, error))
-                return
-            await pause.wait()
-
-    def _received(self, cls: type[KubeObject], event: Mapping[str, Any], send: Send) -> None:
-        if event["type"] == "BOOKMARK":
-            return
-        obj = self.read(cls, event["object"])
-        if obj is not None:
-            self._clock.call(send, WatchEvent(event["type"], obj))
-            if event["type"] == "DELETED":
-                self._last.pop((cls, obj.key), None)
-
-    def read(self, cls: type[K], document: dict[str, Any]) -> K | None:
-        """Parse a document; return None if it is invalid.
-
-        What is as it was last time is the same Python object: by that the scheduler sees what has changed.
-        """
-        document["metadata"].pop("managedFields", None)
-        try:
-            obj = cls.model_validate(document, by_alias=True, by_name=False)
-        except ValidationError as error:
-            first = error.errors(include_url=False)[0]
-            name = document["metadata"].get("name")
-            self._log_once(f"left out {cls.KIND} {name}: {'.'.join(map(str, first['loc']))}: {first['msg']}")
-            return None
-        last = self._last.get((cls, obj.key))
-        if isinstance(last, cls) and last.metadata.uid == obj.metadata.uid:
-            obj = with_parts_of(last, obj)
-        self._last[cls, obj.key] = obj
-        return obj
-
-    def _selected(self, cls: type[KubeObject]) -> dict[str, Any]:
-        selector = self._field_selectors.get(cls)
-        return {} if selector is None else {"fieldSelector": selector}
-
-    def _log_once(self, text: str) -> None:
-        if text not in self._logged:
-            self._logged.add(text)
-            self._log(text)
-
-    # -- writing ----------------------------------------------------------------------------------------------
+    async def close(self) -> None:
+        """Begin no further writes, and wait briefly for those in flight: a successor has to see their results."""
+        self._is_closed = True
+        if self._in_flight:
+            await asyncio.wait(self._in_flight, timeout=_FINISH_S)
 
     def create(self, obj: KubeObject, then: Then) -> None:
         """POST the object."""
-        self._answer(then, self._write, "POST", type(obj), path_of(type(obj), obj.namespace), obj)
+        self._start(then, self._put, "POST", path_of(type(obj), obj.namespace), obj)
 
     def update(self, obj: KubeObject, then: Then) -> None:
         """PUT the object."""
-        self._answer(then, self._write, "PUT", type(obj), path_of(type(obj), obj.namespace, obj.name), obj)
+        self._start(then, self._put, "PUT", path_of(type(obj), obj.namespace, obj.name), obj)
 
     def patch(
         self,
@@ -203,98 +80,153 @@ class RemoteApi:
         uid: str | None,
         then: Then,
     ) -> None:
-        """Apply ``change`` to the object as the api-server has it."""
-        path = path_of(cls, namespace, name)
-        self._answer(then, self._changed, cls, path, f"{namespace}/{name}", change, subresource, uid)
+        """Apply ``change`` to the stored object. Only the difference is sent, with its version as a precondition."""
+        self._start(then, self._patch, cls, namespace, name, change, subresource, uid)
 
     def delete(
         self, cls: type[KubeObject], namespace: str | None, name: str, options: DeleteOptions, then: Then
     ) -> None:
-        """DELETE the object, if it is the one that is meant."""
+        """DELETE the object, if it has the uid in ``options``."""
         body: dict[str, Any] = {"kind": "DeleteOptions", "apiVersion": "v1"}
         if options.uid is not None:
             body["preconditions"] = {"uid": options.uid}
         if options.grace_seconds is not None:
             body["gracePeriodSeconds"] = options.grace_seconds
-        self._answer(then, self._connection.request, "DELETE", path_of(cls, namespace, name), None, body)
+        self._start(then, self._until_answered, "DELETE", path_of(cls, namespace, name), body)
 
     def bind(self, namespace: str, name: str, wanted: Assignment, then: Then) -> None:
-        """POST a Binding."""
-        metadata = {"name": name, "namespace": namespace, "uid": wanted.uid, "annotations": wanted.annotations or {}}
-        binding = {
-            "kind": "Binding",
-            "apiVersion": "v1",
-            "metadata": metadata,
-            "target": {"kind": "Node", "name": wanted.node},
-        }
-        path = f"/api/v1/namespaces/{namespace}/pods/{name}/binding"
-        self._answer(then, self._connection.request, "POST", path, None, binding)
+        """POST a Binding. It fails only if the pod is known not to be on the node, whose capacity is then released."""
+        self._start(then, self._bind, namespace, name, wanted)
 
-    def _answer(self, then: Then, call: Callable[..., Awaitable[Any]], *args: Any) -> None:
-        async def answer() -> None:
+    def _start(self, then: Then, call: Callable[..., Awaitable[Any]], *args: Any) -> None:
+        async def write() -> None:
             result, refused = None, None
-            async with self._writing:
+            async with self._slots:
+                if self._is_closed:
+                    return
+                self._in_flight.add(task)
                 try:
                     result = await call(*args)
                 except ApiError as error:
                     refused = error
+                finally:
+                    self._in_flight.remove(task)
             self._clock.call(then, result, refused)
 
-        self._tasks.create_task(answer())
+        task = self._tasks.create_task(write())
 
-    async def _write(self, method: str, cls: type[K], path: str, obj: K) -> K | None:
-        stored = await self._connection.request(method, path, body=obj.to_dict())
-        return cls.model_validate(stored, by_alias=True, by_name=False)
+    async def _request(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> Any:
+        return await self._connection.request(method, path, None, body, content_type)
 
-    async def _changed(
-        self, cls: type[K], path: str, key: str, change: Callable[[K], K], subresource: str | None, uid: str | None
-    ) -> K | None:
-        current = cast("K | None", self._last.get((cls, key)))
+    async def _until_answered(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> Any:
+        """Repeat a request that has a precondition or no effect, for as long as its outcome is unknown."""
+        backoff = Backoff()
+        while True:
+            try:
+                return await self._request(method, path, body, content_type)
+            except Unreachable:
+                await backoff.wait()
+
+    async def _bind(self, namespace: str, name: str, wanted: Assignment) -> None:
+        metadata = {"name": name, "namespace": namespace, "uid": wanted.uid, "annotations": wanted.annotations or {}}
+        target = {"kind": "Node", "name": wanted.node}
+        binding = {"kind": "Binding", "apiVersion": "v1", "metadata": metadata, "target": target}
+        path = path_of(Pod, namespace, name)
+        try:
+            await self._until_answered("POST", f"{path}/binding", binding)
+        except ApiError as error:
+            # An earlier request, or this one after its timeout, may have bound the pod.
+            if not await self._is_bound(path, wanted):
+                raise error from None
+
+    async def _is_bound(self, path: str, wanted: Assignment) -> bool:
+        backoff = Backoff()
+        while True:
+            try:
+                pod = await self._request("GET", path)
+                return bool(pod["metadata"]["uid"] == wanted.uid and pod["spec"].get("nodeName") == wanted.node)
+            except ApiError as error:
+                if error.is_not_found:
+                    return False
+                if not isinstance(error, Unreachable):
+                    self._warn(f"cannot read pods to confirm a failed binding, trying again: {error.reason}")
+            await backoff.wait()
+
+    async def _put(self, method: str, path: str, obj: K) -> K:
+        return self._parsed(type(obj), await self._request(method, path, obj.to_dict()))
+
+    async def _patch(
+        self,
+        cls: type[K],
+        namespace: str | None,
+        name: str,
+        change: Callable[[K], K],
+        subresource: str | None,
+        uid: str | None,
+    ) -> K:
+        path, source, key = path_of(cls, namespace, name), Source.of(cls), key_of(cls, namespace, name)
+        target = f"{path}/{subresource}" if subresource else path
+        current, conflicts = cast("K | None", self._last[source].get(key)), 0
         while True:
             if current is None:
-                found = await self._connection.request("GET", path)
-                current = cls.model_validate(found, by_alias=True, by_name=False)
+                current = self._parsed(cls, await self._until_answered("GET", path))
             if uid is not None and current.metadata.uid != uid:
                 raise conflict(cls.PLURAL, current.name, f"its uid is {current.metadata.uid}, not {uid}")
-            wanted = with_transition_times(change(current), current)
             try:
-                return await self._write("PUT", cls, f"{path}/{subresource}" if subresource else path, wanted)
+                patch = _patch_for(change, current)
+                stored = self._parsed(cls, await self._until_answered("PATCH", target, patch, MERGE_PATCH))
             except ApiError as error:
-                if not error.is_conflict:
+                current, conflicts = None, conflicts + 1
+                if not error.is_conflict or conflicts == _MAX_CONFLICTS:
                     raise
-                current = None  # it has moved on
+            else:
+                if self._last[source].get(key) is current:  # saves the next write a conflict
+                    self._remember(source, stored)
+                return stored
+
+    def _parsed(self, cls: type[K], document: dict[str, Any]) -> K:
+        obj = self._parser.parse(cls, document)
+        if obj is None:
+            raise internal(f"the stored {cls.KIND} cannot be parsed")
+        return obj
 
 
-class _Pause:
-    """Between attempts: longer each time, and never the same for two clients."""
+class _Client(Client):
+    def __init__(self, api: ApiServer, user: str, parser: Parser) -> None:
+        super().__init__(api, user)
+        self._parser = parser
 
-    def __init__(self) -> None:
-        self._seconds = _SHORTEST_PAUSE_S
+    def informer(self, cls: type[K], **options: Any) -> Informer[K]:
+        for name in ("on_add", "on_update"):
+            if options.get(name) is not None:
+                options[name] = partial(self._handle, options[name])
+        return super().informer(cls, **options)
 
-    async def wait(self) -> None:
-        await asyncio.sleep(self._seconds * random.uniform(0.5, 1))
-        self._seconds = min(2 * self._seconds, _LONGEST_PAUSE_S)
-
-
-def path_of(cls: type[KubeObject], namespace: str | None = None, name: str | None = None) -> str:
-    """Return the URL path of a collection or an object."""
-    parts = ["", "apis" if "/" in cls.API_VERSION else "api", cls.API_VERSION]
-    if cls.NAMESPACED and namespace:
-        parts += ["namespaces", namespace]
-    parts.append(cls.PLURAL)
-    return "/".join([*parts, name] if name else parts)
+    def _handle(self, handler: Callable[..., object], *versions: KubeObject) -> None:
+        try:
+            handler(*versions)
+        except Exception as error:
+            self._parser.reject(versions[-1], describe(error))
+            raise
 
 
-def with_parts_of(old: M, new: M) -> M:
-    """Return ``new`` sharing its unchanged parts, including those of the status, with ``old``."""
-    same: dict[str, Any] = {}
-    for name in new.__pydantic_fields_set__:
-        before, now = getattr(old, name), getattr(new, name)
-        if now == before:
-            same[name] = before
-        elif name == "status" and isinstance(before, KubeModel):
-            same[name] = with_parts_of(before, now)
-    return new.replaced(**same)
+def _patch_for(change: Callable[[K], K], current: K) -> dict[str, Any]:
+    try:
+        patch = _merge_patch(current.to_dict(), with_transition_times(change(current), current).to_dict())
+    except Exception as error:  # ``change`` may be a plugin's
+        raise internal(describe(error)) from error
+    patch.setdefault("metadata", {})["resourceVersion"] = current.metadata.resource_version
+    return patch
+
+
+def _merge_patch(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the JSON merge patch (RFC 7386) that turns ``old`` into ``new``."""
+    patch = dict.fromkeys(key for key in old if key not in new)
+    for key, value in new.items():
+        before = old.get(key)
+        if value != before:
+            patch[key] = _merge_patch(before, value) if isinstance(before, dict) and isinstance(value, dict) else value
+    return patch
 
 
 def with_transition_times(new: K, old: K) -> K:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import random
 from collections.abc import AsyncGenerator, Callable, Mapping
 from pathlib import Path
 from types import TracebackType
@@ -17,7 +19,10 @@ from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.errors import InputError
 
-_JSON = "application/json"
+JSON, MERGE_PATCH = "application/json", "application/merge-patch+json"
+_MAX_RETRIES = 10
+"""How often client-go repeats a request that is answered with Retry-After."""
+_SHORTEST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 5.0
 _TIMEOUT_S = 30
 _WATCH_S = 300
 """The api-server ends a watch after that long, and it begins again: so a dead connection is noticed."""
@@ -28,6 +33,18 @@ class Unreachable(ApiError):
 
     def __init__(self, host: str, why: str) -> None:
         super().__init__(503, "ServiceUnavailable", f"{host} does not answer: {why}")
+
+
+class Backoff:
+    """The pauses between attempts: doubled each time, with jitter."""
+
+    def __init__(self) -> None:
+        self._seconds = _SHORTEST_PAUSE_S
+
+    async def wait(self) -> None:
+        """Pause before the next attempt."""
+        await asyncio.sleep(self._seconds * random.uniform(0.5, 1))
+        self._seconds = min(2 * self._seconds, _LONGEST_PAUSE_S)
 
 
 class Connection:
@@ -63,7 +80,8 @@ class Connection:
         """Fetch the Kubernetes version, such as "v1.36.2"; raise InputError if refused."""
         try:
             found = await self.request("GET", "/version")
-            await self.request("GET", "/api/v1/nodes", {"limit": 1})
+            for kind in ("nodes", "pods"):
+                await self.request("GET", f"/api/v1/{kind}", {"limit": 1})
         except ApiError as error:
             raise self._useless(error.message) from None
         return str(found.get("gitVersion"))
@@ -74,7 +92,7 @@ class Connection:
         path: str,
         query: Mapping[str, Any] | None = None,
         body: Any = None,
-        content_type: str = _JSON,
+        content_type: str = JSON,
     ) -> Any:
         """Send a request and return the response document."""
         try:
@@ -89,12 +107,17 @@ class Connection:
         query = {**query, "watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": _WATCH_S}
         timeout = aiohttp.ClientTimeout(_WATCH_S + _TIMEOUT_S, sock_connect=_TIMEOUT_S)
         try:
-            answer = await self._send("GET", path, query, None, _JSON, timeout)
+            answer = await self._send("GET", path, query, None, JSON, timeout)
             async with answer:
                 if answer.status != 200:
                     read_answer(answer.status, await answer.read())
-                async for line in answer.content:
-                    yield json.loads(line)
+                line = bytearray()  # aiohttp's own reader limits the length of a line
+                async for chunk in answer.content.iter_any():
+                    *ends, rest = chunk.split(b"\n")
+                    for end in ends:
+                        yield json.loads(line + end)
+                        line.clear()
+                    line += rest
         except (aiohttp.ClientError, OSError, ValueError) as error:
             raise self._unreachable(error) from None
 
@@ -112,7 +135,7 @@ class Connection:
                 method,
                 path,
                 query_params=list((query or {}).items()),
-                header_params={"Accept": _JSON, "Content-Type": content_type},
+                header_params={"Accept": JSON, "Content-Type": content_type},
                 body=body,
                 auth_settings=["BearerToken"],
             )
@@ -124,6 +147,13 @@ class Connection:
         if answer.status == 401:  # tokens of plugins and files run out
             answer.release()
             await self._log_in()
+            answer = await send()
+        for _ in range(_MAX_RETRIES):
+            seconds = answer.headers.get("Retry-After", "")
+            if not (seconds.isdecimal() and (answer.status == 429 or answer.status >= 500)):
+                break
+            answer.release()
+            await asyncio.sleep(int(seconds))
             answer = await send()
         if self._answers is False:
             self._log("the api-server is reachable again")
@@ -167,6 +197,8 @@ def read_answer(status: int, content: bytes) -> Any:
     try:
         document = json.loads(content)
     except ValueError:
+        document = None
+    if not isinstance(document, dict):
         document = {"message": content.decode(errors="replace").strip()}
     if status < 400:
         return document

@@ -9,19 +9,20 @@ import asyncio
 import json
 import socket
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
+from urllib.parse import quote
 
 import numpy as np
 import uvicorn
-from pydantic import ValidationError
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
-from ksched.errors import InputError
+from ksched.errors import KschedError
 from ksched.framework import Framework
 from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
@@ -30,8 +31,11 @@ from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
 from ksched.live.connection import Connection
-from ksched.live.scheduler import Configure, first_error, nearest_version, start
+from ksched.live.diagnostics import RepeatFilter, describe
+from ksched.live.parsing import UNUSABLE, Parser
+from ksched.live.scheduler import CLEAR_CACHES_S, Configure, LiveScheduler, clear_caches, first_error, nearest_version
 from ksched.objects import Node, Pod
+from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.tables import PodView
 from ksched.tables.arrays import Int64Array, IntArray
 
@@ -45,7 +49,7 @@ _LEFT_OUT = Status.unschedulable("left out by PreFilter", resolvable=False)
 class Nodes(Protocol):
     """A source of nodes for the policy."""
 
-    def framework(self, sent: Iterable[Mapping[str, Any]]) -> Framework:
+    def framework(self, sent: Iterable[Node]) -> Framework:
         """Return a framework over the nodes; ``sent`` are those in the request, none where it has names only."""
 
 
@@ -55,23 +59,52 @@ class Sent:
     def __init__(self, profile: Profile) -> None:
         self._profile = profile
 
-    def framework(self, sent: Iterable[Mapping[str, Any]]) -> Framework:
+    def framework(self, sent: Iterable[Node]) -> Framework:
         """Build a new framework, since the nodes may differ between requests."""
         table = node_table(self._profile.features)
-        for document in sent:
-            table.add_node(Node.model_validate(document, by_alias=True, by_name=False))
+        for node in sent:
+            table.add_node(node)
         return Framework(self._profile, table)
 
 
 class Watched:
-    """The nodes of a cluster that is watched."""
+    """The nodes of a cluster that is watched. ``current()`` returns None while it is being listed."""
 
-    def __init__(self, framework: Framework) -> None:
-        self._framework = framework
+    def __init__(self, current: Callable[[], Framework | None]) -> None:
+        self._current = current
 
-    def framework(self, sent: Iterable[Mapping[str, Any]]) -> Framework:
+    def framework(self, sent: Iterable[Node]) -> Framework:
         """Return the shared framework."""
-        return self._framework
+        framework = self._current()
+        if framework is None:
+            raise KschedError("the extender is listing the cluster")
+        return framework
+
+
+class _Args(NamedTuple):
+    """ExtenderArgs. ``documents`` are the nodes, unless they are given ``by_name``."""
+
+    pod: dict[str, Any]
+    names: list[str]
+    by_name: bool
+    documents: list[Any]
+
+    @classmethod
+    def of(cls, args: Mapping[str, Any]) -> _Args:
+        """Read a request; raise ValueError if it is malformed."""
+        try:
+            given = {key.lower(): value for key, value in args.items()}
+            documents = (given.get("nodes") or {}).get("items") or []
+            by_name = given.get("nodenames") is not None
+            names = list(given["nodenames"]) if by_name else [node["metadata"]["name"] for node in documents]
+            return cls({"metadata": {}, "spec": {}, **given["pod"]}, names, by_name, documents)
+        except (KeyError, TypeError, AttributeError) as error:
+            raise ValueError(describe(error)) from None
+
+    @property
+    def scheduler_name(self) -> str:
+        """The profile that the pod asks for."""
+        return self.pod["spec"].get("schedulerName") or DEFAULT_SCHEDULER
 
 
 class _Call(NamedTuple):
@@ -81,60 +114,79 @@ class _Call(NamedTuple):
     evaluation: Evaluation
     names: list[str]
     rows: IntArray
-    by_name: bool
-    documents: list[Any]
 
 
 class Extender:
-    """Answers the calls of a kube-scheduler."""
+    """Answers the calls of a kube-scheduler. ``warn`` is called with each error of an object or a plugin."""
 
-    def __init__(self, nodes: Nodes) -> None:
+    def __init__(self, nodes: Nodes, warn: Callable[[str], object] = lambda line: None) -> None:
         self._nodes = nodes
+        self._warn = RepeatFilter(warn)
+        self._parser = Parser(self._warn)
 
     @ignoring_division_by_zero
-    def filter(self, args: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the ExtenderFilterResult for ExtenderArgs."""
-        call = self._call(args)
-        rejected = self._rejected(call)
+    def filter(self, args: Mapping[str, Any], only: str | None = None) -> dict[str, Any]:
+        """Return the ExtenderFilterResult for ExtenderArgs.
+
+        With ``only``, pods of another schedulerName pass everywhere, and an error rejects every node: kube-scheduler
+        would skip an ignorable extender that reports one, and bind the pod without the policy.
+        """
+        given = _Args.of(args)
+        try:
+            rejected = self._rejected(self._call(given)) if only in (None, given.scheduler_name) else {}
+            if failure := next((status for status in rejected.values() if not status.rejected), None):
+                raise KschedError(f"{failure.plugin}: {', '.join(failure.reasons)}")
+        except Exception as error:
+            self._warn(text := describe(error))
+            if only is None:
+                return {"Error": text}
+            rejected = dict.fromkeys(given.names, Status.unschedulable(text, resolvable=False))
         failed: dict[Code, dict[str, str]] = {Code.UNSCHEDULABLE: {}, Code.UNSCHEDULABLE_AND_UNRESOLVABLE: {}}
         for name, status in rejected.items():
-            if status.code not in failed:
-                return {"Error": f"{status.plugin}: {', '.join(status.reasons)}"}
             failed[status.code][name] = ", ".join(status.reasons)
-        left = [name for name in call.names if name not in rejected]
-        items = [node for node in call.documents if node["metadata"]["name"] not in rejected]
+        left = [name for name in given.names if name not in rejected]
+        items = [node for node in given.documents if node["metadata"]["name"] not in rejected]
         return {
-            "NodeNames": left if call.by_name else None,
-            "Nodes": None if call.by_name else {"metadata": {}, "items": items},
+            "NodeNames": left if given.by_name else None,
+            "Nodes": None if given.by_name else {"metadata": {}, "items": items},
             "FailedNodes": failed[Code.UNSCHEDULABLE],
             "FailedAndUnresolvableNodes": failed[Code.UNSCHEDULABLE_AND_UNRESOLVABLE],
             "Error": "",
         }
 
     @ignoring_division_by_zero
-    def prioritize(self, args: Mapping[str, Any]) -> list[dict[str, Any]]:
-        """Return the HostPriorityList: 10 for the nodes that the policy would choose, less for all others."""
-        call = self._call(args)
-        call.evaluation.pre_filter()
-        priorities = dict.fromkeys(call.names, 0)
-        if len(call.rows):
-            everyone = Filtered.of(call.rows, np.full(len(call.rows), PASSES, dtype=np.int32))
-            scored = call.evaluation.score(everyone)
-            for row, priority in zip(scored.rows.tolist(), ranked(scored.totals).tolist(), strict=True):
-                priorities[call.framework.table.nodes[row].name] = priority
+    def prioritize(self, args: Mapping[str, Any], only: str | None = None) -> list[dict[str, Any]]:
+        """Return the HostPriorityList: 10 for the nodes that the policy would choose, less for all others.
+
+        All nodes get 0 after an error, which kube-scheduler would ignore, and for pods whose schedulerName is not
+        ``only``.
+        """
+        given = _Args.of(args)
+        priorities = dict.fromkeys(given.names, 0)
+        try:
+            if only in (None, given.scheduler_name):
+                priorities |= self._priorities(self._call(given))
+        except Exception as error:
+            self._warn(describe(error))
         return [{"Host": name, "Score": priority} for name, priority in priorities.items()]
 
-    def _call(self, args: Mapping[str, Any]) -> _Call:
-        given = {key.lower(): value for key, value in args.items()}
-        pod = Pod.model_validate(given["pod"], by_alias=True, by_name=False)
-        documents = (given.get("nodes") or {}).get("items") or []
-        by_name = given.get("nodenames") is not None
-        names = list(given["nodenames"]) if by_name else [node["metadata"]["name"] for node in documents]
-        framework = self._nodes.framework(documents)
+    def _priorities(self, call: _Call) -> dict[str, int]:
+        call.evaluation.pre_filter()
+        if not len(call.rows):
+            return {}
+        scored = call.evaluation.score(Filtered.of(call.rows, np.full(len(call.rows), PASSES, dtype=np.int32)))
+        names = [call.framework.table.node_names[row] for row in scored.rows.tolist()]
+        return dict(zip(names, ranked(scored.totals).tolist(), strict=True))
+
+    def _call(self, args: _Args) -> _Call:
+        pod = self._parser.parse(Pod, args.pod)
+        if pod is None or UNUSABLE in pod.metadata.annotations:
+            raise KschedError("the pod cannot be parsed" if pod is None else pod.metadata.annotations[UNUSABLE])
+        framework = self._nodes.framework(filter(None, (self._parser.parse(Node, one) for one in args.documents)))
         index = framework.table.index
-        rows = np.array(sorted(index[name] for name in names if name in index), dtype=np.intp)
+        rows = np.array(sorted(index[name] for name in args.names if name in index), dtype=np.intp)
         view = PodView(pod)
-        return _Call(framework, framework.evaluation(view, framework.new_cycle(view)), names, rows, by_name, documents)
+        return _Call(framework, framework.evaluation(view, framework.new_cycle(view)), args.names, rows)
 
     def _rejected(self, call: _Call) -> dict[str, Status]:
         """Return the rejection reasons by node name."""
@@ -161,37 +213,52 @@ def ranked(totals: Int64Array) -> Int64Array:
     return np.where(totals == best, MAX_PRIORITY, (totals - worst) * (MAX_PRIORITY - 1) // span)
 
 
-def caller(profile: Profile, url: str, *, by_name: bool) -> dict[str, Any]:
-    """Build a KubeSchedulerConfiguration whose kube-scheduler lets the extender at ``url`` choose among the nodes."""
-    extender: dict[str, Any] = {"urlPrefix": url, "nodeCacheCapable": by_name}
+def caller(profile: Profile, url: str, *, by_name: bool, kubeconfig: Path | None = None) -> dict[str, Any]:
+    """Build a KubeSchedulerConfiguration whose kube-scheduler lets the extender at ``url`` choose among the nodes.
+
+    kube-scheduler asks an extender about the pods of all its profiles. The extender is therefore ignorable, and its
+    URL names the profile whose pods it decides on.
+
+    Args:
+        profile: The policy.
+        url: The extender's address.
+        by_name: Whether the extender watches the nodes, so that their names suffice.
+        kubeconfig: kube-scheduler's credentials; None inside a pod.
+    """
+    name = profile.scheduler_name
+    if url.startswith("http"):
+        url = f"{url}/profiles/{quote(name)}"
+    extender: dict[str, Any] = {"urlPrefix": url, "nodeCacheCapable": by_name, "ignorable": True}
     if profile.points["filter"]:
         extender["filterVerb"] = "filter"
     if profile.points["score"]:
         extender |= {"prioritizeVerb": "prioritize", "weight": 1}
     own_scores = {"plugins": {"score": {"disabled": [{"name": "*"}]}}} if profile.points["score"] else {}
+    ordinary = [] if name == DEFAULT_SCHEDULER else [{"schedulerName": DEFAULT_SCHEDULER}]
     return {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
-        "profiles": [{"schedulerName": profile.scheduler_name, **own_scores}],
+        **({} if kubeconfig is None else {"clientConnection": {"kubeconfig": str(kubeconfig.resolve())}}),
+        "profiles": [*ordinary, {"schedulerName": name, **own_scores}],
         "extenders": [extender],
     }
 
 
 def application(extender: Extender) -> Starlette:
-    """Build the extender's HTTP application."""
+    """Build the extender's HTTP application: ``/VERB`` for all pods, ``/profiles/NAME/VERB`` for those of a profile."""
 
-    def route(verb: str, answer: Callable[[Mapping[str, Any]], Any]) -> Route:
+    def route(path: str, answer: Callable[[Mapping[str, Any], str | None], Any]) -> Route:
         async def respond(request: Request) -> Response:
             try:
-                return JSONResponse(answer(json.loads(await request.body())))
-            except (ValueError, ValidationError, KeyError, TypeError, AttributeError) as error:
-                return JSONResponse({"Error": f"no ExtenderArgs: {type(error).__name__}: {error}"}, 400)
-            except InputError as error:
-                return JSONResponse({"Error": str(error)}, 500)
+                return JSONResponse(answer(json.loads(await request.body()), request.path_params.get("name")))
+            except ValueError as error:
+                return JSONResponse({"Error": f"no ExtenderArgs: {error}"}, 400)
 
-        return Route(f"/{verb}", respond, methods=["POST"])
+        return Route(path, respond, methods=["POST"])
 
-    return Starlette(routes=[route("filter", extender.filter), route("prioritize", extender.prioritize)])
+    verbs = {"filter": extender.filter, "prioritize": extender.prioritize}
+    prefixes = ("", "/profiles/{name:path}")
+    return Starlette(routes=[route(f"{prefix}/{verb}", verbs[verb]) for prefix in prefixes for verb in verbs])
 
 
 async def serve(
@@ -205,24 +272,28 @@ async def serve(
 
     ``ready`` is called before the first answer.
     """
-    if kubeconfig is None:
-        ready()
-        await _server(Sent(configure(None).profiles[0])).serve(sockets=[listening])
-        return
     with first_error():
-        async with Connection(kubeconfig, warn) as connection:
-            configuration = configure(nearest_version(await connection.version()))
-            profile = replace(configuration.profiles[0], scheduler_name=_NOBODY)
-            async with asyncio.TaskGroup() as tasks:
-                following = replace(configuration, profiles=(profile,))
-                clock, scheduler = start(connection, following, tasks, warn, writes=False)
-                tasks.create_task(clock.run())
-                while not scheduler.pods.synced:
-                    await asyncio.sleep(_MOMENT_S)
-                ready()
-                await _server(Watched(scheduler.frameworks[_NOBODY])).serve(sockets=[listening])
+        async with AsyncExitStack() as stack:
+            nodes: Nodes
+            if kubeconfig is None:
+                nodes, background = Sent(configure(None).profiles[0]), _clear_caches
+            else:
+                connection = await stack.enter_async_context(Connection(kubeconfig, warn))
+                configuration = configure(nearest_version(await connection.version()))
+                profile = replace(configuration.profiles[0], scheduler_name=_NOBODY)
+                live = LiveScheduler(connection, replace(configuration, profiles=(profile,)), warn, writes=False)
+                nodes, background = Watched(lambda: live.current and live.current.frameworks[_NOBODY]), live.run
+            task = (await stack.enter_async_context(asyncio.TaskGroup())).create_task(background())
+            while kubeconfig is not None and live.current is None:
+                await asyncio.sleep(_MOMENT_S)
+            ready()
+            app = application(Extender(nodes, warn))
+            config = uvicorn.Config(app, log_level="warning", access_log=False, timeout_graceful_shutdown=1)
+            await uvicorn.Server(config).serve(sockets=[listening])
+            task.cancel()
 
 
-def _server(nodes: Nodes) -> uvicorn.Server:
-    app = application(Extender(nodes))
-    return uvicorn.Server(uvicorn.Config(app, log_level="warning", access_log=False, timeout_graceful_shutdown=1))
+async def _clear_caches() -> None:
+    while True:
+        await asyncio.sleep(CLEAR_CACHES_S)
+        clear_caches()

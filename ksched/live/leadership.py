@@ -75,7 +75,8 @@ class Leadership:
             if not error.is_conflict and not isinstance(error, Unreachable):
                 self._log_change(f"cannot take the lease {self.key}: {error.message}")
             return False
-        self._log_change(f"{holder} holds the lease {self.key}")
+        who = f"this instance, {holder}," if holder == self.identity else holder
+        self._log_change(f"{who} holds the lease {self.key}")
         return holder == self.identity
 
     async def _take(self) -> str:

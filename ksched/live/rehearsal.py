@@ -10,11 +10,13 @@ from ksched.cluster.apiserver.client import Then
 from ksched.cluster.apiserver.deletion import DeleteOptions
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.subresources import Assignment
-from ksched.live.api import RemoteApi, Send
+from ksched.live.api import RemoteApi
+from ksched.live.watches import Send, Source
 from ksched.objects import KubeObject, Pod
 
 K = TypeVar("K", bound=KubeObject)
 Change = Callable[[Pod], Pod]
+_PODS = Source.of(Pod)
 
 
 class Rehearsal(RemoteApi):
@@ -32,23 +34,24 @@ class Rehearsal(RemoteApi):
 
     def watch(self, cls: type[KubeObject], selection: Selection, revision: int, send: Send) -> Any:
         """Watch the cluster, including the pod changes that the dry run withholds."""
-        if cls is Pod:
+        if Source.of(cls, selection) == _PODS:
             self._send = send
         return super().watch(cls, selection, revision, send)
 
-    def read(self, cls: type[K], document: dict[str, Any]) -> K | None:
-        """Return the object as the scheduler is to see it."""
-        obj = super().read(cls, document)
-        if not isinstance(obj, Pod):
-            return obj
-        uid = obj.metadata.uid or ""
-        if uid in self._evicted:
-            return None
-        pod: Pod = obj
-        for change in self._changes.get(uid, {}).values():
-            pod = change(pod)
-        self._last[Pod, pod.key] = pod
-        return cast(K, pod)
+    def _read(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
+        pod = self._parser.parse(source.cls, document)
+        if source == _PODS and isinstance(pod, Pod):
+            uid = pod.metadata.uid or ""
+            if uid in self._evicted:
+                return None
+            for change in self._changes.get(uid, {}).values():
+                pod = change(pod)
+        return None if pod is None else self._remember(source, pod)
+
+    def _deleted(self, source: Source, uid: str) -> None:
+        super()._deleted(source, uid)
+        self._changes.pop(uid, None)
+        self._evicted.discard(uid)
 
     def create(self, obj: KubeObject, then: Then) -> None:
         """Skip the creation."""
@@ -86,15 +89,15 @@ class Rehearsal(RemoteApi):
         self, cls: type[KubeObject], namespace: str | None, name: str, options: DeleteOptions, then: Then
     ) -> None:
         """Let the pod be gone from the scheduler's view."""
-        pod = self._last.pop((cls, f"{namespace}/{name}"), None)
+        pod = self._last[_PODS].pop(f"{namespace}/{name}", None) if cls is Pod else None
         if isinstance(pod, Pod):
             self._evicted.add(pod.metadata.uid or "")
             self._clock.call(self._send, WatchEvent(DELETED, pod))
         self._clock.call(then, None, None)
 
     def _pretend(self, uid: str, key: str, part: str, change: Change) -> None:
-        pod = self._last.get((Pod, key))
+        pod = self._last[_PODS].get(key)
         if isinstance(pod, Pod) and pod.metadata.uid == uid:
             self._changes.setdefault(uid, {})[part] = change
-            self._last[Pod, key] = changed = change(pod)
+            self._last[_PODS][key] = changed = change(pod)
             self._clock.call(self._send, WatchEvent(MODIFIED, changed))

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import AsyncIterator, Callable, Iterator
+import time
+import traceback
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from ksched._compat import renamed_argument
+from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
-from ksched.cluster.scheduler.api_port import NOT_FINISHED
-from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
 from ksched.common.times import format_timestamp
 from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration
@@ -22,15 +25,22 @@ from ksched.framework.kubernetes.version import known_versions
 from ksched.live.api import RemoteApi
 from ksched.live.clock import RealClock
 from ksched.live.connection import Connection
+from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
+from ksched.live.job_recovery import JobRecovery
 from ksched.live.leadership import Leadership
+from ksched.live.parsing import Parser
+from ksched.live.recovery import RecoveringFramework
 from ksched.live.rehearsal import Rehearsal
 from ksched.objects import Pod
+from ksched.objects.machinery.base import forget_results
 from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
+from ksched.tables.memo import clear_memos
 
-# Decisions as lines for the terminal: where each pod goes and why, or why it waits.
-_MOST_REMEMBERED = 10_000
+CLEAR_CACHES_S = 20
+"""Every real pod has a spec object of its own, which the caches that are keyed by it keep alive."""
+_SHORTEST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 30.0
 
 
 class Lines:
@@ -47,13 +57,13 @@ class Lines:
 
     def failed(self, decision: Decision, message: str) -> None:
         """Log ``default/web-2 waits: 0/3 nodes are available: ...``."""
-        uid = decision.pod.uid
-        if self._waiting.get(uid) == message:
-            return
-        if len(self._waiting) >= _MOST_REMEMBERED:
-            self._waiting.clear()
-        self._waiting[uid] = message
-        self._log(f"{decision.pod.key} waits: {message}")
+        if self._waiting.get(decision.pod.uid) != message:
+            self._waiting[decision.pod.uid] = message
+            self._log(f"{decision.pod.key} waits: {message}")
+
+    def forget(self, uid: str) -> None:
+        """Forget a pod that was deleted."""
+        self._waiting.pop(uid, None)
 
     def preempted(self, victim: PodView, preemptor: PodView) -> None:
         """Log ``default/web-1 is preempted on n3 by default/important``."""
@@ -107,13 +117,11 @@ async def schedule(
                 warn("nothing is written to the cluster")
             leading = nullcontext() if lease is None else _leading(kubeconfig, lease, warn)
             async with leading, asyncio.TaskGroup() as tasks:
-                clock, scheduler = start(connection, configuration, tasks, warn, writes=lease is not None)
-                scheduler.recorders.append(Lines(log))
+                recorders: list[Lines | Events] = [Lines(log)]
                 if lease is not None:
-                    events = Events(connection)
-                    scheduler.recorders.append(events)
+                    recorders.append(events := Events(connection))
                     tasks.create_task(events.run())
-                await clock.run()
+                await LiveScheduler(connection, configuration, warn, recorders, writes=lease is not None).run()
 
 
 @asynccontextmanager
@@ -133,27 +141,112 @@ async def _leading(kubeconfig: Path | None, lease: Lease, warn: Callable[[str], 
             await leadership.release()
 
 
-def start(
-    connection: Connection,
-    configuration: SchedulerConfiguration,
-    tasks: asyncio.TaskGroup,
-    warn: Callable[[str], object],
-    *,
-    writes: bool,
-) -> tuple[RealClock, Scheduler]:
-    """Start a scheduler that follows the cluster behind ``connection`` while its clock runs."""
-    if not writes:
-        configuration = _without_pre_bind(configuration)
-    kernel = Kernel()
-    clock = RealClock(kernel)
-    kind = RemoteApi if writes else Rehearsal
-    api = kind(connection, clock, kernel, tasks, {Pod: NOT_FINISHED}, warn)
-    began = format_timestamp(datetime.now(UTC))
-    scheduler = Scheduler(
-        kernel, api.client("ksched"), configuration, seed=0, streams=api.streams, clock=Clock(kernel, began)
-    )
-    scheduler.on_decision.append(lambda decision: kernel.stop())  # other tasks have their turn
-    return clock, scheduler
+class LiveScheduler:
+    """A scheduler that follows the cluster behind ``connection``. Without ``writes`` it changes nothing there.
+
+    An exception that its frameworks cannot contain may have left the cache inconsistent. The scheduler is then built
+    again from the api-server's objects.
+    """
+
+    def __init__(
+        self,
+        connection: Connection,
+        configuration: SchedulerConfiguration,
+        warn: Callable[[str], object],
+        recorders: Sequence[Lines | Events] = (),
+        *,
+        writes: bool,
+    ) -> None:
+        self._connection = connection
+        self._configuration = configuration if writes else _without_pre_bind(configuration)
+        self._warn = RepeatFilter(warn)
+        self._recorders = recorders
+        self._api_type = RemoteApi if writes else Rehearsal
+        self._is_rate_limited = writes and configuration.client_connection is not None
+        self._parser = Parser(self._warn)
+        self._scheduler: Scheduler | None = None
+
+    @property
+    def current(self) -> Scheduler | None:
+        """The scheduler, once it has listed the cluster; None until then."""
+        return self._scheduler if self._scheduler is not None and self._scheduler.pods.synced else None
+
+    async def run(self) -> None:
+        """Schedule until cancelled.
+
+        Raises:
+            InputError: A plugin cannot be created, or the credentials cannot be read.
+        """
+        pause_s = _SHORTEST_PAUSE_S
+        while True:
+            began = time.monotonic()
+            with suppress(_RebuildError), first_error():
+                async with asyncio.TaskGroup() as tasks:
+                    await self._run_once(tasks)
+            is_repeated = time.monotonic() - began < _LONGEST_PAUSE_S
+            pause_s = min(2 * pause_s, _LONGEST_PAUSE_S) if is_repeated else _SHORTEST_PAUSE_S
+            await asyncio.sleep(pause_s)
+
+    async def _run_once(self, tasks: asyncio.TaskGroup) -> None:
+        kernel = Kernel()
+        clock = RealClock(kernel)
+        api = self._api_type(self._connection, clock, kernel, tasks, self._parser, self._warn)
+        self._scheduler = scheduler = self._build(kernel, api)
+        tasks.create_task(_clear_caches(scheduler))
+        try:
+            await clock.run()
+        except Exception as error:
+            place = traceback.extract_tb(error.__traceback__)[-1]
+            self._warn(f"rebuilding the scheduler after {describe(error)} ({Path(place.filename).name}:{place.lineno})")
+            raise _RebuildError from error
+        finally:
+            self._scheduler = None
+            await api.close()
+
+    def _build(self, kernel: Kernel, api: RemoteApi) -> Scheduler:
+        scheduler = Scheduler(
+            kernel,
+            api.client("ksched"),
+            self._configuration,
+            seed=0,
+            streams=api.streams,
+            config=SchedulerModel(rate_limit=self._is_rate_limited),
+            clock=Clock(kernel, format_timestamp(datetime.now(UTC))),
+            new_framework=partial(RecoveringFramework, warn=self._warn),
+        )
+        scheduler.on_decision.append(lambda decision: kernel.stop())  # other tasks have their turn
+        scheduler.recorders.extend(self._recorders)
+        if scheduler.jobs is not None:
+            scheduler.jobs.make_plan = JobRecovery(scheduler, scheduler.jobs, kernel, self._warn).plan
+
+        def forget(pod: Pod) -> None:
+            for holder in (*self._recorders, *_frameworks(scheduler)):
+                holder.forget(pod.metadata.uid or "")
+
+        cast("Informer[Pod]", scheduler.pods).add_handler(on_delete=forget)
+        return scheduler
+
+
+class _RebuildError(Exception):
+    """Ends the tasks of a scheduler that has to be built again."""
+
+
+def _frameworks(scheduler: Scheduler) -> list[RecoveringFramework]:
+    return cast("list[RecoveringFramework]", list(scheduler.frameworks.values()))
+
+
+async def _clear_caches(scheduler: Scheduler) -> None:
+    while True:
+        await asyncio.sleep(CLEAR_CACHES_S)
+        clear_caches()
+        for framework in _frameworks(scheduler):
+            framework.clear_cache()
+
+
+def clear_caches() -> None:
+    """Clear the process's caches of results by object."""
+    forget_results()
+    clear_memos()
 
 
 def _without_pre_bind(configuration: SchedulerConfiguration) -> SchedulerConfiguration:

@@ -44,7 +44,7 @@ def asking(profile: Profile, *, by_name: bool) -> Framework:
 def test_it_chooses_as_the_policy_would_among_watched_nodes() -> None:
     kube_scheduler = asking(LEAST_ALLOCATED, by_name=True)
     policys = Framework(LEAST_ALLOCATED, kube_scheduler.table)
-    ASKED["extender"] = Extender(Watched(policys))
+    ASKED["extender"] = Extender(Watched(lambda: policys))
     pod = PodView(make_pod("new", cpu=1))
     assert kube_scheduler.schedule(pod).node == policys.schedule(pod).node == "n2"
 
@@ -59,7 +59,7 @@ def test_it_says_why_nodes_are_left_out_and_whether_room_would_help() -> None:
     profile = policy({"filter": [{"name": "NodeAffinity"}, {"name": "NodeResourcesFit"}]})
     nodes = asking(profile, by_name=True).table
     nodes.add_pod(PodView(make_pod("large", cpu=2)), "n3")
-    extender = Extender(Watched(Framework(profile, nodes)))
+    extender = Extender(Watched(lambda: Framework(profile, nodes)))
     pod = make_pod("new", cpu=2, node_selector={"zone": "b"})
     said = extender.filter({"Pod": pod.to_dict(), "Nodes": None, "NodeNames": ["n0", "n1", "n3", "n9"]})
     assert said["NodeNames"] == ["n1"]
@@ -76,3 +76,42 @@ def test_it_says_why_nodes_are_left_out_and_whether_room_would_help() -> None:
 )
 def test_the_best_nodes_alone_have_the_highest_priority(totals: list[int], priorities: list[int]) -> None:
     assert ranked(np.array(totals)).tolist() == priorities
+
+
+class Picky:
+    name = "Picky"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.names == pod.annotations["node"]
+
+    def score(self, cycle, pod, nodes):
+        return (nodes.names == pod.annotations["node"]).astype(np.int64)
+
+
+def picky_call(**pod: Any) -> tuple[Extender, dict[str, Any]]:
+    only = [{"name": f"{__name__}:Picky"}]
+    nodes = {"items": [make_node(name).to_dict() for name in ("n0", "n1")]}
+    return Extender(Sent(policy({"filter": only, "score": only}))), {"Pod": make_pod(**pod).to_dict(), "Nodes": nodes}
+
+
+def test_pods_of_other_profiles_pass_unscored() -> None:
+    extender, args = picky_call(annotations={"node": "n1"})
+    assert list(extender.filter(args)["FailedNodes"]) == ["n0"]
+    assert extender.filter(args, "mine")["Nodes"]["items"] == args["Nodes"]["items"]
+    assert [one["Score"] for one in extender.prioritize(args, "mine")] == [0, 0]
+    assert [one["Score"] for one in extender.prioritize(args, "default-scheduler")] == [0, 10]
+
+
+def test_an_exception_keeps_the_pod_off_all_nodes_of_an_ignorable_extender() -> None:
+    extender, args = picky_call(schedulerName="mine")
+    result = extender.filter(args, "mine")
+    assert (result["Error"], result["Nodes"]["items"]) == ("", [])
+    assert "plugin Picky: filter for pod default/pod raised KeyError" in result["FailedAndUnresolvableNodes"]["n0"]
+    assert extender.filter(args) == {"Error": result["FailedAndUnresolvableNodes"]["n0"]}
+    assert [one["Score"] for one in extender.prioritize(args, "mine")] == [0, 0]
+
+
+def test_an_invalid_node_in_a_request_leaves_the_others_usable() -> None:
+    extender, args = picky_call(annotations={"node": "n1"})
+    args["Nodes"]["items"][0]["status"]["allocatable"]["memory"] = "1e10002"
+    assert [node["metadata"]["name"] for node in extender.filter(args)["Nodes"]["items"]] == ["n1"]

@@ -1,0 +1,36 @@
+"""Warnings of a process that runs for months: each is printed rarely, and remembered for a limited time."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from ksched.errors import KschedError
+
+_REPEAT_AFTER_S = 600
+_MAX_REMEMBERED = 1000
+_MAX_LENGTH = 1000
+
+
+class RepeatFilter:
+    """Passes a line to ``log`` unless it did so within the last ten minutes."""
+
+    def __init__(self, log: Callable[[str], object]) -> None:
+        self._log = log
+        self._logged_at: dict[str, float] = {}
+
+    def __call__(self, line: str) -> None:
+        now = time.monotonic()
+        if line in self._logged_at and now - self._logged_at[line] < _REPEAT_AFTER_S:
+            return
+        self._logged_at.pop(line, None)
+        self._logged_at[line] = now
+        if len(self._logged_at) > _MAX_REMEMBERED:
+            del self._logged_at[next(iter(self._logged_at))]
+        self._log(line)
+
+
+def describe(error: BaseException) -> str:
+    """Format an exception as one line that fits in a pod's condition."""
+    text = str(error) if isinstance(error, KschedError) else f"{type(error).__name__}: {error}"
+    return "; ".join(line.strip() for line in text.splitlines())[:_MAX_LENGTH]

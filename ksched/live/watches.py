@@ -1,0 +1,232 @@
+"""Lists and watches of a real api-server, behind the interface of the modelled one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Mapping
+from contextlib import aclosing, suppress
+from typing import Any, NamedTuple, TypeVar
+
+from ksched.cluster.apiserver import outages
+from ksched.cluster.apiserver.cacher import DELETED, ERROR, WatchEvent
+from ksched.cluster.apiserver.client import Then
+from ksched.cluster.apiserver.errors import ApiError, gone
+from ksched.cluster.apiserver.selection import Selection
+from ksched.cluster.apiserver.server import ObjectList
+from ksched.cluster.scheduler.api_port import NOT_FINISHED
+from ksched.live.clock import RealClock
+from ksched.live.connection import Backoff, Connection, Unreachable, refusal
+from ksched.live.parsing import Parser
+from ksched.objects import KubeObject, Node, Pod
+from ksched.objects.machinery.base import KubeModel
+
+K = TypeVar("K", bound=KubeObject)
+M = TypeVar("M", bound=KubeModel)
+Send = Callable[[WatchEvent], object]
+
+_PAGE = 500
+_REFUSED_PAUSE_S = 5.0
+_RECHECK_S = 30.0
+_ABSENT = "0"
+"""The revision of the list of a kind that is not served or may not be read."""
+
+
+class Source(NamedTuple):
+    """The objects of a kind that match a field selector."""
+
+    cls: type[KubeObject]
+    selector: str = ""
+
+    @classmethod
+    def of(cls, kind: type[KubeObject], selection: Selection | None = None) -> Source:
+        """Return the source of an informer; by default of the scheduler's main informer for the kind."""
+        if selection is None:
+            return cls(kind, NOT_FINISHED if kind is Pod else "")
+        return cls(kind, "" if selection.fields is None else selection.fields.text)
+
+    @property
+    def query(self) -> dict[str, Any]:
+        """The query parameters that select the objects."""
+        return {"fieldSelector": self.selector} if self.selector else {}
+
+
+class Watches:
+    """Reads over ``connection`` in ``tasks``, and answers through ``clock``. ``warn`` receives what cannot be read."""
+
+    def __init__(
+        self,
+        connection: Connection,
+        clock: RealClock,
+        tasks: asyncio.TaskGroup,
+        parser: Parser,
+        warn: Callable[[str], object],
+    ) -> None:
+        self._connection = connection
+        self._clock = clock
+        self._tasks = tasks
+        self._parser = parser
+        self._warn = warn
+        self._pending_lists: list[tuple[Source, Then]] = []
+        self._listed: set[Source] = set()
+        self._last: defaultdict[Source, dict[str, KubeObject]] = defaultdict(dict)
+        """Every object as it was last read, by key."""
+
+    # -- lists ------------------------------------------------------------------------------------------------
+
+    def list_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
+        """Answer concurrent list requests together, so that a starting scheduler never decides on a partial view."""
+        if not self._pending_lists:
+            self._tasks.create_task(self._answer_lists())
+        self._pending_lists.append((Source.of(cls, selection), then))
+
+    async def _answer_lists(self) -> None:
+        pending, self._pending_lists = self._pending_lists, []
+        found = await asyncio.gather(*(self._list(source) for source, _ in pending))
+        for (_, then), listed in zip(pending, found, strict=True):
+            self._clock.call(then, listed, None)
+
+    async def _list(self, source: Source) -> ObjectList:
+        """List until it succeeds. A kind other than pods and nodes that was never readable counts as empty."""
+        backoff, cls = Backoff(), source.cls
+        while True:
+            try:
+                return await self._pages(source)
+            except Unreachable:
+                pass  # the connection has logged it
+            except ApiError as error:
+                # An api-server that is starting refuses what it allowed before; that must not empty the cache.
+                if error.code in (403, 404) and cls not in (Pod, Node) and source not in self._listed:
+                    await self._report_absent(cls, error)
+                    return ObjectList([], _ABSENT)
+                self._warn(f"cannot list {cls.PLURAL}, trying again: {error.message}")
+            await backoff.wait()
+
+    async def _report_absent(self, cls: type[KubeObject], error: ApiError) -> None:
+        """Warn about a kind. Authorization comes first, so a 403 may also be for a kind that is not served."""
+        is_served = error.code == 403
+        try:
+            found = await self._connection.request("GET", path_of(cls).rpartition("/")[0])
+            is_served = any(resource["name"] == cls.PLURAL for resource in found["resources"])
+        except ApiError as refused:
+            is_served &= not refused.is_not_found
+        if is_served:
+            self._warn(f"scheduling as if there were no {cls.PLURAL}; grant list and watch: {error.message}")
+        else:
+            self._warn(f"scheduling without {cls.PLURAL}: the cluster does not serve them in {cls.API_VERSION}")
+
+    async def _pages(self, source: Source) -> ObjectList:
+        query = {**source.query, "limit": _PAGE}
+        items: list[KubeObject] = []
+        while True:
+            page = await self._connection.request("GET", path_of(source.cls), query)
+            items += [obj for document in page["items"] or () if (obj := self._read(source, document)) is not None]
+            if not page["metadata"].get("continue"):
+                break
+            query["continue"] = page["metadata"]["continue"]
+        self._listed.add(source)
+        self._last[source] = {obj.key: obj for obj in items}
+        if source.cls is Pod:  # restore the order of arrival
+            items.sort(key=lambda pod: pod.metadata.creation_timestamp or "")
+        return ObjectList(items, page["metadata"]["resourceVersion"])
+
+    # -- watches ----------------------------------------------------------------------------------------------
+
+    def watch(self, cls: type[KubeObject], selection: Selection, revision: int, send: Send) -> asyncio.Task[None]:
+        """Send every change after ``revision``, and an ERROR when the informer has to list again."""
+        source = Source.of(cls, selection)
+        if str(revision) == _ABSENT:
+            return self._tasks.create_task(self._await_access(source, send))
+        return self._tasks.create_task(self._follow(source, str(revision), send))
+
+    def unwatch(self, cls: type[KubeObject], watcher: asyncio.Task[None]) -> None:
+        """End a watch."""
+        watcher.cancel()
+
+    async def _await_access(self, source: Source, send: Send) -> None:
+        while True:
+            await asyncio.sleep(_RECHECK_S)
+            with suppress(ApiError):
+                await self._connection.request("GET", path_of(source.cls), {"limit": 1})
+                self._warn(f"{source.cls.PLURAL} can be read now")
+                self._clock.call(send, WatchEvent(ERROR, gone(0, 0)))
+                return
+
+    async def _follow(self, source: Source, revision: str, send: Send) -> None:
+        backoff, was_cut = Backoff(), False
+        while True:
+            try:
+                query = {**source.query, "resourceVersion": revision}
+                async with aclosing(self._connection.watch(path_of(source.cls), query)) as events:
+                    async for event in events:
+                        if event["type"] == ERROR:
+                            raise refusal(event["object"])
+                        revision = event["object"]["metadata"]["resourceVersion"]
+                        backoff, was_cut = Backoff(), False
+                        if event["type"] != "BOOKMARK":
+                            self._received(source, event, send)
+            except Unreachable:
+                if was_cut:  # the scheduler pauses until it has listed again
+                    self._clock.call(send, WatchEvent(ERROR, outages.Unreachable()))
+                    return
+                was_cut = True
+            except ApiError as error:
+                if error.code != 410:
+                    self._warn(f"cannot watch {source.cls.PLURAL}, listing them instead: {error.message}")
+                    await asyncio.sleep(_REFUSED_PAUSE_S)
+                self._clock.call(send, WatchEvent(ERROR, outages.Unreachable() if was_cut else error))
+                return
+            await backoff.wait()
+
+    def _received(self, source: Source, event: Mapping[str, Any], send: Send) -> None:
+        obj, meta = self._read(source, event["object"]), event["object"]["metadata"]
+        if obj is not None and event["type"] != DELETED:
+            self._clock.call(send, WatchEvent(event["type"], obj))
+            return
+        # An object that is left out from now on must not stay in the cache in its old form.
+        last = self._last[source].pop(key_of(source.cls, meta.get("namespace"), meta["name"]), None)
+        if last is not None:
+            self._clock.call(send, WatchEvent(DELETED, last))
+        if event["type"] == DELETED:
+            self._deleted(source, meta.get("uid", ""))
+
+    def _deleted(self, source: Source, uid: str) -> None:
+        self._parser.forget(uid)
+
+    def _read(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
+        obj = self._parser.parse(source.cls, document)
+        return None if obj is None else self._remember(source, obj)
+
+    def _remember(self, source: Source, obj: K) -> K:
+        """Store an object. Its unchanged parts stay the same Python objects: the scheduler compares by identity."""
+        last = self._last[source].get(obj.key)
+        if isinstance(last, type(obj)) and last.metadata.uid == obj.metadata.uid:
+            obj = with_parts_of(last, obj)
+        self._last[source][obj.key] = obj
+        return obj
+
+
+def key_of(cls: type[KubeObject], namespace: str | None, name: str) -> str:
+    """Return the ``key`` that an object with this name has."""
+    return f"{namespace}/{name}" if cls.NAMESPACED else name
+
+
+def path_of(cls: type[KubeObject], namespace: str | None = None, name: str | None = None) -> str:
+    """Return the URL path of a collection or an object."""
+    parts = ["", "apis" if "/" in cls.API_VERSION else "api", cls.API_VERSION]
+    if cls.NAMESPACED and namespace:
+        parts += ["namespaces", namespace]
+    parts.append(cls.PLURAL)
+    return "/".join([*parts, name] if name else parts)
+
+
+def with_parts_of(old: M, new: M) -> M:
+    """Return ``new`` sharing its unchanged parts, including those of the status, with ``old``."""
+    same: dict[str, Any] = {}
+    for name in new.__pydantic_fields_set__ & type(new).model_fields.keys():
+        before, now = getattr(old, name), getattr(new, name)
+        if now == before:
+            same[name] = before
+        elif name == "status" and isinstance(before, KubeModel):
+            same[name] = with_parts_of(before, now)
+    return new.replaced(**same)

@@ -1,0 +1,85 @@
+"""Helpers for running ksched against a real control plane, with the account that the guide to real clusters sets up."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from ksched.common.programs import Program
+from ksched.conformance.control_plane import ControlPlane
+
+GUIDE = Path(__file__).resolve().parents[1] / "docs" / "guides" / "real-cluster.md"
+NAME = "mine"
+PODS = "/api/v1/namespaces/default/pods"
+DEVICES = "/apis/resource.k8s.io/v1"
+CLAIMS = f"{DEVICES}/namespaces/default/resourceclaims"
+GPU_MILLI, GPU_INDEX = "alibabacloud.com/gpu-milli", "alibabacloud.com/gpu-index"
+ONE_DEVICE = {"devices": {"requests": [{"name": "device", "exactly": {"deviceClassName": "device"}}]}}
+
+_FRAGILE = '''
+import numpy as np
+
+
+class Weight:
+    """Raises for a pod whose weight is not a number."""
+
+    name = "Weight"
+
+    def score(self, cycle, pod, nodes):
+        return np.full(len(nodes), int(pod.annotations.get("weight", "1")))
+'''
+
+
+def documented_account(plane: ControlPlane) -> Path:
+    """Run the guide's commands that create the service account, and return a kubeconfig with its token."""
+    block = re.search(r"## Permissions.*?```console\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
+    environment = {**os.environ, "KUBECONFIG": str(plane.kubeconfig), "HOME": str(plane.folder)}
+    for line in block[1].splitlines():
+        subprocess.run(shlex.split(line.removeprefix("$ ")), env=environment, check=True, capture_output=True)
+    path = "/api/v1/namespaces/kube-system/serviceaccounts/ksched/token"
+    token = plane.request("POST", path, {"spec": {"expirationSeconds": 7 * 86400}})["status"]["token"]
+    return plane.kubeconfig_of("ksched", token)
+
+
+def write_profile(folder: Path, *plugins: str) -> Path:
+    """Write a profile with the default plugins, a Score plugin that raises for some pods, and ``plugins``."""
+    (folder / "fragile.py").write_text(_FRAGILE)
+    enabled = [{"name": name} for name in ("fragile.py:Weight", *plugins)]
+    path = folder / "profile.yaml"
+    path.write_text(
+        yaml.safe_dump({"profiles": [{"schedulerName": NAME, "plugins": {"multiPoint": {"enabled": enabled}}}]})
+    )
+    return path
+
+
+def start_ksched(log: Path, *arguments: object) -> Program:
+    """Run a command of ksched in the background."""
+    return Program([sys.executable, "-m", "ksched", *map(str, arguments)], log)
+
+
+def add_devices(plane: ControlPlane, counts: dict[str, int]) -> None:
+    """Create the class of ``ONE_DEVICE``, and that many devices on each node."""
+    plane.request("POST", f"{DEVICES}/deviceclasses", {"metadata": {"name": "device"}, "spec": {}})
+    for node, count in counts.items():
+        pool = {"name": node, "generation": 1, "resourceSliceCount": 1}
+        devices = [{"name": f"d{number}"} for number in range(count)]
+        spec = {"driver": "device.example.com", "nodeName": node, "pool": pool, "devices": devices}
+        plane.request("POST", f"{DEVICES}/resourceslices", {"metadata": {"name": node}, "spec": spec})
+
+
+def pod(
+    name: str, limits: dict[str, str] | None = None, annotations: dict[str, str] | None = None, **spec: Any
+) -> dict:
+    """Build a pod for the scheduler under test."""
+    container = {"name": "c", "image": "x", "resources": {"limits": limits or {}}}
+    return {
+        "metadata": {"name": name, "annotations": annotations or {}},
+        "spec": {"schedulerName": NAME, "containers": [container], **spec},
+    }

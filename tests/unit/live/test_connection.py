@@ -1,0 +1,71 @@
+"""The connection over HTTP, against a server on loopback."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from contextlib import asynccontextmanager
+from types import SimpleNamespace
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.live import connection
+from ksched.serve.credentials import write_kubeconfig
+
+from .harness import in_loop
+
+
+@asynccontextmanager
+async def connected(tmp_path, respond):
+    async def handler(request):
+        return respond()
+
+    async with RawTestServer(handler, host="127.0.0.1") as server:
+        write_kubeconfig(tmp_path / "kubeconfig", f"http://127.0.0.1:{server.port}", None, None)
+        async with connection.Connection(tmp_path / "kubeconfig", print) as made:
+            yield made
+
+
+@pytest.mark.parametrize(
+    ("answers", "pauses", "code"),
+    [
+        ([(429, "20"), (503, "1"), (200, "")], [20, 1], None),
+        ([(429, "2")] * 11, [2] * 10, 429),
+        ([(429, "")], [], 429),
+        ([(409, "5")], [], 409),
+    ],
+)
+@in_loop
+async def test_retry_after_is_honoured_as_by_client_go(tmp_path, monkeypatch, answers, pauses, code) -> None:
+    slept, left, refused = [], iter(answers), None
+
+    async def sleep(seconds):
+        slept.append(seconds)
+        await asyncio.sleep(0)
+
+    def respond():
+        status, seconds = next(left)
+        return web.json_response({}, status=status, headers={"Retry-After": seconds} if seconds else {})
+
+    monkeypatch.setattr(connection, "asyncio", SimpleNamespace(sleep=sleep))
+    async with connected(tmp_path, respond) as api:
+        try:
+            await api.request("POST", "/binding", body={})
+        except ApiError as error:
+            refused = error.code
+    assert (slept, refused, list(left)) == (pauses, code, [])
+
+
+@in_loop
+async def test_a_watch_line_may_have_any_length(tmp_path) -> None:
+    events = [{"value": "<" * size} for size in (1, 10_000_000, 2)]
+    body = "".join(f"{json.dumps(event)}\n" for event in events).encode()
+
+    async def chunks():
+        yield body
+
+    async with connected(tmp_path, lambda: web.Response(body=chunks())) as api:
+        assert [event async for event in api.watch("/pods", {})] == events
