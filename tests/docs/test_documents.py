@@ -11,12 +11,13 @@ The blocks of one document run in order in one empty directory. What a block is 
     behind a command are what it prints on stdout and stderr; no lines: it may print anything. The command must
     succeed, or exit with code 2 if one of the lines begins with ``error:``. A command that ends in a backslash goes on.
     One that ends in ``&`` runs on until the end of the document, once it has printed what is shown. ``kubectl`` talks
-    to the cluster that ``ksched serve`` serves in that directory.
+    to the cluster that ``ksched serve`` serves in that directory. ``kill %N`` ends the N-th of those commands.
 ``yaml``, ``toml``, ``json``
     must be well-formed.
 
 In expected output a line ``...`` stands for any number of lines, ``...`` inside a line for any text; trailing blanks do
 not count. ``<!-- not run: WHY -->`` right above a block exempts it; it is for what needs a network or minutes.
+The guide to real clusters runs against a real control plane with three nodes, where ``kubectl`` is the administrator.
 The pages under docs/reference/ are made from the code and say how things are written, not what to do: they are not run.
 README.md and the tour run the same way, beside the repository's ``experiments`` and ``traces``. README.md alone may
 also hold console blocks without ``$``: commands to copy, which install something or take a minute. A picture that a
@@ -49,9 +50,10 @@ ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 FOR_DEVELOPERS = ("ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md")
 RUN = [path for path in DOCUMENTS if path.parent.name != "reference" and path.name not in FOR_DEVELOPERS]
-COMMANDS = {"ksched", "kubectl", "python", "cat", "ls", "cp", "mkdir", "head", "sleep"}
+COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls", "cp", "mkdir", "head", "sleep"}
 """What a console block may run; whatever else needs a reason not to be run."""
 WIDTH = "80"
+REAL_CLUSTER = "real-cluster.md"
 
 _FENCE = re.compile(
     r"^(?P<fence>```+)(?P<language>\w*)[^\n]*\n(?P<body>.*?)^(?P=fence)[ \t]*$", re.MULTILINE | re.DOTALL
@@ -126,6 +128,9 @@ def run_command(command: str, printed: str, folder: Path, place: str) -> None:
     """Run one command line in a shell and compare what it prints."""
     first, *words = shlex.split(command)
     assert first in COMMANDS, f"{place}: {first!r} is not run here; say why: <!-- not run: ... -->"
+    if first == "kill":
+        stop(RUNNING[int(words[0].removeprefix("%")) - 1])
+        return
     environment = {**os.environ, "COLUMNS": WIDTH, "NO_COLOR": "1", "TERM": "dumb"}
     # A page never reaches a cluster but the one it serves itself.
     environment |= {"HOME": str(folder), "KUBECONFIG": str(folder / "ksched-kubeconfig.yaml")}
@@ -178,7 +183,11 @@ def stopped() -> Iterator[None]:
     """Nothing that a document started outlives it."""
     yield
     while RUNNING:
-        process = RUNNING.pop()
+        stop(RUNNING.pop())
+
+
+def stop(process: subprocess.Popen[str]) -> None:
+    if process.returncode is None:
         os.killpg(process.pid, signal.SIGTERM)
         process.communicate(timeout=60)
 
@@ -210,7 +219,14 @@ def page(path: Path):
 
 
 @pytest.mark.parametrize("document", [page(path) for path in RUN])
-def test_what_a_document_shows_happens(document: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_a_document_shows_happens(
+    document: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
+) -> None:
+    if document.name == REAL_CLUSTER:
+        plane = request.getfixturevalue("control_plane")
+        (tmp_path / "ksched-kubeconfig.yaml").symlink_to(plane.kubeconfig)
+        for number in range(3):
+            plane.add_node(f"n{number}", {"cpu": "4", "memory": "8Gi"})
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))  # as for a script in that folder
     monkeypatch.setenv("COLUMNS", WIDTH)
