@@ -58,8 +58,6 @@ LABELS = {
 }
 
 KUBERNETES_LABELS = (
-    "kubernetes.io/arch",
-    "kubernetes.io/os",
     "node.kubernetes.io/instance-type",
     "topology.kubernetes.io/region",
 )

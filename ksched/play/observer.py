@@ -9,7 +9,7 @@ from ksched.objects.resources import allocatable_amounts, pod_requests
 from ksched.objects.wellknown import FINISHED, RUNNING, TEMPLATE_HASH_LABEL, ZONE_LABEL
 from ksched.play.record import NodeRecord, PodRecord, Record, Spells
 
-_OURS = ("kubernetes.io", "ksched.dev")
+_OURS = ("kubernetes.io", "ksched.dev", "karpenter.sh")
 """Domains of labels that every node has."""
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from ksched.objects import Node, Pod, default, parse
 from ksched.objects.core.tolerations import parse_taint, parse_toleration
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
+from ksched.objects.node_labels import with_well_known_labels
 from ksched.tables import NodeTable, PodView
 
 Amount = str | int | float
@@ -33,10 +34,11 @@ def make_node(
     """Create a Node with these allocatable resources; None omits a resource.
 
     ``taints`` as kubectl writes them ("key=value:NoSchedule", "key:NoExecute"), ``images`` name -> bytes, ``gpus``
-    whole devices of ``gpu_model``, ``resources`` everything else allocatable.
+    whole devices of ``gpu_model``, ``resources`` everything else allocatable. ``labels`` add to or override the
+    hostname, operating system and architecture that a kubelet sets.
     """
     amounts: dict[str, Amount | None] = {"cpu": cpu, "memory": memory, "pods": pods, **(resources or {})}
-    all_labels = {"kubernetes.io/hostname": name, **(labels or {})}
+    all_labels = with_well_known_labels(labels or {}, name)
     if gpus:
         amounts[GPU_MILLI] = 1000 * gpus
         all_labels.setdefault(MODEL_LABEL, gpu_model)

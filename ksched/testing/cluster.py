@@ -17,6 +17,7 @@ from ksched.framework import Decision, SchedulerConfiguration, load_configuratio
 from ksched.framework.explain.variants import with_plugin
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
+from ksched.objects.node_labels import registered
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
@@ -134,7 +135,7 @@ class Cluster(AssembledCluster):
 
 def _read(manifests: Manifests) -> tuple[KubeObject, ...]:
     if isinstance(manifests, str | os.PathLike):
-        return tuple(read_manifests(manifests))
+        return tuple(map(registered, read_manifests(manifests)))
     return (manifests,) if isinstance(manifests, KubeObject) else tuple(manifests)
 
 

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Literal, NamedTuple
@@ -15,10 +16,10 @@ import numpy as np
 from ksched.errors import InputError
 from ksched.objects import KubeObject, Node
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
-from ksched.objects.node_labels import NODE_LABELS
+from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.pod_metadata import label_text
-from ksched.traces.schema import NodeEventKind
+from ksched.traces.schema import PROPOSED_NODES, NodeEventKind
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace, column, valid
 
@@ -28,6 +29,8 @@ EVICTION_US = 300 * 1_000_000
 """Pods tolerate so long that their node is not ready (admission plugin DefaultTolerationSeconds)."""
 _INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
 """Columns of ``nodes`` that say nothing of what kind of node it is."""
+_RECORDINGS = ("ksched.traces.formats.kubectl", "ksched.traces.formats.audit_log")
+"""The importers that read real Node objects."""
 _AMOUNTS = ("cpu_milli", "memory_b", "gpu_count")
 
 Array = np.ndarray[Any, np.dtype[Any]]
@@ -62,7 +65,7 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
     kinds: dict[str, Node] = {}
     names: list[str] = []
     nodes: list[Node] = []
-    changing = _at_start(trace)
+    changing, recorded = _at_start(trace), _has_recorded_nodes(trace)
     rows = trace.nodes.select(["name", "count"]).to_pylist()
     for number, hardware in enumerate(trace.nodes.drop_columns(_INDIVIDUAL).to_pylist()):
         machine = changing.get(number)
@@ -73,7 +76,7 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
         own, count = _names(rows[number]), rows[number]["count"]
         kind = kinds.get(key := repr(hardware))
         if kind is None:
-            kind = kinds[key] = Node.model_validate(_node(hardware, max_pods))
+            kind = kinds[key] = Node.model_validate(_node(hardware, max_pods, recorded))
         names += own
         nodes += [kind] * count
     if ranks is not None:
@@ -92,12 +95,12 @@ def there_at_start(trace: Trace) -> Array:
 
 def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[NodeChange]:
     """List the node changes after the first submission, in time order."""
-    origin = first_submission(trace)
+    origin, recorded = first_submission(trace), _has_recorded_nodes(trace)
     changes = []
     for number, events in _histories(trace).items():
         names = _names(trace.nodes.slice(number, 1).to_pylist()[0])
         for t_us, action, machine in _life(_Machine(trace, number, events), events, origin):
-            node = Node.model_validate(_node(machine, max_pods))
+            node = Node.model_validate(_node(machine, max_pods, recorded))
             changes += [NodeChange((t_us - origin) * 1000, action, (_named(node, name),)) for name in names]
     return sorted(changes, key=lambda change: change.time_ns)
 
@@ -117,11 +120,21 @@ def _named(node: Node, name: str) -> Node:
     return node.replaced(metadata=meta.replaced(name=name, labels=meta.labels | {HOSTNAME_LABEL: label_text(name)}))
 
 
-def _node(row: Row, max_pods: int) -> dict[str, Any]:
-    """Build the manifest of an unnamed node."""
+def _has_recorded_nodes(trace: Trace) -> bool:
+    manifest = trace.manifest
+    proposed = any(change.startswith(PROPOSED_NODES) for change in manifest.changes)
+    # The edit "nodes 50%" keeps some of the nodes; "nodes machines.csv" replaces them.
+    replaced = any(re.match(r"nodes (?![\d.]+%?:)", edit) for edit in manifest.edits)
+    return manifest.importer in _RECORDINGS and not (proposed or replaced)
+
+
+def _node(row: Row, max_pods: int, recorded: bool) -> dict[str, Any]:
+    """Build the manifest of an unnamed node. A ``recorded`` node has only the labels that it had."""
     labels = dict(row["labels"] or ())
     labels[HOSTNAME_LABEL] = ""
     labels.update({label: str(row[field]) for field, label in NODE_LABELS.items() if row[field] is not None})
+    if not recorded:
+        labels = with_well_known_labels(labels, "")
     amounts = {"cpu": f"{math.floor(row['cpu_milli'])}m"}
     if row["memory_b"] is not None:
         amounts["memory"] = str(row["memory_b"])

@@ -33,6 +33,7 @@ from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE
 from ksched.objects.machinery.meta import Condition, ObjectReference, condition_of
+from ksched.objects.node_labels import BETA_LABELS
 from ksched.objects.wellknown import NODE_LEASES, REGION_LABEL, ZONE_LABEL
 from ksched.sim.kernel import SECOND
 
@@ -130,8 +131,6 @@ EXCLUDED = "node.kubernetes.io/exclude-disruption"
 """Label that excludes a node from zone health."""
 
 KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
-_REPEATED = (("beta.kubernetes.io/os", "kubernetes.io/os"), ("beta.kubernetes.io/arch", "kubernetes.io/arch"))
-"""Deprecated labels, and the label whose value each has."""
 
 _MONITOR = "look"
 
@@ -206,7 +205,7 @@ class NodeLifecycleController:
         missing, outdated = no_schedule_changes(node)
         yield from swap_taints(self._client, node, NO_SCHEDULE, missing, outdated, self._clock.timestamp())
         labels = node.metadata.labels
-        repeated = {old: labels[new] for old, new in _REPEATED if new in labels and labels.get(old) != labels[new]}
+        repeated = {old: labels[new] for old, new in BETA_LABELS if new in labels and labels.get(old) != labels[new]}
         if repeated:
             _, error = yield call(self._client.patch, Node, None, name, lambda current: _labelled(current, repeated))
             raise_unless_gone(error)
