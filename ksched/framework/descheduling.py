@@ -15,12 +15,46 @@ points and their order are those of kubernetes-sigs/descheduler (pkg/framework/t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Protocol, runtime_checkable
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Literal, Protocol, runtime_checkable
 
+from pydantic import Field, model_validator
+
+from ksched.common.options import CamelOptions
 from ksched.framework.listers import Listers
+from ksched.objects.machinery.selectors import requirement_matches
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
+
+PREFER_NO_EVICTION = "descheduler.alpha.kubernetes.io/prefer-no-eviction"
+"""Annotation of pods that are evicted after otherwise equal ones, or never if the evictor says so."""
+
+
+class Requirement(CamelOptions):
+    """A requirement on one label."""
+
+    key: str = Field(description="the label's key")
+    operator: Literal["In", "NotIn", "Exists", "DoesNotExist"] = Field(description="how the label is tested")
+    values: tuple[str, ...] = Field((), description="for `In` and `NotIn`")
+
+    @model_validator(mode="after")
+    def _values_fit(self) -> Requirement:
+        if bool(self.values) != (self.operator in ("In", "NotIn")):
+            raise ValueError(f"operator {self.operator} {'takes no' if self.values else 'needs'} values")
+        return self
+
+
+class Selector(CamelOptions):
+    """A label selector in a policy. Unlike one in a manifest, it rejects unknown keys."""
+
+    match_labels: dict[str, str] = Field({}, description="labels that must have these values")
+    match_expressions: tuple[Requirement, ...] = Field((), description="further requirements")
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        """Test whether an object with these labels is selected."""
+        return self.match_labels.items() <= labels.items() and all(
+            requirement_matches(one.operator, one.values, labels.get(one.key)) for one in self.match_expressions
+        )
 
 
 class DeschedulingCycle(Protocol):
@@ -37,6 +71,9 @@ class DeschedulingCycle(Protocol):
     def age_s(self, pod: PodView) -> float:
         """Return seconds since the pod was created."""
 
+    def seconds_since(self, timestamp: str) -> float:
+        """Return seconds since a timestamp of an object, such as a condition's last transition."""
+
     def may_evict(self, pod: PodView) -> bool:
         """Return whether the evictor's rules allow evicting the pod."""
 
@@ -45,6 +82,9 @@ class DeschedulingCycle(Protocol):
 
     def pods_on(self, node_name: str) -> Sequence[PodView]:
         """Return a node's unfinished pods in arrival order."""
+
+    def finished_pods(self) -> Sequence[PodView]:
+        """Return succeeded and failed pods that have not been deleted."""
 
     def failed_pods(self) -> Sequence[PodView]:
         """Return failed pods that have not been deleted."""

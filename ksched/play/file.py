@@ -33,9 +33,12 @@ from ksched.documents import Document, described, read_documents, validated
 from ksched.errors import InputError, nearest
 from ksched.experiments.expand import Cell, expand
 from ksched.experiments.file import Experiment, check_place, read_axes
+from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
+from ksched.features.autoscaling.descheduler.policy import is_policy, read_policy
 from ksched.objects import KubeObject, Node
 from ksched.objects.kinds import KINDS
 from ksched.objects.manifests import check_replicas, objects_in
+from ksched.objects.node_labels import registered
 from ksched.objects.unsimulated import UNSIMULATED
 from ksched.play.keys import NodeKeys, PlayKeys, StepKeys
 from ksched.tables.factories import make_node
@@ -60,7 +63,7 @@ class Step:
         place = manifests[0].file if manifests else None
         objects = objects_in(manifests, place, _OTHERS)
         check_replicas(objects, place)
-        return replace(self, apply=(*self.apply, *objects))
+        return replace(self, apply=(*self.apply, *map(registered, objects)))
 
     def title(self) -> str:
         """Summarize the step."""
@@ -81,6 +84,8 @@ class Play:
     """In the order of time; the first makes the nodes that the cluster begins with."""
     cells: tuple[Cell, ...]
     """One for each combination of the axes."""
+    descheduler: DeschedulerOptions | None = None
+    """From a DeschedulerPolicy among the manifests."""
 
     def title(self, cell: Cell) -> str:
         """Label a cell with its values of the axes that vary."""
@@ -96,18 +101,34 @@ def read_play(path: Path) -> Play:
         first = documents.pop(0)
     check_place(first, PlayKeys)
     keys = validated(PlayKeys, first)
-    steps = _steps(documents)
+    descheduler = _descheduler(documents)
+    steps = _steps([document for document in documents if not is_policy(document.data)])
     late = next((step for step in steps if step.at_ns > keys.span), None)
     if late is not None:
         raise InputError("a step comes after the end", where=str(path), hint="write a longer 'for' at the top")
     nodes = _nodes(keys.nodes or {})
     if keys.nodes is None and not any(isinstance(obj, Node) for step in steps for obj in step.apply):
         nodes = tuple(make_node(f"n{i}") for i in range(USUAL_NODES))
-    return Play(path, keys.span, (Step(0, apply=nodes), *steps), tuple(expand(_experiment(path, first, keys))))
+    return Play(
+        path, keys.span, (Step(0, apply=nodes), *steps), tuple(expand(_experiment(path, first, keys))), descheduler
+    )
 
 
 def _is_manifest(document: Document) -> bool:
     return not isinstance(document.data, Mapping) or "kind" in document.data or "apiVersion" in document.data
+
+
+def _descheduler(documents: list[Document]) -> DeschedulerOptions | None:
+    """Read the DeschedulerPolicy, if there is one."""
+    found, is_late = None, False
+    for document in documents:
+        if is_policy(document.data):
+            if found is not None or is_late:
+                hint = "keep one policy, with several profiles if needed, before the first 'at'"
+                raise InputError("a DeschedulerPolicy applies to the whole scenario", where=document.place(), hint=hint)
+            found = read_policy(document)
+        is_late = is_late or not _is_manifest(document)
+    return found
 
 
 def _experiment(path: Path, document: Document, keys: PlayKeys) -> Experiment:

@@ -31,6 +31,12 @@ def play(file: Play, cell: Cell) -> Record:
 def _play(file: Play, cell: Cell) -> Record:
     folder = file.path.resolve().parent
     options = validated(ClusterOptions, cell.cluster).located(folder)
+    if file.descheduler is not None:
+        if options.autoscaling.descheduler is not None:
+            where = cell.cluster.where(("autoscaling", "descheduler"))
+            raise InputError("a DeschedulerPolicy configures the descheduler too", where=where, hint="remove one")
+        scaling = options.autoscaling.model_copy(update={"descheduler": file.descheduler})
+        options = options.model_copy(update={"autoscaling": scaling})
     policy = validated(PolicyFragment, cell.policy)
     source = scheduler_source(policy, folder, where=cell.policy.where(), kubernetes=options.kubernetes)
     # As strict as a real api-server: Services, autoscalers and the like are only served there.

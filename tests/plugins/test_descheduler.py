@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ksched.objects import Node, Taint
-from ksched.testing import make_node
+from ksched.testing import make_node, node_affinity, term
 from ksched_plugins.descheduler.topology_spread import _surplus
 from tests.unit.cluster.autoscaling.scaled import Scaled
 
@@ -75,7 +75,7 @@ def test_pods_leave_a_node_that_was_tainted_or_relabelled():
     change(scaled, "n0", lambda node: node.replaced(spec=node.spec.replaced(taints=(taint,))))
     assert evicted(scaled) == ["a"]
     scaled = cluster("RemovePodsViolatingNodeAffinity")
-    scaled.add("a", node_name="n0", node_selector={"disk": "ssd"})
+    scaled.add("a", node_name="n0", affinity=node_affinity(term("disk In ssd")))
     scaled.add("b", node_name="n0")
     change(scaled, "n0", lambda node: node.replaced(metadata=node.metadata.replaced(labels={})))
     assert evicted(scaled) == ["a"]

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.autoscaler import ClusterAutoscaler
-from ksched.features.autoscaling.descheduler.descheduler import Descheduler
+from ksched.features.autoscaling.descheduler.descheduler import Descheduler, Strategy
 from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions
@@ -34,7 +33,7 @@ class Autoscaling:
         options: AutoscalingOptions,
         configuration: SchedulerConfiguration,
         shapes: Mapping[str, Node],
-        strategies: Sequence[Any] = (),
+        strategies: Sequence[Strategy] = (),
     ) -> None:
         self.cloud = Cloud(clock.kernel, api.client("cloud-controller-manager"), streams, options.groups, shapes)
         self.scaler: ClusterAutoscaler | Karpenter | None = None

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.errors import ApiError
+from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.tolerations import NO_SCHEDULE
@@ -87,6 +88,14 @@ class Drain:
             self._done(False)
         else:
             self._kernel.call_later(LOOK, self._look)
+
+
+def release(client: Client, snapshot: ClusterSnapshot, cloud: Cloud, node_name: str) -> None:
+    """Return a drained node. The pods that a drain leaves are evicted, so that they do not count as lost to a fault."""
+    for pod in snapshot.workload_on(node_name):
+        if not pod.terminating:
+            client.evict(pod.namespace, pod.name, uid=pod.uid, grace_seconds=0)
+    cloud.release(node_name)
 
 
 def taint(client: Client | PersistentClient, node_name: str, key: str, *, on: bool) -> None:

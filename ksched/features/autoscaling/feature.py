@@ -10,15 +10,20 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.documents import KeyPath
 from ksched.errors import InputError, nearest
 from ksched.features.autoscaling.autoscaling import Autoscaling
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
+from ksched.features.autoscaling.descheduler.descheduler import Strategy
+from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
+from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.protocols import has_method
 from ksched.framework.requirements import declaring_plugins
 from ksched.objects.core.node import Node
 from ksched.objects.manifests import parse
+from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
 from ksched.objects.resources import allocatable_amounts
 from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
 from ksched.runs.feature import Feature
@@ -28,7 +33,7 @@ from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import Source, expected_pods
 from ksched.tables import ExpectedPod, SpecInfo
 from ksched.traces.nodes import DEFAULT_MAX_PODS
-from ksched.traces.pod_metadata import gang_count
+from ksched.traces.pod_metadata import gang_count, label_text
 
 
 class AutoscalingFeature(Feature[AutoscalingOptions]):
@@ -46,19 +51,28 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
     def _shapes(self) -> dict[str, Node]:
         groups = self.options.groups
         known = {node.name: node for node in self.setup.nodes()} if any(group.like for group in groups.values()) else {}
-        return {name: shape_of(name, group, known, where=self._where("groups", name)) for name, group in groups.items()}
+        scaler, shapes = self.options.scaler, {}
+        for name, group in groups.items():
+            labels = scaler.node_labels(name) if isinstance(scaler, KarpenterOptions) else {}
+            shapes[name] = shape_of(name, group, known, labels=labels, where=self._where("groups", name))
+        return shapes
 
     @cached_property
-    def _strategies(self) -> list[tuple[PluginClass, Any]]:
-        """The descheduler's plugins, each with an instance."""
+    def _strategies(self) -> list[tuple[PluginClass, Strategy]]:
+        """The descheduler's plugins, each with an instance, profile by profile."""
         setup, descheduler, found = self.setup, self.options.descheduler, []
-        for name, args in () if descheduler is None else descheduler.strategies.items():
-            location = self._where("descheduler", "strategies", name)
-            plugin = find(setup.references.get(name, name), base=setup.folder, where=location, family=STRATEGIES)
-            found.append((plugin, plugin.make(args, where=location)))
+        if descheduler is None:
+            return []
+        profiles: dict[KeyPath, DeschedulerOptions | DeschedulerProfile] = {(): descheduler}
+        profiles |= {("profiles", number): profile for number, profile in enumerate(descheduler.profiles)}
+        for path, profile in profiles.items():
+            for name, args in profile.strategies.items():
+                location = self._where("descheduler", *path, "strategies", name)
+                plugin = find(setup.references.get(name, name), base=setup.folder, where=location, family=STRATEGIES)
+                found.append((plugin, Strategy(plugin.make(args, where=location), profile.evictor)))
         return found
 
-    def _where(self, *path: str) -> str:
+    def _where(self, *path: str | int) -> str:
         return self.setup.where((self.key, *path))
 
     def check(self, replay: Mapping[str, Any]) -> None:
@@ -95,8 +109,9 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def stored_options(self, resolved: Any, written: Any) -> Any:
         if self._strategies:
-            names, arguments = [plugin.name for plugin, _ in self._strategies], resolved["descheduler"]["strategies"]
-            resolved["descheduler"]["strategies"] = dict(zip(names, arguments.values(), strict=True))
+            names = (plugin.name for plugin, _ in self._strategies)
+            for profile in (resolved["descheduler"], *resolved["descheduler"]["profiles"]):
+                profile["strategies"] = {next(names): args for args in profile["strategies"].values()}
         return resolved
 
     def references(self) -> dict[str, str]:
@@ -108,7 +123,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
     def attach(self, cluster: Cluster) -> None:
         if self.setup.scheduler is None:
             raise InputError("autoscaling needs a scheduler, and this cluster has none", where=self._where())
-        strategies = [instance for _, instance in self._strategies]
+        strategies = [strategy for _, strategy in self._strategies]
         self.components = Autoscaling(
             cluster.api, cluster.clock, cluster.streams, self.options, self.setup.scheduler, self._shapes, strategies
         )
@@ -144,8 +159,15 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 FEATURE = AutoscalingFeature
 
 
-def shape_of(name: str, group: NodeGroup, known: Mapping[str, Node], *, where: str | None = None) -> Node:
-    """Build a group's template node; raise InputError if it names an unknown node."""
+def shape_of(
+    name: str,
+    group: NodeGroup,
+    known: Mapping[str, Node],
+    *,
+    labels: Mapping[str, str] | None = None,
+    where: str | None = None,
+) -> Node:
+    """Build a group's template node, with the autoscaler's ``labels``; raise InputError if it names an unknown node."""
     if group.like is None:
         shape = parse({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}})
     elif group.like in known:
@@ -163,8 +185,11 @@ def shape_of(name: str, group: NodeGroup, known: Mapping[str, Node], *, where: s
     status = parse(
         {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": {"capacity": offered}}
     ).status  # type: ignore[attr-defined]
+    outdated = {beta for beta, label in BETA_LABELS if label in group.labels}
+    copied = {key: value for key, value in shape.metadata.labels.items() if key not in outdated}
+    own = {**(labels or {}), **copied, **zone, **group.labels}
     return shape.replaced(
-        metadata=shape.metadata.replaced(labels=shape.metadata.labels | zone | group.labels),
+        metadata=shape.metadata.replaced(labels=with_well_known_labels(own, name, instance_type=label_text(name))),
         spec=shape.spec.replaced(taints=(*shape.spec.taints, *(taint.as_taint() for taint in group.taints))),
         status=shape.status.replaced(capacity=status.capacity, allocatable=status.allocatable or status.capacity),
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field, NonNegativeFloat, NonNegativeInt, model_validator
@@ -9,7 +10,7 @@ from pydantic import BeforeValidator, Field, NonNegativeFloat, NonNegativeInt, m
 from ksched.common import limits
 from ksched.common.options import Options
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
-from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
+from ksched.features.autoscaling.descheduler.policy import Descheduling, with_policy_file
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.objects.core.node import Taint
 from ksched.objects.core.tolerations import TAINT_EFFECTS
@@ -91,7 +92,9 @@ class AutoscalingOptions(Options):
         description="`cluster-autoscaler` or `karpenter`, or a mapping with `kind` and options; default: fixed group "
         "sizes",
     )
-    descheduler: DeschedulerOptions | None = Field(None, description="descheduler options")
+    descheduler: Descheduling | None = Field(
+        None, description="descheduler options, a DeschedulerPolicy, or the path of a file with one"
+    )
     trace_nodes: bool | None = Field(
         None, description="include the trace's nodes; default: only if there are no groups"
     )
@@ -100,6 +103,12 @@ class AutoscalingOptions(Options):
     def has_trace_nodes(self) -> bool:
         """Whether the cluster includes the trace's nodes."""
         return not self.groups if self.trace_nodes is None else self.trace_nodes
+
+    def located(self, folder: Path) -> AutoscalingOptions:
+        """Return these options with the descheduler's policy file, relative to ``folder``, read in."""
+        if self.descheduler is None:
+            return self
+        return self.model_copy(update={"descheduler": with_policy_file(self.descheduler, folder)})
 
     @model_validator(mode="after")
     def _consistent(self) -> AutoscalingOptions:

@@ -1,4 +1,4 @@
-"""Test pods against an empty template node of each group."""
+"""Test pods against a new node of each group, which runs only its DaemonSet pods."""
 
 from __future__ import annotations
 
@@ -15,19 +15,28 @@ def kind_of(pod: PodView) -> Hashable:
 
 
 class Samples:
-    """Fit results, cached per kind of pod because an empty node never changes."""
+    """Fit results, cached per kind of pod until a DaemonSet changes."""
 
     def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
         self._snapshot = snapshot
-        self._nodes = snapshot.apart()
-        for group in cloud.groups:
-            self._nodes.table.add_node(cloud.node(group, group))
+        self._cloud = cloud
+        self._reset()
+
+    def _reset(self) -> None:
+        daemons = self._snapshot.daemons
+        self._version = daemons.version
+        self._nodes = self._snapshot.apart()
+        for group in self._cloud.groups:
+            node = self._cloud.node(group, group)
+            self._nodes.add_node(node, daemons.on(node))
         self._groups: Memo[Hashable, frozenset[str]] = Memo()
 
     def groups_for(self, pod: PodView) -> frozenset[str] | None:
-        """List the groups whose empty node fits a pod; return None if that depends on other pods."""
+        """List the groups whose new node fits a pod; return None if that depends on other pods."""
         if not self._snapshot.is_local(pod):
             return None
+        if self._version != self._snapshot.daemons.version:
+            self._reset()
         kind = kind_of(pod)
         found = self._groups.get(kind)
         if found is None:

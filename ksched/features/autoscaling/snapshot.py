@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.framework_objects import start_informers
+from ksched.features.autoscaling.daemons import Daemons
 from ksched.features.autoscaling.trials import Trials, unplaced
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.cache import SchedulerCache, node_table
@@ -16,7 +17,7 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.gpu import device_indices
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
-from ksched.objects.wellknown import FAILED, FINISHED, MIRROR_POD
+from ksched.objects.wellknown import FINISHED, MIRROR_POD
 from ksched.tables import PodView
 
 
@@ -68,16 +69,17 @@ class ClusterSnapshot(Trials):
         super().__init__(self._cache.table, configuration, Listers(), seed)
         self.pending: dict[str, PodView] = {}
         """Pods without a node, by uid, in order of creation."""
-        self.failed: dict[str, Pod] = {}
-        """Failed pods that still exist, by uid."""
+        self.finished: dict[str, Pod] = {}
+        """Succeeded and failed pods that still exist, by uid."""
         self.last_pod_event: dict[str, int] = {}
-        """Time (ns) of each node's last pod arrival or departure; initially its join time."""
+        """Time (ns) of each node's last pod arrival or departure, DaemonSets aside; initially its join time."""
         self._kernel = client.api.kernel
         self._configuration = configuration
         self._seed = seed
         self._on_change = on_change
         self.on_waiting: Callable[[], object] = lambda: None
         """Called after the first failed scheduling attempt of a pod."""
+        self.daemons = Daemons(client, on_change)
         start_informers(client, self.objects, self.table.namespaces, lambda event, old, new: on_change())
         client.informer(Node, on_add=self._node_added, on_update=self._node_changed, on_delete=self._node_gone)
         client.informer(Pod, on_add=self._pod_added, on_update=self._pod_changed, on_delete=self._pod_gone)
@@ -91,9 +93,34 @@ class ClusterSnapshot(Trials):
         """List a node's non-terminal pods in order of arrival."""
         return [placed.pod for placed in self.table.pods_on(node_name)]
 
-    def own_pods(self, node_name: str | None) -> list[Pod]:
-        """List a node's static and DaemonSet pods, which every similar node also has."""
-        return [pod.pod for pod in self.pods_on(node_name or "") if is_of_node(pod.pod)]
+    def workload_on(self, node_name: str) -> list[PodView]:
+        """List the pods on a node that are not tied to it."""
+        return [pod for pod in self.pods_on(node_name) if not is_of_node(pod.pod)]
+
+    def other_places(self, pod: PodView) -> set[str]:
+        """Return the nodes, other than its own, on which a pod would fit."""
+        with self.trying():
+            if self.table.node_of(pod.uid) is not None:
+                self.take_off(pod)
+            return {name for name in self.fitting(pod) if name != pod.pod.spec.node_name}
+
+    def add_new_node(self, node: Node) -> None:
+        """Tentatively add a node with the DaemonSet pods that it would run."""
+        self.add_node(node, self.daemons.on(node))
+
+    def change_new_node(self, node: Node) -> None:
+        """Tentatively replace a node that :meth:`add_new_node` added, and its DaemonSet pods."""
+        for pod in self.pods_on(node.name) if self.daemons else ():
+            if is_daemon(pod.pod):
+                self.take_off(pod)
+        self.change_node(node)
+        self.put_copies(self.daemons.on(node), node.name)
+
+    def add_missing_daemons(self) -> None:
+        """Tentatively add the DaemonSet pods that nodes should run but do not yet."""
+        for node in self.table.nodes if self.daemons else ():
+            running = {pod.owner for pod in self.pods_on(node.name)}
+            self.put_copies([pod for pod in self.daemons.on(node) if PodView(pod).owner not in running], node.name)
 
     def waiting(self) -> list[PodView]:
         """List the unschedulable pods in order of creation.
@@ -126,7 +153,10 @@ class ClusterSnapshot(Trials):
         self._on_change()
 
     def _pod_added(self, pod: Pod) -> None:
-        if pod.spec.node_name:
+        self.daemons.observe(pod)
+        if pod.status.phase in FINISHED:
+            self.finished[pod.metadata.uid or ""] = pod
+        elif pod.spec.node_name:
             self._assigned(pod)
         else:
             self.pending[pod.metadata.uid or ""] = PodView(pod)
@@ -136,8 +166,7 @@ class ClusterSnapshot(Trials):
         if new.status.phase in FINISHED:
             if old.status.phase not in FINISHED:
                 self._pod_gone(new)
-                if new.status.phase == FAILED:
-                    self.failed[uid] = new
+            self.finished[uid] = new
         elif new.spec.node_name:
             self._assigned(new)
         elif uid in self.pending:
@@ -158,7 +187,7 @@ class ClusterSnapshot(Trials):
         view = known if known is not None else PodView(unplaced(pod))
         self.table.add_pod(view, node_name, device_indices(pod) or None)
         self._cache.renew_pod(pod)
-        self._pod_event(node_name)
+        self._pod_event(pod)
 
     def _counts_differently(self, pod: Pod) -> bool:
         """Test whether a pod's labels changed or its deletion began."""
@@ -168,12 +197,13 @@ class ClusterSnapshot(Trials):
 
     def _pod_gone(self, pod: Pod) -> None:
         uid = pod.metadata.uid or ""
-        if self.failed.pop(uid, None) is None and self.pending.pop(uid, None) is None:
+        if self.finished.pop(uid, None) is None and self.pending.pop(uid, None) is None:
             self._cache.remove_pod(uid)
-            self._pod_event(pod.spec.node_name or "")
+            self._pod_event(pod)
 
-    def _pod_event(self, node_name: str) -> None:
-        if node_name in self.last_pod_event:
+    def _pod_event(self, pod: Pod) -> None:
+        node_name = pod.spec.node_name or ""
+        if node_name in self.last_pod_event and not is_daemon(pod):
             self.last_pod_event[node_name] = self._kernel.now
         self._on_change()
 

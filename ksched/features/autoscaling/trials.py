@@ -88,9 +88,13 @@ class Trials:
         """Add a node with copies of its ``own`` pods, which every node of its kind has."""
         self.table.add_node(node)
         self._undo.append(partial(self.table.remove_node, node.name))
-        for pod in own:
-            meta = pod.metadata.replaced(name=f"{pod.name}-{node.name}", uid=None)
-            self.put(PodView(unplaced(pod.replaced(metadata=meta))), node.name)
+        self.put_copies(own, node.name)
+
+    def put_copies(self, pods: Iterable[Pod], node_name: str) -> None:
+        """Put a copy of each pod on a node, whether it fits or not."""
+        for pod in pods:
+            meta = pod.metadata.replaced(name=f"{pod.name}/{node_name}", uid=None)
+            self.put(PodView(unplaced(pod.replaced(metadata=meta))), node_name)
 
     def change_node(self, node: Node) -> None:
         """Replace the node of this name."""

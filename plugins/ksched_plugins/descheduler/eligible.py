@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
+from ksched.framework.descheduling import PREFER_NO_EVICTION
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
@@ -12,10 +13,10 @@ from ksched_plugins.kubernetes.node_selection import labels_match, selector_matc
 _QUALITY = ("BestEffort", "Burstable", "Guaranteed")
 
 
-def first_to_go(pod: PodView) -> tuple[int, int]:
-    """Return the eviction sort key: lowest priority first, then lowest QoS class."""
+def first_to_go(pod: PodView) -> tuple[int, int, bool]:
+    """Return the eviction sort key: lowest priority first, then lowest QoS class, then pods that do not object."""
     quality = pod.pod.status.qos_class
-    return pod.priority, _QUALITY.index(quality) if quality in _QUALITY else 0
+    return pod.priority, _QUALITY.index(quality) if quality in _QUALITY else 0, PREFER_NO_EVICTION in pod.annotations
 
 
 def matching(pod: PodView, nodes: NodeView) -> BoolArray:

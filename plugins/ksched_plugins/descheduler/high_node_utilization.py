@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Literal
 
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.tables import NodeView, PodView
-from ksched_plugins.descheduler.utilization import Utilization
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.descheduler.utilization import Utilization, UtilizationArgs
 
 
-class HighNodeUtilizationArgs(PluginArgs):
+class HighNodeUtilizationArgs(UtilizationArgs):
     """A node at or below all ``thresholds`` (percentages of allocatable, by resource) is underutilized.
 
-    ``numberOfNodes``: act only if more nodes than this are underutilized.
+    ``numberOfNodes``: act only if more nodes than this are underutilized. ``evictableNamespaces``: those to
+    ``exclude``. ``evictionModes``: ``OnlyThresholdingResources`` spares pods that request none of the resources.
     """
 
-    thresholds: dict[str, float]
-    number_of_nodes: int = 0
+    eviction_modes: tuple[Literal["OnlyThresholdingResources"], ...] = ()
 
 
 class HighNodeUtilization:
@@ -36,4 +36,9 @@ class HighNodeUtilization:
         others = ~low & ~nodes.unschedulable
         if low.sum() <= self._args.number_of_nodes or not others.any():
             return ()
-        return use.move(cycle, low, others, {}, until_below=False)
+        return use.move(cycle, low, others, {}, until_below=False, selects=self._selects)
+
+    def _selects(self, pod: PodView) -> bool:
+        args = self._args
+        requests_one = not args.thresholds.keys().isdisjoint(pod.requests)
+        return args.evictable_namespaces.admits(pod.namespace) and (requests_one or not args.eviction_modes)

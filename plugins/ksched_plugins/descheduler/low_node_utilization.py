@@ -3,21 +3,40 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Any
+
+from pydantic import NonNegativeInt, field_validator
 
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.tables import NodeView, PodView
-from ksched_plugins.descheduler.utilization import Utilization
+from ksched_plugins.descheduler.utilization import Utilization, UtilizationArgs
 from ksched_plugins.plugin_args import PluginArgs
 
 
-class LowNodeUtilizationArgs(PluginArgs):
+class EvictionLimits(PluginArgs):
+    """``node``: the most evictions from one node in a round."""
+
+    node: NonNegativeInt | None = None
+
+
+class LowNodeUtilizationArgs(UtilizationArgs):
     """Percentages of allocatable, by resource: a node at or below all ``thresholds`` is underutilized, one above
     any of ``targetThresholds`` overutilized. ``numberOfNodes``: nothing is done unless more nodes are underutilized.
+
+    ``useDeviationThresholds``: both are percentage points below and above the nodes' mean. ``evictableNamespaces``:
+    those to ``exclude``. ``metricsUtilization`` is refused.
     """
 
-    thresholds: dict[str, float]
     target_thresholds: dict[str, float]
-    number_of_nodes: int = 0
+    use_deviation_thresholds: bool = False
+    eviction_limits: EvictionLimits = EvictionLimits()
+    metrics_utilization: None = None
+
+    @field_validator("metrics_utilization", mode="before")
+    @classmethod
+    def _by_requests(cls, value: Any) -> None:
+        if value is not None:
+            raise ValueError("measured usage is not modelled: remove this argument, and thresholds apply to requests")
 
 
 class LowNodeUtilization:
@@ -32,8 +51,15 @@ class LowNodeUtilization:
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
         """Balance by requests, not by measured usage."""
         args, use = self._args, Utilization(nodes, self._args.thresholds)
-        low = use.below(args.thresholds) & ~nodes.unschedulable
-        high = use.above(args.target_thresholds) & ~low
+        lower, upper = args.thresholds, args.target_thresholds
+        if args.use_deviation_thresholds:
+            lower, upper = use.around_mean(lower, -1), use.around_mean(upper, 1)
+        low = use.below(lower) & ~nodes.unschedulable
+        high = use.above(upper) & ~low
         if low.sum() <= args.number_of_nodes or low.all():
             return ()
-        return use.move(cycle, high, low, args.target_thresholds, until_below=True)
+        limit = args.eviction_limits.node
+        return use.move(cycle, high, low, upper, until_below=True, selects=self._selects, per_node=limit)
+
+    def _selects(self, pod: PodView) -> bool:
+        return self._args.evictable_namespaces.admits(pod.namespace)

@@ -8,10 +8,10 @@ from ksched.framework.descheduling import DeschedulingCycle
 from ksched.objects import Taint
 from ksched.objects.core.tolerations import NO_SCHEDULE, PREFER_NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.descheduler.selection import SelectingArgs
 
 
-class NodeTaintsArgs(PluginArgs):
+class NodeTaintsArgs(SelectingArgs):
     """Taints count by ``key`` or ``key=value``: all but ``excludedTaints``, or only ``includedTaints``.
 
     ``includePreferNoSchedule``: also count PreferNoSchedule taints.
@@ -36,7 +36,7 @@ class RemovePodsViolatingNodeTaints:
         for node in nodes.objects:
             taints = [taint for taint in node.spec.taints if self._counts(taint)]
             if taints:
-                for pod in cycle.pods_on(node.name):
+                for pod in filter(self._args.selects, cycle.pods_on(node.name)):
                     if find_untolerated(taints, pod.tolerations, effects) is not None:
                         yield pod
 

@@ -1,23 +1,74 @@
-"""PodLifeTime: evict pods above a maximum age."""
+"""PodLifeTime: evict pods by age and status."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Literal
+
+from pydantic import NonNegativeInt, model_validator
 
 from ksched.framework.descheduling import DeschedulingCycle
+from ksched.objects.machinery.meta import Condition
 from ksched.tables import NodeView, PodView
+from ksched_plugins.descheduler.selection import Names, SelectingArgs, container_statuses, exits, reasons
 from ksched_plugins.plugin_args import PluginArgs
 
+State = Literal[
+    "Pending", "Running", "Succeeded", "Failed", "Unknown",
+    "NodeAffinity", "NodeLost", "Shutdown", "UnexpectedAdmissionError",
+    "PodInitializing", "ContainerCreating", "ImagePullBackOff", "CrashLoopBackOff", "CreateContainerConfigError",
+    "ErrImagePull", "CreateContainerError", "InvalidImageName",
+    "OOMKilled", "Error", "Completed", "DeadlineExceeded", "Evicted", "ContainerCannotRun", "StartError",
+]  # fmt: skip
+"""Phases, and the reasons of pods, of waiting containers and of terminated ones."""
 
-class PodLifeTimeArgs(PluginArgs):
-    """Pods older than ``maxPodLifeTimeSeconds``; with ``states`` only those in one of these phases."""
 
-    max_pod_life_time_seconds: int
-    states: tuple[str, ...] = ()
+class ConditionFilter(PluginArgs):
+    """Matches a pod condition that has all the values given."""
+
+    type: str = ""
+    status: str = ""
+    reason: str = ""
+    min_time_since_last_transition_seconds: NonNegativeInt | None = None
+
+    @model_validator(mode="after")
+    def _not_empty(self) -> ConditionFilter:
+        if not (self.type or self.status or self.reason) and self.min_time_since_last_transition_seconds is None:
+            raise ValueError("set at least one of type, status, reason and minTimeSinceLastTransitionSeconds")
+        return self
+
+    def matches(self, condition: Condition, cycle: DeschedulingCycle) -> bool:
+        """Test one condition of a pod."""
+        least, changed = self.min_time_since_last_transition_seconds, condition.last_transition_time
+        return (
+            self.type in ("", condition.type)
+            and self.status in ("", condition.status)
+            and self.reason in ("", condition.reason)
+            and (least is None or (changed is not None and cycle.seconds_since(changed) >= least))
+        )
+
+
+class PodLifeTimeArgs(SelectingArgs):
+    """A pod must meet every criterion given: older than ``maxPodLifeTimeSeconds``, and one each of ``states``,
+    ``conditions`` and ``exitCodes``. ``ownerKinds``: those to ``include`` or to ``exclude``."""
+
+    max_pod_life_time_seconds: int | None = None
+    states: tuple[State, ...] = ()
+    conditions: tuple[ConditionFilter, ...] = ()
+    exit_codes: tuple[int, ...] = ()
+    owner_kinds: Names = Names()
+    including_init_containers: bool = False
+    including_ephemeral_containers: bool = False
+
+    @model_validator(mode="after")
+    def _some_criterion(self) -> PodLifeTimeArgs:
+        if self.max_pod_life_time_seconds is None and not (self.states or self.conditions or self.exit_codes):
+            raise ValueError("set at least one of maxPodLifeTimeSeconds, states, conditions and exitCodes")
+        return self
 
 
 class PodLifeTime:
-    """Evicts old pods, the oldest first."""
+    """Evicts pods by age and status, the oldest first."""
 
     name = "PodLifeTime"
     Args = PodLifeTimeArgs
@@ -26,8 +77,21 @@ class PodLifeTime:
         self._args = args
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Select pods by their age since creation."""
-        states, limit = self._args.states, self._args.max_pod_life_time_seconds
-        old = [pod for pod in nodes.pods() if cycle.age_s(pod) > limit]
-        old = [pod for pod in old if not states or pod.pod.status.phase in states]
-        return sorted(old, key=cycle.age_s, reverse=True)
+        """Select among the pods that have a node, finished ones included."""
+        found = [pod for pod in (*nodes.pods(), *cycle.finished_pods()) if self._matches(pod, cycle)]
+        return sorted(found, key=cycle.age_s, reverse=True)
+
+    def _matches(self, pod: PodView, cycle: DeschedulingCycle) -> bool:
+        args, status = self._args, pod.pod.status
+        init, ephemeral = args.including_init_containers, args.including_ephemeral_containers
+        states = {status.phase, *reasons(pod, container_statuses(pod, init=init, ephemeral=ephemeral))}
+        codes = {one.exit_code for one in exits(container_statuses(pod, init=init))}
+        conditions = (wanted.matches(one, cycle) for wanted in args.conditions for one in status.conditions)
+        return (
+            args.selects(pod)
+            and args.owner_kinds.admits(*(owner.kind for owner in pod.pod.metadata.owner_references))
+            and (args.max_pod_life_time_seconds is None or cycle.age_s(pod) > args.max_pod_life_time_seconds)
+            and (not args.states or not states.isdisjoint(args.states))
+            and (not args.exit_codes or not codes.isdisjoint(args.exit_codes))
+            and (not args.conditions or any(conditions))
+        )

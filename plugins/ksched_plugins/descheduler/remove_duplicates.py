@@ -10,10 +10,10 @@ import numpy as np
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.tables import NodeView, PodView
 from ksched_plugins.descheduler.eligible import eligible
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.descheduler.selection import NamespacedArgs
 
 
-class RemoveDuplicatesArgs(PluginArgs):
+class RemoveDuplicatesArgs(NamespacedArgs):
     """``excludeOwnerKinds``: pods of these controllers may stay together."""
 
     exclude_owner_kinds: tuple[str, ...] = ()
@@ -32,7 +32,7 @@ class RemoveDuplicates:
         """Select duplicates: pods with the same owner and images."""
         grouped: defaultdict[Hashable, dict[str, list[PodView]]] = defaultdict(dict)
         for name in nodes.names.tolist():
-            for pod in cycle.pods_on(name):
+            for pod in filter(self._args.selects, cycle.pods_on(name)):
                 owner = pod.pod.metadata.controller
                 if owner is not None and owner.kind not in self._args.exclude_owner_kinds and cycle.may_evict(pod):
                     key = (pod.namespace, owner.kind, owner.name, tuple(sorted(pod.images)))

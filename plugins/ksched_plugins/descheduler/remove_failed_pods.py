@@ -6,16 +6,19 @@ from collections.abc import Iterable
 
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.tables import NodeView, PodView
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.descheduler.selection import SelectingArgs, container_statuses, exits, reasons
 
 
-class RemoveFailedPodsArgs(PluginArgs):
-    """``reasons``: only pods whose status names one of them (default: any). ``excludeOwnerKinds``: not those of these
-    controllers. ``minPodLifetimeSeconds``: only older ones."""
+class RemoveFailedPodsArgs(SelectingArgs):
+    """``reasons``, ``exitCodes``: only pods with one of them in their own or a container's status, which
+    ``includingInitContainers`` extends. ``excludeOwnerKinds``: not those of these controllers.
+    ``minPodLifetimeSeconds``: only older ones."""
 
     reasons: tuple[str, ...] = ()
+    exit_codes: tuple[int, ...] = ()
+    including_init_containers: bool = False
     exclude_owner_kinds: tuple[str, ...] = ()
-    min_pod_lifetime_seconds: int = 0
+    min_pod_lifetime_seconds: int = 3600
 
 
 class RemoveFailedPods:
@@ -29,11 +32,15 @@ class RemoveFailedPods:
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
         """Select failed pods, which are no longer counted on any node."""
+        age = self._args.min_pod_lifetime_seconds
+        return [pod for pod in cycle.failed_pods() if cycle.age_s(pod) >= age and self._matches(pod)]
+
+    def _matches(self, pod: PodView) -> bool:
         args = self._args
-        return [
-            pod
-            for pod in cycle.failed_pods()
-            if cycle.age_s(pod) >= args.min_pod_lifetime_seconds
+        statuses = container_statuses(pod, init=args.including_init_containers)
+        return (
+            args.selects(pod)
             and not any(owner.kind in args.exclude_owner_kinds for owner in pod.pod.metadata.owner_references)
-            and (not args.reasons or pod.pod.status.reason in args.reasons)
-        ]
+            and (not args.reasons or not reasons(pod, statuses).isdisjoint(args.reasons))
+            and (not args.exit_codes or any(one.exit_code in args.exit_codes for one in exits(statuses)))
+        )

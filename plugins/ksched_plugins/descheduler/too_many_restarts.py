@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Literal
 
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.tables import NodeView, PodView
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.descheduler.selection import SelectingArgs, container_statuses, reasons
 
 
-class TooManyRestartsArgs(PluginArgs):
+class TooManyRestartsArgs(SelectingArgs):
     """``podRestartThreshold``: the limit on restarts over all containers. ``includingInitContainers``: count init
-    containers too."""
+    containers too. ``states``: only pods in one of these states."""
 
     pod_restart_threshold: int
     including_init_containers: bool = False
+    states: tuple[Literal["Running", "CrashLoopBackOff"], ...] = ()
 
 
 class RemovePodsHavingTooManyRestarts:
@@ -28,11 +30,14 @@ class RemovePodsHavingTooManyRestarts:
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
         """Select pods whose restart count has reached the threshold."""
-        restarts = [(self._restarts(pod), pod) for pod in nodes.pods()]
+        restarts = [(self._restarts(pod), pod) for pod in nodes.pods() if self._matches(pod)]
         offenders = [(number, pod) for number, pod in restarts if number >= self._args.pod_restart_threshold]
         return [pod for _, pod in sorted(offenders, key=lambda one: -one[0])]
 
+    def _matches(self, pod: PodView) -> bool:
+        args = self._args
+        states = {pod.pod.status.phase, *reasons(pod, container_statuses(pod, init=args.including_init_containers))}
+        return args.selects(pod) and (not args.states or not states.isdisjoint(args.states))
+
     def _restarts(self, pod: PodView) -> int:
-        status = pod.pod.status
-        init = status.init_container_statuses if self._args.including_init_containers else ()
-        return sum(container.restart_count or 0 for container in (*status.container_statuses, *init))
+        return sum(one.restart_count or 0 for one in container_statuses(pod, init=self._args.including_init_containers))

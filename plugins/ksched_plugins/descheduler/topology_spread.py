@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from typing import Literal
 
 import numpy as np
 
@@ -12,14 +13,16 @@ from ksched.framework.descheduling import DeschedulingCycle
 from ksched.objects import LabelSelectorMatcher, TopologySpreadConstraint
 from ksched.tables import NodeView, PodView
 from ksched_plugins.descheduler.eligible import matching, tolerated
-from ksched_plugins.kubernetes.spread_constraints import HARD, HONOR, IGNORE, selector_of
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.descheduler.selection import SelectingArgs
+from ksched_plugins.kubernetes.spread_constraints import HONOR, IGNORE, selector_of
 
 
-class TopologySpreadArgs(PluginArgs):
-    """``constraints``: which kinds count, by their whenUnsatisfiable."""
+class TopologySpreadArgs(SelectingArgs):
+    """``constraints``: which kinds count, by their whenUnsatisfiable. ``topologyBalanceNodeFit``: only evict pods
+    that fit in a smaller domain."""
 
-    constraints: tuple[str, ...] = (HARD,)
+    constraints: tuple[Literal["DoNotSchedule", "ScheduleAnyway"], ...] = ("DoNotSchedule",)
+    topology_balance_node_fit: bool = True
 
 
 class RemovePodsViolatingTopologySpreadConstraint:
@@ -32,8 +35,12 @@ class RemovePodsViolatingTopologySpreadConstraint:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Balance each constraint, selecting a pod at most once and only if it fits in a smaller domain."""
-        pods = [pod for name in nodes.names.tolist() for pod in cycle.pods_on(name) if not pod.terminating]
+        """Balance each constraint, selecting a pod at most once. As upstream, only selected pods are counted."""
+        counted = {
+            name: [pod for pod in cycle.pods_on(name) if not pod.terminating and self._args.selects(pod)]
+            for name in nodes.names.tolist()
+        }
+        pods = [pod for of_node in counted.values() for pod in of_node]
         named: dict[str, PodView] = {}
         for constraint, selector, owner in self._distinct(pods):
             key = constraint.topology_key or ""
@@ -45,15 +52,13 @@ class RemovePodsViolatingTopologySpreadConstraint:
             domains: dict[str, list[PodView]] = {str(domain): [] for domain in nodes.label(key)[taking_part]}
             for name, domain in zip(nodes.names.tolist(), nodes.label(key).tolist(), strict=True):
                 if domain in domains:
-                    of_node = [
-                        pod for pod in cycle.pods_on(name) if not pod.terminating and pod.namespace == owner.namespace
-                    ]
+                    of_node = [pod for pod in counted[name] if pod.namespace == owner.namespace]
                     domains[domain] += [pod for pod in of_node if selector.matches(pod.labels)]
             average = sum(map(len, domains.values())) / max(len(domains), 1)
             small = [domain for domain, members in domains.items() if len(members) < average]
             wanting = taking_part & np.isin(nodes.label(key), small)
             for pod in _surplus(domains.values(), constraint.max_skew or 1, cycle):
-                if (cycle.fits(pod) & wanting).any():
+                if not self._args.topology_balance_node_fit or (cycle.fits(pod) & wanting).any():
                     named.setdefault(pod.uid, pod)
         return named.values()
 

@@ -60,8 +60,8 @@ class ClusterAutoscaler:
         again = [self._give_up_late()]
         with self._snapshot.trying():
             for machine in self._cloud.upcoming():
-                self._snapshot.add_node(self._cloud.node(machine.group, machine.name))
-            pods = unschedulable_pods(self._snapshot, self._to_help())
+                self._snapshot.add_new_node(self._cloud.node(machine.group, machine.name))
+            pods = unschedulable_pods(self._snapshot, [*self._to_help(), *self.scale_down.take_off_drained()])
             if pods and all(self._is_new(pod) for pod in pods):
                 return now + self._options.scan_interval
             if pods and self._scale_up(pods):

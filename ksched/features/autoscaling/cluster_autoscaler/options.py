@@ -39,6 +39,9 @@ class ClusterAutoscalerOptions(Options):
     scale_down_utilization_threshold: float = Field(
         0.5, ge=0, le=1, description="maximum requested share of a node that allows its removal"
     )
+    ignore_daemonsets_utilization: bool = Field(
+        False, description="subtract the requests of DaemonSet pods from both a node's requests and its capacity"
+    )
     scale_down_unneeded_time: Duration = Field(10 * MINUTE, description="time a node must be unneeded before removal")
     scale_down_unready_time: Duration = Field(20 * MINUTE, description="the same for a node that is not ready")
     scale_down_delay_after_add: Duration = Field(10 * MINUTE, description="scale-down delay after a scale-up")

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
-from ksched.features.autoscaling.drain import Drain, taint
+from ksched.features.autoscaling.drain import Drain, release, taint
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_daemon, is_mirror, local_volumes
 from ksched.framework.listers import Listers
 from ksched.objects import CPU, MEMORY
@@ -117,6 +117,13 @@ class ScaleDown:
         due = [max(one.since + self._patience(name) + 1, self.quiet_until) for name, one in self.unneeded.items()]
         return min([time for time in (*due, *self._recheck.values()) if time > now], default=None)
 
+    def take_off_drained(self) -> list[PodView]:
+        """Take the pods that are about to be evicted off their nodes and return them, as they need another place."""
+        pods = [pod for name in self.going for pod in self._movable(name)]
+        for pod in pods:
+            self._snapshot.take_off(pod)
+        return pods
+
     def _patience(self, name: str) -> int:
         """Return how long a node has to be unneeded."""
         ready = condition_of(self._snapshot.table.nodes[self._snapshot.table.index[name]].status.conditions, "Ready")
@@ -153,11 +160,14 @@ class ScaleDown:
         memory."""
         table = self._snapshot.table
         row = table.index[name]
+        pods = self._snapshot.pods_on(name) if self._options.ignore_daemonsets_utilization else ()
+        daemons = [pod for pod in pods if is_daemon(pod.pod)]
 
         def share(resource: str) -> float | None:
             number = table.resources.get(resource)
-            offered = 0 if number is None else int(table.allocatable[number, row])
-            return int(table.requested[number, row]) / offered if offered else None
+            ignored = sum(pod.requests.get(resource, 0) for pod in daemons)
+            offered = 0 if number is None else int(table.allocatable[number, row]) - ignored
+            return (int(table.requested[number, row]) - ignored) / offered if offered > 0 else None
 
         of_gpus = share(GPU_MILLI)
         return max(share(CPU) or 0.0, share(MEMORY) or 0.0) if of_gpus is None else of_gpus
@@ -231,7 +241,7 @@ class ScaleDown:
         if self._cloud.group_of(name) is None:
             return
         if gone:
-            self._cloud.release(name)
+            release(self._client, self._snapshot, self._cloud, name)
             return
         taint(PersistentClient(self._client), name, TO_BE_DELETED, on=False)
         delay = self._options.scale_down_delay_after_failure

@@ -172,8 +172,7 @@ class _Estimate:
         self._cloud = cloud
         self._group = group
         self._most = most
-        like = next((name for name in snapshot.table.index if cloud.group_of(name) == group), None)
-        self._own = snapshot.own_pods(like)
+        self._daemons = snapshot.daemons
         self._new: dict[str, None] = {}
         """Names of the new nodes, in order."""
         self._used: set[str] = set()
@@ -197,7 +196,8 @@ class _Estimate:
             if len(self._new) == self._most or (self._new and next(reversed(self._new)) not in self._used):
                 return
             name = f"{self._group}-new-{len(self._new)}"
-            self._trials.add_node(self._cloud.node(self._group, name), self._own)
+            node = self._cloud.node(self._group, name)
+            self._trials.add_node(node, self._daemons.on(node))
             self._new[name] = None
 
     def _place(self, pod: PodView) -> bool:

@@ -1,10 +1,9 @@
-"""Run the strategies periodically and evict the pods that the evictor allows (pkg/framework/plugins/defaultevictor)."""
+"""Run the strategies periodically and evict the pods that their evictor allows (pkg/descheduler)."""
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -12,84 +11,29 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import PERIODIC
 from ksched.errors import KschedError
-from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_daemon, is_mirror, local_volumes
+from ksched.features.autoscaling.descheduler.evictor import Evictor, Limits, ready_nodes
+from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, EvictorOptions
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.listers import Listers
 from ksched.framework.mistakes import plugin_error
-from ksched.objects.apis.scheduling import SYSTEM_CLASSES
-from ksched.objects.core.pod import Pod
+from ksched.objects.apis.scheduling import PriorityClass
 from ksched.objects.wellknown import FAILED
 from ksched.sim.kernel import SECOND
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
 
-EVICT = "descheduler.alpha.kubernetes.io/evict"
-"""Pod annotation that overrides the evictor's rules."""
-_CRITICAL = min(SYSTEM_CLASSES.values())
 
+class Strategy(NamedTuple):
+    """A plugin by the contract of :mod:`ksched.framework.descheduling`, and the evictor of its profile."""
 
-class Evictor:
-    """The rules and limits of one round. ``owned`` is the number of pods by the uid of their controller."""
-
-    def __init__(self, options: DeschedulerOptions, objects: Listers, owned: Counter[str | None]) -> None:
-        self._options = options
-        self._rules = options.evictor
-        self._objects = objects
-        self._owned = owned
-        self._by_node: Counter[str | None] = Counter()
-        self._by_namespace: Counter[str] = Counter()
-        self._taken: set[str] = set()
-
-    def allows(self, pod: PodView, age: int) -> bool:
-        """Test whether a pod of this age (ns) may be evicted."""
-        if EVICT in pod.annotations:
-            return True
-        rules = self._rules
-        return (
-            not is_mirror(pod.pod)
-            and not pod.terminating
-            and not self._is_protected(pod.pod)
-            and (rules.priority_threshold is None or pod.priority < rules.priority_threshold)
-            and age >= rules.min_pod_age
-            and (rules.min_replicas < 2 or self._owned[pod.owner] >= rules.min_replicas)
-        )
-
-    def _is_protected(self, pod: Pod) -> bool:
-        kinds = self._rules.protect
-        owned, failed = bool(pod.metadata.owner_references), pod.status.phase == FAILED
-        return (
-            (not owned and ("FailedBarePods" in kinds or not failed))
-            or ("DaemonSetPods" in kinds and is_daemon(pod))
-            or ("SystemCriticalPods" in kinds and (pod.spec.priority or 0) >= _CRITICAL)
-            or ("PodsWithLocalStorage" in kinds and any(local_volumes(pod)))
-            or ("PodsWithPVC" in kinds and any(volume.persistent_volume_claim for volume in pod.spec.volumes))
-            or ("PodsWithoutPDB" in kinds and not any(budgets_of(self._objects, pod)))
-        )
-
-    def take(self, pod: PodView) -> bool:
-        """Count an eviction; False where the pod was taken already or a limit is reached."""
-        options, node = self._options, pod.pod.spec.node_name
-        if (
-            pod.uid in self._taken
-            or _is_reached(options.max_evictions, len(self._taken))
-            or _is_reached(options.max_evictions_per_node, self._by_node[node])
-            or _is_reached(options.max_evictions_per_namespace, self._by_namespace[pod.namespace])
-        ):
-            return False
-        self._taken.add(pod.uid)
-        self._by_node[node] += 1
-        self._by_namespace[pod.namespace] += 1
-        return True
-
-
-def _is_reached(limit: int | None, number: int) -> bool:
-    return limit is not None and number >= limit
+    plugin: Any
+    evictor: EvictorOptions
 
 
 class Descheduler:
-    """``strategies`` are plugins by the contract of :mod:`ksched.framework.descheduling`, in their order."""
+    """Runs ``strategies`` in order, first those that deschedule and then those that balance."""
 
     def __init__(
         self,
@@ -97,7 +41,7 @@ class Descheduler:
         client: Client,
         snapshot: ClusterSnapshot,
         options: DeschedulerOptions,
-        strategies: Sequence[Any],
+        strategies: Sequence[Strategy],
     ) -> None:
         self.interval = options.interval
         self.evicted: set[str] = set()
@@ -108,6 +52,8 @@ class Descheduler:
         self._snapshot = snapshot
         self._options = options
         self._strategies = strategies
+        if any(strategy.evictor.priority_threshold_class for strategy in strategies):
+            client.informer(PriorityClass, on_add=snapshot.objects.put, on_delete=snapshot.objects.remove)
         self._wait()
 
     def _wait(self) -> None:
@@ -115,64 +61,63 @@ class Descheduler:
 
     @ignoring_division_by_zero
     def _round(self) -> None:
-        cycle = Round(self._clock, self._snapshot, self._options)
-        self.evicted.clear()
-        for method in STRATEGY_POINTS.values():
-            for strategy in self._strategies:
-                if hasattr(strategy, method):
-                    for pod in self._named(strategy, method, cycle):
-                        if cycle.take(pod):
-                            self.evicted.add(pod.uid)
-                            self._client.evict(pod.namespace, pod.name, uid=pod.uid)
+        table, limits, grace = self._snapshot.table, Limits(self._options), self._options.grace_period_seconds
+        self.evicted = limits.taken
+        rows = [table.index[node.name] for node in ready_nodes(self._snapshot, self._options.node_selector)]
+        nodes = NodeView(table, None if len(rows) == table.n else rows)
+        for method in STRATEGY_POINTS.values() if rows else ():
+            for plugin, rules in self._strategies:
+                if hasattr(plugin, method):
+                    cycle = Round(self._clock, self._snapshot, nodes, rules)
+                    for pod in _selected(plugin, method, nodes, cycle):
+                        if cycle.may_evict(pod) and limits.take(pod):
+                            self._client.evict(pod.namespace, pod.name, uid=pod.uid, grace_seconds=grace)
         self._wait()
 
-    def _named(self, strategy: Any, method: str, cycle: Round) -> list[PodView]:
-        nodes = NodeView(self._snapshot.table)
-        answer = call_plugin(strategy, method, nodes, cycle)
-        try:
-            return list(answer or ())  # a generator does its work only now
-        except KschedError:
-            raise
-        except Exception as error:
-            raise plugin_error(strategy, method, (nodes, cycle), error) from error
+
+def _selected(plugin: Any, method: str, nodes: NodeView, cycle: Round) -> list[PodView]:
+    answer = call_plugin(plugin, method, nodes, cycle)
+    try:
+        return list(answer or ())  # a generator does its work only now
+    except KschedError:
+        raise
+    except Exception as error:
+        raise plugin_error(plugin, method, (nodes, cycle), error) from error
 
 
 class Round:
-    """Implements :class:`ksched.framework.descheduling.DeschedulingCycle`."""
+    """Implements :class:`ksched.framework.descheduling.DeschedulingCycle` over the ``nodes`` that strategies see."""
 
-    def __init__(self, clock: Clock, snapshot: ClusterSnapshot, options: DeschedulerOptions) -> None:
+    def __init__(self, clock: Clock, snapshot: ClusterSnapshot, nodes: NodeView, rules: EvictorOptions) -> None:
         self.now = clock.kernel.now
         self.objects: Listers = snapshot.objects
         self._clock = clock
         self._snapshot = snapshot
-        self._node_fit = options.evictor.node_fit
-        owned = Counter(placed.pod.owner for _, placed in snapshot.table.pods())
-        self._evictor = Evictor(options, snapshot.objects, owned)
+        self._names: list[str] = nodes.names.tolist()
+        self._evictor = Evictor(rules, snapshot, self._age)
+
+    def _age(self, timestamp: str) -> int:
+        return self.now - self._clock.parse(timestamp)
+
+    def seconds_since(self, timestamp: str) -> float:
+        return self._age(timestamp) / SECOND
 
     def age_s(self, pod: PodView) -> float:
-        return self._age(pod) / SECOND
-
-    def _age(self, pod: PodView) -> int:
-        return self.now - self._clock.parse(pod.pod.metadata.creation_timestamp or "")
+        return self.seconds_since(pod.pod.metadata.creation_timestamp or "")
 
     def may_evict(self, pod: PodView) -> bool:
-        return self._evictor.allows(pod, self._age(pod)) and (not self._node_fit or bool(self.fits(pod).any()))
+        return self._evictor.allows(pod)
 
     def fits(self, pod: PodView) -> BoolArray:
-        snapshot = self._snapshot
-        own = snapshot.table.node_of(pod.uid)
-        with snapshot.trying():
-            if own is not None:
-                snapshot.take_off(pod)
-            found = set(snapshot.fitting(pod)) - {own}
-        return np.array([name in found for name in snapshot.table.names().tolist()], dtype=np.bool_)
+        found = self._snapshot.other_places(pod)
+        return np.array([name in found for name in self._names], dtype=np.bool_)
 
     def pods_on(self, node_name: str) -> list[PodView]:
         return self._snapshot.pods_on(node_name)
 
-    def failed_pods(self) -> list[PodView]:
-        return [PodView(pod) for pod in self._snapshot.failed.values()]
+    def finished_pods(self) -> list[PodView]:
+        names = set(self._names)
+        return [PodView(pod) for pod in self._snapshot.finished.values() if pod.spec.node_name in names]
 
-    def take(self, pod: PodView) -> bool:
-        """Test whether the pod may be evicted now and, if so, count it against the limits."""
-        return self.may_evict(pod) and self._evictor.take(pod)
+    def failed_pods(self) -> list[PodView]:
+        return [pod for pod in self.finished_pods() if pod.pod.status.phase == FAILED]

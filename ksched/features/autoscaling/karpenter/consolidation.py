@@ -10,7 +10,7 @@ from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Claim, Packing
 from ksched.features.autoscaling.samples import Samples
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_of_node
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of
 from ksched.objects.core.pod import Pod
 from ksched.objects.wellknown import DELETION_COST
 from ksched.tables import PodView
@@ -65,7 +65,7 @@ class Consolidation:
         snapshot = self._snapshot
         if snapshot.table.nodes[snapshot.table.index[name]].metadata.annotations.get(DO_NOT_DISRUPT) == "true":
             return None
-        pods = tuple(pod for pod in snapshot.pods_on(name) if not is_of_node(pod.pod) and not pod.terminating)
+        pods = tuple(pod for pod in snapshot.workload_on(name) if not pod.terminating)
         if any(self._keeps_node(pod.pod) for pod in pods):
             return None
         cost = 1 + sum(max(0.0, eviction_cost(pod)) for pod in pods)
@@ -130,28 +130,23 @@ class Consolidation:
                 self._snapshot.take_off(pod)
             packing = Packing(self._snapshot, self._cloud, self._options, self._samples, most=1)
             packing.place(moving, set(places).difference(names))
-            if packing.left:
+            starting = {machine.name for machine in self._cloud.upcoming()}
+            if packing.left or len(packing.claims) > 1 or packing.used & starting:
                 return None
             if not packing.claims:
                 return Command(names)
             (claim,) = packing.claims
-            return Command(names, claim.groups[0]) if self._is_cheaper(claim, candidates) else None
+            return Command(names, claim.groups[0]) if self._is_cheaper(packing, claim, candidates) else None
 
-    def _is_cheaper(self, claim: Claim, candidates: Sequence[Candidate]) -> bool:
+    def _is_cheaper(self, packing: Packing, claim: Claim, candidates: Sequence[Candidate]) -> bool:
         """Test whether a replacement saves money and is not of a type that could simply be kept."""
         most = sum(one.price for one in candidates)
         if len(candidates) > 1:
-            prices = [one.price for one in candidates if one.group in claim.groups and self._could_be(claim, one.group)]
+            prices = [
+                one.price for one in candidates if one.group in claim.groups and packing.could_be(claim, one.group)
+            ]
             most = min([most, *prices])
         return self._cloud.price(claim.groups[0]) < most
-
-    def _could_be(self, claim: Claim, group: str) -> bool:
-        """Test whether all pods of the claim fit on a machine of this group, too."""
-        with self._snapshot.trying():
-            for pod in claim.pods:
-                self._snapshot.take_off(pod)
-            self._snapshot.change_node(self._cloud.node(group, claim.name))
-            return all(self._snapshot.place(pod, [claim.name]) is not None for pod in claim.pods)
 
 
 def eviction_cost(pod: PodView) -> float:

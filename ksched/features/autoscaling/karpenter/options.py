@@ -12,7 +12,10 @@ from ksched.common.options import Options
 from ksched.objects.machinery.quantity import Quantity
 from ksched.sim.delays import Duration
 from ksched.sim.kernel import HOUR, SECOND
+from ksched.traces.pod_metadata import label_text
 
+NODE_POOL_LABEL = "karpenter.sh/nodepool"
+CAPACITY_TYPE_LABEL = "karpenter.sh/capacity-type"
 _BUDGET = re.compile(r"(100|[0-9]{1,2})%|[0-9]+")
 
 
@@ -76,6 +79,9 @@ class KarpenterOptions(Options):
         1 * SECOND, description="a batch of pending pods closes after this time without a new pod"
     )
     batch_max_duration: Duration = Field(10 * SECOND, description="maximum duration of a batch")
+    preference_policy: Literal["Respect", "Ignore"] = Field(
+        "Respect", description="whether preferred affinity and `ScheduleAnyway` spread are first tried as requirements"
+    )
     pools: dict[str, NodePool] = Field(
         default_factory=dict, description="NodePools by name; default: one called `default` with all groups"
     )
@@ -95,6 +101,11 @@ class KarpenterOptions(Options):
                 raise ValueError(f"node group {group!r} is in two pools")
         if sum(not pool.groups for pool in self.pools.values()) > 1:
             raise ValueError("only one pool may omit 'groups'")
+
+    def node_labels(self, group: str) -> dict[str, str]:
+        """Return the labels that Karpenter gives the nodes of a group."""
+        pool = self.pool_of(group)
+        return {} if pool is None else {NODE_POOL_LABEL: label_text(pool), CAPACITY_TYPE_LABEL: "on-demand"}
 
     def pool_of(self, group: str) -> str | None:
         """Return the pool a node group is in."""

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
+from ksched.features.autoscaling.karpenter.preferences import in_emptiest_domain, relaxations, topology_keys
 from ksched.features.autoscaling.samples import Samples, kind_of
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects import CPU, MEMORY, allocatable_amounts
@@ -32,8 +33,8 @@ class Claim:
 class Packing:
     """A placement of pods in the snapshot: on existing nodes, on claimed machines, then on new claims.
 
-    Use inside ``snapshot.trying()``. ``claims`` are the machines to provision, up to ``most``; ``left`` are the
-    unplaced pods.
+    Use inside ``snapshot.trying()``. ``claims`` are the machines to provision, ``used`` the existing nodes that got a
+    pod, and ``left`` the unplaced pods. Packing stops once there are more than ``most`` claims.
     """
 
     def __init__(
@@ -45,7 +46,11 @@ class Packing:
         most: int | None = None,
     ) -> None:
         self.claims: list[Claim] = []
+        self.used: set[str] = set()
         self.left: list[PodView] = []
+        self._respects_preferences = options.preference_policy == "Respect"
+        self._fixed: dict[str, int] = {}
+        """For each topology key, the number of claims whose domain can no longer change."""
         self._snapshot = snapshot
         self._cloud = cloud
         self._samples = samples
@@ -58,17 +63,20 @@ class Packing:
             for name, _ in pools
         }
 
-    def place(self, pods: Iterable[PodView], nodes: Collection[str] | None = None) -> None:
-        """Find a place for every pod, large ones first, on ``nodes`` (None: on any) or on machines to be bought.
+    def place(self, pods: Iterable[PodView], nodes: Collection[str]) -> None:
+        """Find a place for every pod, large ones first, on ``nodes`` or on machines to be bought.
 
         A pod that finds none is tried again as long as others do: it may belong near one of them.
         """
         queue = sorted(pods, key=_size)
+        if any(pod.spec.topology_spread_constraints for pod in queue):
+            self._add_offered_domains()
         while queue:
             left: list[PodView] = []
             without: set[Hashable] = set()
             for pod in queue:
-                if kind_of(pod) in without or not self._place(pod, nodes):
+                too_many = self._most is not None and len(self.claims) > self._most
+                if too_many or kind_of(pod) in without or not self._place(pod, nodes):
                     without.add(kind_of(pod))
                     left.append(pod)
             if len(left) == len(queue):
@@ -76,47 +84,96 @@ class Packing:
                 return
             queue = left
 
-    def _place(self, pod: PodView, nodes: Collection[str] | None) -> bool:
-        new = {claim.name for claim in self.claims}
-        fitting = self._snapshot.fitting(pod)
-        for name in fitting:
-            if name not in new and (nodes is None or name in nodes):
-                self._snapshot.put(pod, name)
+    def could_be(self, claim: Claim, group: str) -> bool:
+        """Test whether all pods of the claim also fit on a machine of this group."""
+        with self._snapshot.trying():
+            self._snapshot.change_new_node(self._cloud.node(group, claim.name))
+            return self._still_fit(claim)
+
+    def _add_offered_domains(self) -> None:
+        """Add an empty node of each group that takes no pods.
+
+        Spread constraints then count every zone that the pools offer, and their minimum per hostname is always 0.
+        """
+        for group in (group for groups in self._pools.values() for group in groups if self._cloud.groups[group].max):
+            name = f"{group}/offered"
+            if name not in self._snapshot.table.index:
+                self._snapshot.add_node(self._cloud.node(group, name))
+
+    def _place(self, pod: PodView, nodes: Collection[str]) -> bool:
+        for strict in relaxations(pod) if self._respects_preferences else [pod]:
+            found = self._find_place(strict, nodes)
+            if found is not None:
+                # The pod itself is placed, as its preferences do not bind other pods.
+                if isinstance(found, Claim):
+                    self._snapshot.put(pod, found.name)
+                    found.pods.append(pod)
+                else:
+                    self._snapshot.put(pod, found)
+                    self.used.add(found)
+                self._fix_domains(topology_keys(strict))
                 return True
+        return False
+
+    def _find_place(self, pod: PodView, nodes: Collection[str]) -> str | Claim | None:
+        """Return an existing node or a claim for the pod, changing or adding a claim if necessary."""
+        fitting = self._snapshot.fitting(pod)
+        existing = next((name for name in fitting if name in nodes), None)
+        if existing is not None:
+            return existing
         suitable = self._samples.groups_for(pod)
         if suitable is not None and not suitable:
-            return False
-        ready = new.intersection(fitting)
+            return None
+        ready = set(fitting)
         # Most claims are full, and there may be thousands of them.
         claims = [claim for claim in self.claims if claim.name in ready or len(claim.groups) > 1]
         for claim in sorted(claims, key=lambda claim: len(claim.pods)):
-            if claim.name in ready:
-                self._snapshot.put(pod, claim.name)
-                claim.pods.append(pod)
-                return True
-            if self._add(claim, pod, first=1):
-                return True
-        return len(self.claims) != self._most and any(self._buy(pool, pod, suitable) for pool in self._pools)
+            if claim.name in ready or self._choose_group(claim, pod, first=1):
+                return claim
+        for pool in self._pools:
+            for wanted in (in_emptiest_domain(pod), pod):
+                if wanted is not None and (bought := self._buy(pool, wanted, suitable)) is not None:
+                    return bought
+        return None
 
-    def _add(self, claim: Claim, pod: PodView, first: int = 0) -> bool:
-        """Put the pod on a machine to be bought, of the cheapest of its groups from the ``first`` that it fits on."""
-        for number, group in enumerate(claim.groups[first:], first):
+    def _choose_group(self, claim: Claim, pod: PodView, first: int = 0) -> bool:
+        """Make the claim of the cheapest group, from the ``first``, that fits the pod as well as its other pods."""
+        for group in claim.groups[first:]:
             with self._snapshot.trying() as keep:
-                if number:
+                if group != claim.groups[0]:
                     if not self._can_be_had(group):
                         continue
-                    self._snapshot.change_node(self._cloud.node(group, claim.name))
-                if self._snapshot.place(pod, [claim.name]) is not None:
+                    self._snapshot.change_new_node(self._cloud.node(group, claim.name))
+                if claim.name not in self._snapshot.fitting(pod):
+                    continue
+                if self._still_fit(claim):
                     keep()
-                    claim.groups = claim.groups[number:]
-                    claim.pods.append(pod)
+                    claim.groups = claim.groups[claim.groups.index(group) :]
                     return True
+                claim.groups = [other for other in claim.groups if other != group]
         return False
+
+    def _still_fit(self, claim: Claim) -> bool:
+        """Test the claim's pods on its changed node, whose labels and taints may no longer suit them."""
+        with self._snapshot.trying():
+            for pod in {kind_of(pod): pod for pod in claim.pods}.values():
+                self._snapshot.take_off(pod)
+                if self._snapshot.place(pod, [claim.name]) is None:
+                    return False
+        return True
+
+    def _fix_domains(self, keys: Iterable[str]) -> None:
+        """Keep the claims in their present domains, on which the placement of a pod now depends."""
+        for key in keys:
+            for claim in self.claims[self._fixed.get(key, 0) :]:
+                domains = {group: self._cloud.node(group, group).metadata.labels.get(key) for group in claim.groups}
+                claim.groups = [group for group in claim.groups if domains[group] == domains[claim.groups[0]]]
+            self._fixed[key] = len(self.claims)
 
     def _can_be_had(self, group: str) -> bool:
         return self._cloud.headroom(group) > sum(claim.groups[0] == group for claim in self.claims)
 
-    def _buy(self, pool: str, pod: PodView, suitable: Collection[str] | None) -> bool:
+    def _buy(self, pool: str, pod: PodView, suitable: Collection[str] | None) -> Claim | None:
         """Claim another machine that fits the pod, if the pool's limits allow it."""
         headroom = self._remaining_limits[pool]
         offers = {group: _offer(self._cloud, group) for group in self._pools[pool]}
@@ -128,19 +185,18 @@ class Packing:
             and all(offer.get(name, 0) <= left for name, left in headroom.items())
         ]
         if not groups:
-            return False
-        claim = Claim(f"{pool}-claim-{len(self.claims)}", pool, groups)
+            return None
+        claim = Claim(f"{pool}/claim-{self._snapshot.table.n}", pool, groups)
         with self._snapshot.trying() as keep:
-            like = next((name for name in self._snapshot.table.index if self._cloud.group_of(name) == groups[0]), None)
-            self._snapshot.add_node(self._cloud.node(groups[0], claim.name), self._snapshot.own_pods(like))
-            if not self._add(claim, pod):
-                return False
+            self._snapshot.add_new_node(self._cloud.node(groups[0], claim.name))
+            if not self._choose_group(claim, pod):
+                return None
             keep()
         self.claims.append(claim)
         for name in headroom:
             # The group is undecided until all pods are placed, so assume the largest.
             headroom[name] -= max(offers[group].get(name, 0) for group in claim.groups)
-        return True
+        return claim
 
 
 def _size(pod: PodView) -> tuple[int, int, str, str]:

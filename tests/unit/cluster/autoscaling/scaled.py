@@ -18,8 +18,12 @@ JOB = {"apiVersion": "batch/v1", "kind": "Job", "name": "work", "uid": "1", "con
 class Scaled:
     """``cluster`` with the node ``groups``; times are in seconds."""
 
-    def __init__(self, groups: dict[str, Any], *, seed: int = 0, nodes: Any = (), **options: Any) -> None:
-        config = ClusterOptions(controllers={"enabled": False}, autoscaling={"groups": groups, **options})
+    def __init__(
+        self, groups: dict[str, Any], *, seed: int = 0, nodes: Any = (), kubelets: bool = True, **options: Any
+    ) -> None:
+        config = ClusterOptions(
+            controllers={"enabled": False}, kubelet={"enabled": kubelets}, autoscaling={"groups": groups, **options}
+        )
         self.cluster = cluster = build_cluster(config, load_configuration({}), nodes, seed=seed)
         self.options = config.autoscaling
         self.evicted: list[str] = []

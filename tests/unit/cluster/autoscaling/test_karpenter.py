@@ -76,7 +76,7 @@ def test_an_empty_node_goes_at_once():
 
 def test_budgets_let_only_some_nodes_go_at_a_time():
     scaled = Scaled(with_sizes(small=4), scaler={"kind": "karpenter"})
-    scaled.run(26)
+    scaled.run(31)
     assert len(scaled.nodes) == 3, "a tenth of four, rounded up"
 
 

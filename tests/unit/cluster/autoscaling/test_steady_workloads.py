@@ -1,0 +1,73 @@
+"""Under a steady workload an autoscaler settles: every pod runs, and nodes stop coming and going."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from ksched.sim.kernel import MINUTE
+from tests.unit.cluster.autoscaling.scenarios import HOST, ZONE, affinity, group, scaled, spread, workload
+
+SPAN_MIN, SETTLED_MIN = 60, 35
+
+
+def scenario(seed):
+    """Draw groups in three zones, DaemonSets, and Deployments that can all run."""
+    rng = Random(seed)
+    groups = {}
+    for zone in "abc":
+        for cpu in (8, *rng.sample([2, 4, 16], rng.randint(0, 2))):
+            price = round(cpu * rng.uniform(0.8, 1.2), 2)
+            start_up = rng.choice(["20s", "45s", "2m"])
+            groups[f"{zone}{cpu}"] = group(cpu, price, zone=zone, start_up=start_up, start=int(rng.random() < 0.3))
+    manifests = []
+    for number in range(rng.randint(0, 2)):
+        spec = rng.choice([{}, {"nodeSelector": {ZONE: "a"}}])
+        if rng.random() < 0.7:
+            spec |= {"priorityClassName": "system-node-critical"}
+        manifests.append(workload(f"agent{number}", rng.choice([0.25, 0.5, 1]), **spec))
+    for name in "uvw"[: rng.randint(1, 3)]:
+        rules = [
+            {},
+            {"nodeSelector": {ZONE: rng.choice("abc")}},
+            spread(name),
+            spread(name, minDomains=3),
+            spread(name, HOST, maxSkew=2),
+            spread(name, whenUnsatisfiable="ScheduleAnyway"),
+            affinity("podAntiAffinity", name, HOST),
+            affinity("podAffinity", name, ZONE),
+        ]
+        spec, replicas = rng.choice([*((rule, 7) for rule in rules), (affinity("podAntiAffinity", name, ZONE), 3)])
+        manifests.append(workload(name, rng.choice([0.5, 1, 1.5, 2.5, 3.5]), rng.randint(1, replicas), **spec))
+    karpenter = {
+        "kind": "karpenter",
+        "preference_policy": rng.choice(["Respect", "Ignore"]),
+        "pools": {"all": {"consolidate_after": rng.choice(["0s", "30s"]), "budgets": [rng.choice(["10%", "100%"])]}},
+    }
+    autoscaler = {
+        "kind": "cluster-autoscaler",
+        "scale_down_unneeded_time": "1m",
+        "scale_down_delay_after_add": "1m",
+        "ignore_daemonsets_utilization": rng.random() < 0.5,
+    }
+    return groups, autoscaler if seed % 3 == 0 else karpenter, manifests
+
+
+def violations(folder, seed):
+    groups, scaler, manifests = scenario(seed)
+    record = scaled(folder, groups, scaler, *manifests, span=f"{SPAN_MIN}m")
+    changes = [time for node in record.nodes.values() for spell in node.present for time in spell if time]
+    if late := [time for time in changes if time > SETTLED_MIN * MINUTE]:
+        yield f"nodes came or went {len(late)} times after {SETTLED_MIN} minutes"
+    wanted = {one["metadata"]["name"]: one["spec"].get("replicas") for one in manifests}
+    for name, replicas in wanted.items():
+        running = sum(pod.workload == name and bool(pod.node) and pod.ended_ns is None for pod in record.pods.values())
+        if replicas is not None and running != replicas:
+            yield f"{running} of {replicas} pods of {name} run"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(24))
+def test_the_cluster_settles_with_all_pods_running(tmp_path, seed):
+    assert list(violations(tmp_path, seed)) == []
