@@ -7,7 +7,7 @@ import yaml
 
 from ksched import run_experiment
 from ksched.errors import InputError
-from ksched.objects import Pod
+from ksched.objects import ManifestWarning, Pod
 from ksched.objects.manifests import parse
 from ksched.testing import make_node, make_pod, node_affinity, term
 from tests.unit.cluster.autoscaling.scaled import Scaled
@@ -244,7 +244,7 @@ def test_a_policy_works_in_every_place(tmp_path, form):
 @pytest.mark.slow
 def test_an_experiment_stores_the_policy_and_not_its_path(tmp_path):
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump(policy(profile(evictor={"labelSelector": CACHE}))))
-    trace = {"generate": {"nodes": 3, "pods": 5}, "replay": {"mode": "timestamp", "horizon": "20m"}}
+    trace = {"generate": {"nodes": 6, "pods": 5}, "replay": {"mode": "timestamp", "horizon": "20m"}}
     experiment = {"name": "e", "trace": trace, "autoscaling": {"descheduler": "rules.yaml"}}
     (tmp_path / "e.yaml").write_text(yaml.safe_dump(experiment))
     run_experiment(tmp_path / "e.yaml", tmp_path / "out", jobs=1, progress=False)
@@ -279,3 +279,8 @@ def test_a_scenario_has_one_policy_from_its_start(tmp_path):
         played(tmp_path, {"for": "5m"}, {"at": "1m"}, policy(profile()))
     with pytest.raises(InputError, match="configures the descheduler too"):
         played(tmp_path, {"autoscaling": {"descheduler": policy(profile())}}, policy(profile()))
+
+
+def test_a_policy_without_strategies_gets_a_warning(tmp_path):
+    with pytest.warns(ManifestWarning, match="enables no strategy"):
+        played(tmp_path, {"for": "6m"}, policy(profile() | {"plugins": None}))

@@ -147,10 +147,15 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         descheduler = self.components.descheduler
         return max(now if self.components.may_help else 0, idle_since + descheduler.interval if descheduler else 0)
 
+    def scenario_warnings(self) -> Sequence[str]:
+        if self.options.descheduler is None or self._strategies:
+            return ()
+        return ("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance",)
+
     def warnings(self, end_ns: int) -> Sequence[str]:
         if self.options.has_trace_nodes:
-            return ()
-        return too_large(self.components.cloud, expected_pods(self.setup.trace()))
+            return self.scenario_warnings()
+        return (*self.scenario_warnings(), *too_large(self.components.cloud, expected_pods(self.setup.trace())))
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {"node_costs": node_costs(self.components.cloud, end_ns)} if self.options.groups else {}

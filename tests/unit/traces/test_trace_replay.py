@@ -59,6 +59,8 @@ def test_nodes_have_resources_devices_and_labels() -> None:
     assert first.metadata.labels == {
         "disktype": "ssd",
         "kubernetes.io/hostname": "n0",
+        **dict.fromkeys(("kubernetes.io/os", "beta.kubernetes.io/os"), "linux"),
+        **dict.fromkeys(("kubernetes.io/arch", "beta.kubernetes.io/arch"), "amd64"),
         "topology.kubernetes.io/zone": "z1",
         "ksched.dev/rack": "r9",
         "alibabacloud.com/gpu-card-model": "T4",

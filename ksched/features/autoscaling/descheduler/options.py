@@ -57,7 +57,7 @@ class EvictorOptions(Options):
 class DeschedulerProfile(Options):
     """Strategies with their own evictor."""
 
-    strategies: Strategies = Field(min_length=1, description=_STRATEGIES)
+    strategies: Strategies = Field(description=_STRATEGIES)
     evictor: EvictorOptions = Field(EvictorOptions(), description="rules that protect pods from eviction")
 
 

@@ -211,14 +211,12 @@ class _Profile(CamelOptions):
     plugin_config: tuple[_PluginConfig, ...] = ()
     plugins: _Plugins = _Plugins()
 
-    @property
-    def enabled(self) -> tuple[str, ...]:
-        return (*self.plugins.deschedule.enabled, *self.plugins.balance.enabled)
-
     def as_options(self) -> DeschedulerProfile:
         args = {one.name: one.args for one in reversed(self.plugin_config)}  # the first entry of a name counts
         evictor = DefaultEvictorArgs.model_validate(args.get(_EVICTOR, {}), context={"typed": True})
-        strategies = {name: args.get(name) for name in self.enabled}
+        strategies = {
+            name: args.get(name) for name in (*self.plugins.deschedule.enabled, *self.plugins.balance.enabled)
+        }
         return DeschedulerProfile(strategies=strategies, evictor=evictor.as_options())
 
 
@@ -228,7 +226,7 @@ class DeschedulerPolicy(CamelOptions):
     api_version: Literal["descheduler/v1alpha2"]
     kind: Literal["DeschedulerPolicy"]
     interval: Duration = Field(DEFAULT_INTERVAL, gt=0)
-    profiles: tuple[_Profile, ...]
+    profiles: tuple[_Profile, ...] = Field(min_length=1)
     node_selector: SelectorText = ""
     max_no_of_pods_to_evict_per_node: NonNegativeInt | None = None
     max_no_of_pods_to_evict_per_namespace: NonNegativeInt | None = None
@@ -239,18 +237,11 @@ class DeschedulerPolicy(CamelOptions):
     metrics_collector: Any = None
     metrics_providers: Any = None
 
-    @field_validator("profiles")
-    @classmethod
-    def _some_strategy(cls, profiles: tuple[_Profile, ...]) -> tuple[_Profile, ...]:
-        if not any(profile.enabled for profile in profiles):
-            raise ValueError("no strategy is enabled: list one under plugins.deschedule or plugins.balance")
-        return profiles
-
     def as_options(self) -> DeschedulerOptions:
         """Translate to ksched's options."""
         return DeschedulerOptions.model_construct(
             interval=self.interval,
-            profiles=tuple(profile.as_options() for profile in self.profiles if profile.enabled),
+            profiles=tuple(profile.as_options() for profile in self.profiles),
             node_selector=self.node_selector,
             grace_period_seconds=self.grace_period_seconds,
             max_evictions_per_node=self.max_no_of_pods_to_evict_per_node,
