@@ -469,8 +469,9 @@ def span(s, rng):
 
 @feature(0.85, needs="marginal_gain")
 def scaling(s, rng):
-    s.configure(run_time={"scaling": {2: 1.6, 3: 2}})
-    s.speeds = (s.speeds[0], s.speeds[1] * 2)
+    s.configure(run_time={"scaling": {0.5: 0.6, 2: 1.6, 3: 2}})
+    # The last pod of a gang that can shrink may receive the speed of the whole job.
+    s.speeds = (s.speeds[0], s.speeds[1] * 2 * max(job.size if 1 < job.gang_min < job.size else 1 for job in s.jobs))
 
 
 @feature(0.3, needs="services", full_model=True)

@@ -11,6 +11,7 @@ import ksched
 from ksched.errors import InputError, PluginError
 from ksched.testing import PluginContractError, check_plugin
 from ksched_plugins.job_policies.max_min_fairness import max_min_shares
+from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.queues.job_order import JobOrder
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
 
@@ -20,14 +21,14 @@ ELASTIC = f"{SHIPPED}.marginal_gain:MarginalGain"
 RACKS = f"{SHIPPED}.rack_consolidation:RackConsolidation"
 
 
-def run(folder, plugin, jobs, nodes=({},), *, args=None, expand="pods", deps=None, pod=None, **keys):
+def run(folder, plugin, jobs, nodes=({},), *, args=None, expand="pods", deps=None, pod=None, least=None, **keys):
     """Replay jobs given as (submission, run time, pods). By default a pod fills a node."""
     pods = [
         {"workload_id": number, "index": index, "t_submit": int(submit * S), "run_us": int(length * S), **(pod or {})}
         for number, (submit, length, size) in enumerate(jobs)
         for index in range(size)
     ]
-    make_trace(folder, pods, nodes, gangs=True, deps=deps or {})
+    make_trace(folder, pods, nodes, gangs=True, deps=deps or {}, gang_min=least)
     name = plugin if isinstance(plugin, str) else f"{__name__}:{plugin.__name__}"
     keys.setdefault("policy", {"plugins": [name], "args": {name.rpartition(":")[2]: args} if args else {}})
     return run_one(folder, {"mode": "timestamp", "estimates": "run-time", "expand": expand}, **keys)
@@ -115,6 +116,45 @@ def test_an_elastic_job_shrinks_for_another_and_grows_again(tmp_path):
     assert ends(output) == [304, 160]
     assert [size for action, size in columns(output, "job_events", "action", "size") if action == "resize"] == [1, 2]
     assert columns(output, "jobs", "useful_cpu_s", "wait_s") == [(400, 0), (60, 50)]
+
+
+class Sized:
+    """Runs the oldest job at the size for each period of 50 s."""
+
+    name = "Sized"
+
+    class Args(PluginArgs):
+        sizes: list[int]
+
+    def __init__(self, args):
+        self._sizes = args.sizes
+
+    def plan_jobs(self, plan, jobs, nodes):
+        assert (jobs.min_size[0], jobs.pods[0], jobs.max_size[0]) == (2, 4, 8)
+        plan.new_round(50)
+        plan.run(0, self._sizes[min(int(plan.now_s // 50), len(self._sizes) - 1)])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("full_model", [False, True])
+@pytest.mark.parametrize(
+    ("sizes", "end", "pod_seconds"),
+    [([2], 200, 400), ([3], 150, 450), ([8], 80, 640), ([8, 2], 125, 550), ([2, 3, 4], 150, 450), ([2, 8], 110, 580)],
+)
+def test_an_elastic_job_runs_at_any_size_in_its_range(tmp_path, sizes, end, pod_seconds, full_model):
+    """The job has 120 s of work at four pods. Its speed is 0.6 at two pods, 0.8 at three and 1.5 at eight."""
+    keys = {"run_time": {"scaling": {0.5: 0.6, 2: 1.5}}, "cluster": {"full_model": full_model}}
+    output = run(tmp_path, Sized, [(0, 120, 4)], [{}] * 8, args={"sizes": sizes}, least=2, **keys)
+    assert ends(output) == [pytest.approx(end)]
+    assert columns(output, "jobs", "useful_cpu_s", "wasted_cpu_s") == [(pytest.approx(480), 0)]
+    held = [stop - start for start, stop in columns(output, "pods", "t_scheduled_us", "t_end_us") if start is not None]
+    assert sum(held) / S == pytest.approx(pod_seconds)
+
+
+@pytest.mark.slow
+def test_marginal_gain_runs_two_jobs_at_their_minimum(tmp_path):
+    output = run(tmp_path, ELASTIC, [(0, 120, 4)] * 2, [{}] * 4, least=2, run_time={"scaling": {0.5: 0.6}})
+    assert ends(output) == [pytest.approx(200)] * 2
 
 
 @pytest.mark.slow

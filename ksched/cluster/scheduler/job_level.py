@@ -75,6 +75,7 @@ class JobLevel:
         self._admitted: list[tuple[Job, Start, list[str]]] = []
         """The jobs last handed to the queue, with the uids of those pods."""
         self._stalled: dict[Job, None] = {}
+        self._vacating: dict[Job, None] = {}
         self._needs_plan = self._needs_step = self._is_scheduled = False
         self._planned_for: list[int] = []
         self._timer: Timer | None = None
@@ -126,8 +127,12 @@ class JobLevel:
     def remove(self, pod: Pod) -> None:
         """Forget a pod that has finished or was deleted."""
         uid = pod.metadata.uid or ""
-        if uid in self._store.by_pod:
-            self._store.remove(uid, interrupted=is_leaving(pod))
+        if (job := self._store.by_pod.get(uid)) is not None:
+            interrupted = is_leaving(pod)
+            if job.submitted and not interrupted and uid in job.nodes and uid not in job.workers:
+                job.vacated.append(job.nodes[uid])
+                self._vacating[job] = None
+            self._store.remove(uid, interrupted=interrupted)
         self.planner.leaving.pop(uid, None)
         self.reports.attempts.pop(uid, None)
         self._offered.clear()
@@ -169,6 +174,8 @@ class JobLevel:
     def _step(self) -> None:
         if self._scheduler.is_idle:
             self._check_admitted()
+            if self._vacating:
+                self._keep_sizes()
             self._release_workers()
             while not self._admit_next() and self._needs_plan and self._scheduler.is_idle:
                 self._plan()
@@ -244,6 +251,7 @@ class JobLevel:
     def _carry_out(self, job: Job, change: Change, reserves: bool) -> None:
         (rows, shapes), names = change.placement, self._capacity.table.node_names
         self._cancel_start(job)
+        job.vacated.clear()
         if change.stops:
             self._stop(job, change)
         if len(rows) > (kept := len(job.nodes)):
@@ -251,10 +259,21 @@ class JobLevel:
             nodes = [names[row] for row in rows[kept:]]
             job.start = Start(nodes, shapes[kept:], limits, reserves, self._kernel.now + _PATIENCE)
             self.planner.starting[job] = None
-            if self.workers is not None and len(rows) > len(job.shapes):
-                self.workers.create(job, len(rows) - len(job.shapes))
+            if self.workers is not None and job.curve and (count := len(rows) - job.own - len(job.workers)) > 0:
+                self.workers.create(job, count)
             if reserves:
                 self._kernel.call_at(job.start.expires, self._expire, job, job.start, priority=PLAN_JOBS - 1)
+
+    def _keep_sizes(self) -> None:
+        """Replace the finished pods of elastic jobs on their nodes, by own pods that have yet to run or by workers."""
+        for job in [job for job in self._vacating if job.start is None]:
+            del self._vacating[job]
+            job.own = len(job.pods) - len(job.workers)
+            nodes, job.vacated = [*job.nodes.values(), *job.vacated], []
+            placement = self._capacity.placement(nodes, job.shapes_at(len(nodes)))
+            if job.own and not job.queued and -1 not in placement.rows:
+                limits = np.bincount(np.array(placement.rows, dtype=np.intp), minlength=self._capacity.table.n)
+                self._carry_out(job, Change(placement, False, self.planner.policies[-1], limits), reserves=True)
 
     def _expire(self, job: Job, start: Start) -> None:
         if job.start is start:

@@ -17,7 +17,7 @@ from ksched.common.options import Options
 from ksched.errors import InputError, nearest
 from ksched.framework.jobs.store import Job, Successor
 from ksched.objects import ObjectMeta, Pod
-from ksched.objects.scaling import SCALING, WORKER_OF
+from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF
 from ksched.objects.wellknown import ESTIMATED_RUN, JOB_ANNOTATION, MODEL, REQUESTED_RUN, WORKLOAD_ANNOTATION
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
@@ -146,7 +146,8 @@ class _Workers:
         if spec.scheduling_group or spec.workload_ref:
             spec = spec.replaced(scheduling_group=None, workload_ref=None)
         labels = {key: like.labels[key] for key in LABELS.values() if key in like.labels}
-        written = {key: like.annotations[key] for key in (SCALING, MODEL, *labels) if key in like.annotations}
+        copied = (SCALING, SUBMITTED_SIZE, MODEL, *labels)
+        written = {key: like.annotations[key] for key in copied if key in like.annotations}
         written |= {WORKER_OF: str(job.id), JOB_ANNOTATION: like.job}
         for _ in range(count):
             self._created[workload] += 1

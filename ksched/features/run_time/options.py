@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from pydantic import (
+    AfterValidator,
     BeforeValidator,
     Field,
     PositiveFloat,
@@ -46,7 +47,13 @@ def _number(key: Any) -> Any:
     return float(key) if isinstance(key, str) else key  # keys are text in JSON
 
 
-Curve = dict[Annotated[float, BeforeValidator(_number), Field(gt=1, le=1024)], PositiveFloat]
+def _not_one(multiple: float) -> float:
+    if multiple == 1:
+        raise ValueError("the speed at the submitted size is always 1: give other multiples")
+    return multiple
+
+
+Curve = dict[Annotated[float, BeforeValidator(_number), Field(gt=0, le=1024), AfterValidator(_not_one)], PositiveFloat]
 
 
 class RunTimeOptions(Options):
@@ -72,7 +79,8 @@ class RunTimeOptions(Options):
     scaling: Curve | dict[str, Curve] | None = Field(
         None,
         description="speed at multiples of the submitted size, `{2: 1.8, 4: 3}`, or such a curve for each `model` or "
-        "`app` (`*`: all others); job policies may grow jobs up to the largest multiple",
+        "`app` (`*`: all others); job policies may grow jobs up to the largest multiple, and shrink a "
+        "gang down to its `gang_min`",
     )
     model: str | None = Field(None, description="a class of your own: `path/to/file.py:Class`")
     args: dict[str, Any] = Field({}, description="arguments of that class")

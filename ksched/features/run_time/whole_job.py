@@ -9,7 +9,7 @@ from typing import Any
 
 from ksched.cluster.kubelet.execution.work import Machine, RunningPod
 from ksched.objects.node_labels import resolve_label
-from ksched.objects.scaling import SCALING, WORKER_OF, ScalingCurve, scaling_annotation
+from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve, scaling_annotation
 from ksched.objects.wellknown import APP_LABEL, GANG_MIN, MODEL
 from ksched.traces.pod_templates import pods_of, with_pods
 from ksched.traces.replay import Arrival, Replay
@@ -35,15 +35,18 @@ def _domain(node: Machine, key: str) -> str | None:
 
 
 class Scaling:
-    """The speedup of an elastic job that a job policy has grown."""
+    """The speedup of an elastic job at its present size, shared among those of its own pods that run."""
 
     def job_speed(self, pods: Sequence[RunningPod], nodes: Sequence[Machine]) -> float:
         curve, own = ScalingCurve.of(pods[0].annotations), sum(WORKER_OF not in pod.annotations for pod in pods)
-        return curve.at(len(pods) / own) if curve and own else 1.0
+        if not curve or not own:
+            return 1.0
+        submitted = int(pods[0].annotations.get(SUBMITTED_SIZE, own))
+        return curve.at(len(pods) / submitted) * (submitted / own)
 
 
 def with_curves(replay: Replay, trace: Trace, curves: Mapping[str, Mapping[float, float]]) -> Replay:
-    """Annotate jobs with their scaling curve if they have an end and all their pods start together."""
+    """Annotate jobs with their scaling curve if they have an end and are a gang or a single pod."""
     texts = {name: scaling_annotation(curve) for name, curve in curves.items()}
     sizes = Counter(column(trace.pods, "workload_id").tolist())
 
@@ -51,11 +54,13 @@ def with_curves(replay: Replay, trace: Trace, curves: Mapping[str, Mapping[float
         meta = pods_of(arrival.objects[0]).metadata
         names = (meta.annotations.get(MODEL), meta.annotations.get(APP_LABEL) or meta.labels.get(APP_LABEL), "*")
         text = next((texts[name] for name in names if name in texts), None)
-        if not text or None in arrival.run_ns or int(meta.annotations.get(GANG_MIN, 1)) < sizes[arrival.workload_id]:
+        least, size = int(meta.annotations.get(GANG_MIN, 1)), sizes[arrival.workload_id]
+        if not text or None in arrival.run_ns or least == 1 < size:
             return arrival
+        added = {SCALING: text} | ({SUBMITTED_SIZE: str(size)} if least < size else {})
 
         def fields(pod: Any) -> dict[str, Any]:
-            return {"metadata": pod.metadata.replaced(annotations={**pod.metadata.annotations, SCALING: text})}
+            return {"metadata": pod.metadata.replaced(annotations={**pod.metadata.annotations, **added})}
 
         return replace(arrival, objects=tuple(with_pods(obj, fields) for obj in arrival.objects))
 

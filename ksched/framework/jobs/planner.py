@@ -53,6 +53,7 @@ class Planner:
         self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
         self.capacity = Capacity(framework.table, framework.profile)
         self.store = JobStore(self.capacity, framework.objects)
+        self.store.can_shrink = self.allocates and not any(getattr(each, "has_quotas", False) for each in policies)
         self.starting: dict[Job, None] = {}
         self.leaving: dict[str, Leaving] = {}
         self.reasons: Interner[tuple[str, str]] = Interner()

@@ -13,7 +13,7 @@ from ksched.framework.jobs.capacity import Capacity, Placement
 from ksched.framework.listers import Listers
 from ksched.framework.quorum import quorum
 from ksched.objects import CPU, Node
-from ksched.objects.scaling import WORKER_OF, ScalingCurve
+from ksched.objects.scaling import SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray, IntArray
@@ -27,7 +27,7 @@ _FIXED = np.dtype(
 _STATE = np.dtype(
     [(name, np.int64) for name in ("shape", "size", "min_size", "pods", "max_size", "limit", "since")]
     + [(name, np.float64) for name in ("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate")]
-    + [("admitted", np.int64), ("stalled", np.bool_), ("listed", np.bool_)],
+    + [("admitted", np.int64), ("stalled", np.bool_), ("elastic", np.bool_), ("listed", np.bool_)],
     align=True,
 )
 _MAX_ABSENT = 10_000
@@ -72,6 +72,12 @@ class Job:
     """The pods that the scheduling queue has received, until they are bound."""
     shapes: list[int] = field(default_factory=list)
     """The shapes of its own pods, placed ones first."""
+    own: int = 0
+    """The number of its own pods, including those that a start waits for."""
+    submitted: int = 0
+    """The submitted size of an elastic job that may run below it, else 0. ``shapes`` keeps that length."""
+    vacated: list[str] = field(default_factory=list)
+    """The nodes on which pods of such a job have done their work, and others are to take over."""
     start: Start | None = None
     min_size: int = 1
     is_listed: bool = False
@@ -108,6 +114,8 @@ class JobStore:
         self.priorities: set[int] = set()
         self.can_grow = False
         """Whether something creates the additional pods of elastic jobs."""
+        self.can_shrink = False
+        """Whether elastic jobs keep their size as pods finish, which lets them run below the submitted one."""
         self._objects = objects
         self._by_key: dict[Hashable, Job] = {}
         self._absent: dict[Job, None] = {}
@@ -166,6 +174,8 @@ class JobStore:
             pod = PodView(pod.pod.replaced(spec=pod.spec.replaced(node_name=None)))
         curve = ScalingCurve.of(pod.annotations) if self.can_grow else None
         job = self._by_key[key] = self.by_slot[slot] = Job(key, self._submitted, slot, pod, curve)
+        if curve and self.can_shrink:
+            job.submitted = int(pod.annotations.get(SUBMITTED_SIZE, 0))
         self._submitted += 1
         self.priorities.add(pod.priority)
         user, tenant, queue = pod.user, pod.tenant, pod.queue
@@ -208,7 +218,9 @@ class JobStore:
                 job.nodes.pop(uid, None)
         if job.start is None and len(job.pods) > len(job.workers):
             job.shapes = [capacity.shape_of(job.pods[uid]) for uid in job.nodes | job.pods if uid not in job.workers]
-            job.min_size = quorum(self._objects, pod)
+            job.own, job.min_size = len(job.shapes), quorum(self._objects, pod)
+            if job.submitted and job.own >= job.min_size:
+                job.shapes, job.min_size = job.shapes_at(max(job.submitted, job.own)), pod.gang_min
         job.shapes = job.shapes or [capacity.shape_of(pod)]
         placed, pods, is_listed = len(job.nodes), len(job.shapes), bool(job.pods or job.start)
         size = placed + (len(job.start.nodes) if job.start else 0)
@@ -221,7 +233,7 @@ class JobStore:
             *(size if pods < job.min_size else max_size, now),
             *(ran + rates[0] * elapsed, service + rates[1] * elapsed, done + rates[2] * elapsed),
             *(placed > 0, placed * service_rate(pod), job.curve.at(placed / pods) if job.curve else placed > 0),
-            *(admitted, admitted > placed, is_listed),
+            *(admitted, admitted > placed, job.curve is not None, is_listed),
         )
         self.changed.add(job.id)
         if not is_listed:

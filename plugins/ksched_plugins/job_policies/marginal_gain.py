@@ -20,7 +20,7 @@ class MarginalGainArgs(PluginArgs):
 
 
 class MarginalGain:
-    """Gives each job its submitted size, then adds pods where they save the most time per dominant share.
+    """Gives each job its smallest size, then adds pods where they save the most time per dominant share.
 
     Jobs are elastic if ``run_time.scaling`` gives them a curve.
 
@@ -35,11 +35,14 @@ class MarginalGain:
         self._round_s = args.round_seconds
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        elastic = jobs.max_size > jobs.pods
+        elastic = jobs.elastic & (jobs.max_size > jobs.min_size)
         resizable = elastic & (~jobs.running | (elastic.any() and plan.new_round(self._round_s)))
-        for row in np.flatnonzero(resizable & (jobs.size > jobs.pods)).tolist():
-            plan.start(row, jobs.pods[row])
-        plan.fill(plan.order)
+        for row in np.flatnonzero(resizable & (jobs.size > jobs.min_size)).tolist():
+            plan.start(row, jobs.min_size[row])
+        order = plan.order
+        while started := plan.fill(order[~(elastic & (plan.sizes > 0))[order]], count=1):
+            if elastic[row := started[0]] and plan.sizes[row] > jobs.min_size[row]:
+                plan.start(row, jobs.min_size[row])
         share = cluster_shares(jobs, nodes).max(axis=1).clip(1e-9)
         left_s = np.where(np.isinf(jobs.left_s), self._round_s, jobs.left_s.clip(1))
 
@@ -47,7 +50,7 @@ class MarginalGain:
             size = plan.sizes[row]
             return float(left_s[row] * (1 / jobs.speedup(row, size) - 1 / jobs.speedup(row, size + 1)) / share[row])
 
-        heap = [(-gain(row), row) for row in np.flatnonzero(resizable & (plan.sizes >= jobs.pods)).tolist()]
+        heap = [(-gain(row), row) for row in np.flatnonzero(resizable & (plan.sizes >= jobs.min_size)).tolist()]
         heapify(heap)
         while heap and heap[0][0] < 0:
             _, row = heappop(heap)

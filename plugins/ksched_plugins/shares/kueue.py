@@ -45,6 +45,7 @@ class Kueue(QuotaHooks):
     Args = KueueArgs
     job_stage = "admit"
     saves_work = False
+    has_quotas = True  # which count only the submitted pods, so elastic jobs get no others
 
     def __init__(self, args: KueueArgs) -> None:
         self._args = args

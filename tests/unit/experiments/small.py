@@ -47,6 +47,7 @@ def make_trace(
     deps: Mapping[int, Sequence[int]] = MappingProxyType({}),
     node_events: Sequence[Mapping[str, Any]] = (),
     gangs: bool = False,
+    gang_min: int | None = None,
 ) -> Path:
     """A trace directory; each pod is a workload of its own unless it names one, with ``gangs`` one that is a gang."""
     pod_rows = [{"pod_id": i, "workload_id": i, **POD, **pod} for i, pod in enumerate(pods)]
@@ -71,7 +72,7 @@ def make_trace(
     }
     if gangs:
         for row in rows["workloads"]:
-            row["gang_min"] = row["n_pods"]
+            row["gang_min"] = gang_min or row["n_pods"]
     tables = {}
     for name, given in rows.items():
         keys = [c.name for c in TABLES[name].columns if any(c.name in row for row in given)]
