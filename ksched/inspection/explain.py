@@ -79,7 +79,9 @@ class RunExplainer:
         number = row["seq"]
         session = self._session_before(number)
         if session.position != number:
-            raise InputError(f"decision {number} was made within the scheduling cycle of a pod group")
+            raise InputError(
+                f"decision {number} was made by a job policy or within the scheduling cycle of a pod group"
+            )
         if session.pod != row["pod"]:
             raise self._choices.mismatch(number, f"{session.pod} is next, recorded {row['pod']}")
         explanation, nodes = session.explain(fit_on=fit_on), session.nodes

@@ -117,10 +117,12 @@ class RunSession:
     def step(self) -> Decision:
         """Make the next decision, advance to just before the following one, and return the decision."""
         self._held()
+        position = self.position
         self._scheduler.decide()
-        self._to_next_decision()
+        made = self.decision if self.position > position else None
+        self._to_next_decision()  # which may pass a job policy's preemptions
         assert self.decision is not None
-        return self.decision
+        return made or self.decision
 
     def run_to(
         self,

@@ -254,3 +254,18 @@ def test_explain_and_life_name_the_job_policy(tmp_path):
     explanation = ksched.explain_run(results, late)
     assert (explanation.decision.node, sum("Fifo" in note for note in explanation.notes)) == ("n0", 2)
     assert str(ksched.life(results, late)).count("Fifo") == 2
+
+
+@pytest.mark.slow
+def test_explain_life_and_diff_follow_a_preemption(tmp_path):
+    make_trace(tmp_path, [{"run_us": 100 * S}, {"t_submit": 5 * S}, {"t_submit": 6 * S, "run_us": 200 * S}])
+    policies = {"fifo": {"plugins": ["Fifo"]}, "srtf": {"plugins": ["ShortestRemainingTime"]}}
+    keys = {"axes": {"policy": policies}, "job_overheads": {"suspend": 0}}
+    keys["trace"] = {"path": "trace", "replay": {"mode": "timestamp", "estimates": "run-time", "expand": "pods"}}
+    results = tmp_path / "results"
+    fifo, srtf = ksched.run_experiment(experiment_file(tmp_path, **keys), results, jobs=1).results.finished
+    assert "preempts default/w0" in str(ksched.life(results, "w1", policy="srtf"))
+    explained = [ksched.explain_run(results, "w1", attempt=attempt, policy="srtf").decision for attempt in (1, 2)]
+    assert [(each.node, each.victims) for each in explained] == [(None, ("default/w0",)), ("n0", ())]
+    assert ksched.open_run(results, policy="srtf").step().node == "n0"
+    assert "w1" in str(ksched.diff(fifo.folder, srtf.folder))
