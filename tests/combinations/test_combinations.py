@@ -40,6 +40,7 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "elastic gangs run below their submitted size": (1, "gangs partial_gangs marginal_gain scaling"),
     "a retried status write does not undo a later one": (
         1318,
         "gangs partial_gangs kueue reclaim etcd_latency cluster_autoscaler checkpoints component_partition "
