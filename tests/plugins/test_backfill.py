@@ -5,12 +5,14 @@ from __future__ import annotations
 import math
 import random
 from typing import NamedTuple
+from unittest.mock import patch
 
 import pytest
 
+from ksched.framework.jobs.capacity import Capacity
 from ksched.testing import check_plugin
 from ksched_plugins.backfilling.backfill import Backfill
-from tests.unit.experiments.small import S, columns, make_trace, run_one
+from tests.unit.experiments.small import GIB, S, columns, make_trace, run_one
 
 PROCESSORS = 10
 POLICY = f"{Backfill.__module__}:Backfill"
@@ -124,3 +126,16 @@ def test_jobs_of_many_pods_are_backfilled_as_a_whole(tmp_path):
 
 def test_it_keeps_the_contract():
     check_plugin(Backfill)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("plugin", ["Backfill", "Fifo"])
+def test_a_backlog_that_fragmentation_blocks_is_not_tried_job_by_job(tmp_path, plugin):
+    """One node has cpu left and the other memory, so the totals would admit each of the 60 different jobs."""
+    holders = [{"cpu_milli": 7.5e3, "memory_b": GIB}, {"cpu_milli": 1e3, "memory_b": 15 * GIB // 2}]
+    backlog = [{"t_submit": (1 + i) * S, "cpu_milli": 1e3 + i, "memory_b": GIB, "run_us": S} for i in range(60)]
+    make_trace(tmp_path, [pod | {"run_us": 100 * S} for pod in holders] + backlog, [{"cpu_milli": 8e3}] * 2)
+    with patch.object(Capacity, "fit", autospec=True, side_effect=Capacity.fit) as fit:
+        output = run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy={"plugins": [plugin]})
+    assert min(columns(output, "pods", "t_scheduled_us")[2:]) == (100 * S,)
+    assert fit.call_count < 10 * len(backlog)

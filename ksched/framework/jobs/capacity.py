@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 CLAIMED_GPUS = "claimed GPUs"
 """A pseudo-resource, in thousandths, for GPUs that are claimed instead of requested."""
+_MANY = 1 << 31
 _CORDON = "node.kubernetes.io/unschedulable"
 
 
@@ -30,7 +31,7 @@ def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
         request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
     """
     requested = request > 0
-    counts: Int64Array = np.maximum((free[requested] // request[requested, None]).min(axis=0), 0)
+    counts: Int64Array = np.maximum(np.minimum.reduce(free[requested] // request[requested, None]), 0)
     return counts
 
 
@@ -65,6 +66,9 @@ class Capacity:
         self._numbers: dict[Hashable, int] = {}
         self._constraints: list[str] = []
         self._eligible: dict[str, tuple[int, int, BoolArray]] = {}
+        self._kinds = np.zeros(16, dtype=np.intp)
+        """By shape: the first shape with the same node constraints and GPU request; -1 for a mean of several."""
+        self._first_of_kind: dict[Hashable, int] = {}
         self.shares_gpus = False
 
     def shape_of(self, pod: PodView) -> int:
@@ -91,7 +95,9 @@ class Capacity:
         if shapes.count(first) == len(shapes):
             return first
         mean = dict(zip(self.resources, (self.requests[shapes].sum(axis=0) // len(shapes)).tolist(), strict=True))
-        return self._number(tuple(Counter(shapes).items()), mean, self._constraints[first], self.examples[first])
+        shape = self._number(tuple(Counter(shapes).items()), mean, self._constraints[first], self.examples[first])
+        self._kinds[shape] = -1
+        return shape
 
     def _number(self, key: Hashable, requests: Mapping[str, int], constraints: str, pod: PodView) -> int:
         shape = self._numbers.setdefault(key, len(self._numbers))
@@ -100,6 +106,8 @@ class Capacity:
             if added or shape == len(self.requests):
                 self.resources += added
                 self.requests = np.pad(self.requests, ((0, shape), (0, len(added))))
+                self._kinds = np.pad(self._kinds, (0, shape))
+            self._kinds[shape] = self._first_of_kind.setdefault((constraints, repr(pod.gpu)), shape)
             self.requests[shape] = [requests.get(name, 0) for name in self.resources]
             self.examples.append(pod)
             self._constraints.append(constraints)
@@ -151,11 +159,26 @@ class Capacity:
 
     def room(self, shape: int, free: Int64Array, vacated: BoolArray | bool = False) -> Int64Array:
         """Count the pods of a shape that fit on each node. The present GPU devices count unless it is ``vacated``."""
-        counts = count_fitting(free, self.requests[shape]) * self.eligible(shape)
+        return self._usable(shape, count_fitting(free, self.requests[shape]), vacated)
+
+    def _usable(self, shape: int, counts: Int64Array, vacated: BoolArray | bool) -> Int64Array:
+        counts = counts * self.eligible(shape)
         if self.shares_gpus and self.examples[shape].gpu is not None:
             on_devices = count_on_devices(self.examples[shape], NodeView(self.table))
             counts = np.where(vacated, counts, np.minimum(counts, on_devices))
         return counts
+
+    def total_room(self, shapes: IntArray, free: Int64Array, vacated: BoolArray) -> Int64Array:
+        """Return the sum of :meth:`room` for each of many shapes; a large number for the mean of different pods."""
+        distinct, numbers = np.unique(shapes, return_inverse=True)
+        kinds, requests = self._kinds[distinct], self.requests[distinct]
+        nodes = (free.clip(0) >= requests.min(axis=0)[:, None]).all(axis=0).nonzero()[0]
+        counts, unlimited = np.full((len(distinct), len(nodes)), _MANY), np.full(len(vacated), _MANY)
+        for kind in np.unique(kinds[kinds >= 0]).tolist():
+            counts[kinds == kind] = self._usable(kind, unlimited, vacated)[nodes]
+        for amounts, request in zip(free[:, nodes].clip(0), requests.T[:, :, None], strict=True):
+            np.minimum(counts, amounts // request.clip(1), out=counts, where=request > 0)
+        return np.asarray(np.where(kinds < 0, _MANY, counts.sum(axis=1))[numbers])
 
     def fit(
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False

@@ -51,6 +51,7 @@ class JobPlan:
         self.now_s = now / SECOND
         self.sizes: Int64Array = jobs.gather("size")
         self.capacity = planner.capacity
+        self.has_domains = planner.has_domains
         self.changes: dict[int, Change] = {}
         self.size_limits: Int64Array = np.where(jobs.stalled & planner.allocates, self.sizes, jobs.gather("limit"))
         self.reasons: Int64Array = np.zeros(len(jobs), dtype=np.int64)
@@ -111,6 +112,14 @@ class JobPlan:
         fits = (requests * self.missing(rows)[:, None] <= free.sum(axis=1)) & (requests <= free.max(axis=1, initial=0))
         return np.asarray(fits.all(axis=1))
 
+    def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
+        """Refine :meth:`may_fit` node by node, which rules out a backlog that only fragmentation keeps waiting."""
+        possible = self.may_fit(rows)
+        if len(self.capacity.examples) > 1 and len(rows := rows[possible]):
+            room = self.capacity.total_room(self._jobs.shape[rows], self.free, self._vacated)
+            possible[possible] = room >= self.missing(rows)
+        return possible
+
     # -- decisions ------------------------------------------------------------------------------------------
 
     def fill(
@@ -142,7 +151,7 @@ class JobPlan:
             elif head_of_line and not self.sizes[row]:
                 self.blocked = row
                 break
-            elif not head_of_line:
+            elif not head_of_line and len(positions):
                 positions = positions[self._still_possible(row, order[positions], positions < running.max(initial=0))]
         # With shared GPUs, the free amounts do not tell whether a victim's device is needed.
         for row in order[running].tolist() if started and not (head_of_line or self.capacity.shares_gpus) else ():
@@ -157,7 +166,7 @@ class JobPlan:
         jobs = self._jobs
         if self._planner.preempts_by_priority and self.sizes.any():
             may_preempt = may_preempt | (jobs.priority[rows] > jobs.priority[self.sizes > 0].min())
-        possible = self.may_fit(rows) | may_preempt
+        possible = self.may_fit(rows) | may_preempt if may_preempt.any() else self.may_fit_on_nodes(rows)
         if self.room(failed).sum() < self.missing(failed):
             alike = (jobs.shape[rows] == jobs.shape[failed]) & (jobs.priority[rows] <= jobs.priority[failed])
             possible &= ~(alike & (self.missing(rows) >= self.missing(failed)))

@@ -18,7 +18,7 @@ from pydantic import Field
 from ksched.framework import Batch, Cycle, JobPlan, JobTable
 from ksched.framework.protocols import retired
 from ksched.tables import NodeView
-from ksched.tables.arrays import IntArray
+from ksched.tables.arrays import BoolArray, IntArray
 from ksched_plugins.backfilling.forecast import US, CapacityForecast
 from ksched_plugins.batches.best_fit_decreasing import BestFitDecreasing, BestFitDecreasingArgs
 from ksched_plugins.plugin_args import PluginArgs
@@ -69,13 +69,15 @@ class Backfill:
             plan.fill(plan.order, head_of_line=True)
         starts[~plan.waiting] = math.nan
         waiting = plan.order[plan.waiting[plan.order]]
-        if not len(waiting) or (self._reservations is not None and not plan.may_fit(waiting).any()):
+        if not len(waiting):
             return
-        if not plan.changes:
-            if self._reservations is None:
+        if self._reservations is None:
+            if not plan.changes:
                 self._conservative(plan, jobs, waiting, len(nodes))
-            else:
-                self._easy(plan, jobs, waiting, self._reservations)
+        elif not (fitting := plan.may_fit_on_nodes(waiting)).any():
+            return
+        elif not plan.changes:
+            self._easy(plan, jobs, waiting, fitting, self._reservations)
         plan.repeat()  # a forecast needs to know where the scores have placed the jobs that start
 
     @retired
@@ -83,21 +85,29 @@ class Backfill:
         """Pack the pods of the jobs that the plan has started."""
         return BestFitDecreasing(BestFitDecreasingArgs()).place(cycle, pods, nodes)
 
-    def _easy(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, reservations: int) -> None:
-        """Reserve for the first jobs, and start others that delay none of them."""
-        forecast, rest = CapacityForecast(plan, jobs, np.full(len(jobs), math.nan)), waiting
-        while reservations and len(rest):
-            if forecast.fit_now(rest[:1])[0] and _start(plan, forecast, rest.item(0), waiting):
-                return
-            reservations -= forecast.reserve(rest.item(0), later=True)
-            rest = rest[1:]
+    def _easy(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, fitting: BoolArray, reservations: int) -> None:
+        """Reserve for the first jobs, and start those of the other ``fitting`` ones that delay none of them."""
+        forecast, first = CapacityForecast(plan, jobs, np.full(len(jobs), math.nan)), 0
+        while reservations and first < len(waiting):
+            row = waiting.item(first)
+            if fitting[first] and forecast.fit_now(waiting[first : first + 1])[0]:
+                if _start(plan, forecast, row, waiting[:first]):
+                    return
+            reservations -= forecast.reserve(row, later=True)
+            first += 1
+        ahead, rest = waiting[:first], waiting[first:][fitting[first:]]
         rest = rest[forecast.fit_now(rest)]
-        while len(rest := rest[plan.may_fit(rest)]):
+        while len(rest):
             row, rest = rest.item(0), rest[1:]
-            if not forecast.overlaps(row, waiting).any():
-                _start(plan, forecast, row, waiting)
-            elif plan.changes or _start(plan, forecast, row, waiting):
+            overlaps = forecast.overlaps(row, ahead).any()
+            if overlaps and plan.changes:
                 return
+            if not _start(plan, forecast, row, ahead):
+                rest = rest[~forecast.need_more(rest, row)]
+            elif overlaps:
+                return
+            else:
+                rest = rest[plan.may_fit_on_nodes(rest)]
 
     def _conservative(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, nodes: int) -> None:
         """Keep a reservation for every job, move each forward once when a job has ended, and start one that is due."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from functools import cached_property
 from math import inf
 
@@ -42,6 +43,7 @@ class CapacityForecast:
         last = times < np.append(times[1:], inf)
         self._times: FloatArray = times[last]
         self._free: Int64Array = steps[order].cumsum(axis=0)[last]
+        self._released: dict[int, Int64Array] = {}
         self._fits: dict[tuple[int, int, int], bool] = {}
 
     @property
@@ -54,13 +56,24 @@ class CapacityForecast:
         last = self._times.searchsorted(self.now + self._lengths[rows]) - 1
         return np.asarray((self._demands[rows] <= np.minimum.accumulate(self._free)[last]).all(axis=1))
 
+    def need_more(self, rows: IntArray, other: int) -> BoolArray:
+        """Return which jobs need at least as many pods of the same shape as the ``other``, for at least as long."""
+        shapes, missing, lengths = self._jobs.shape, self._missing, self._lengths
+        if self._plan.has_domains:  # equal pods may be confined to different nodes
+            return np.zeros(len(rows), dtype=np.bool_)
+        more = (missing[rows] >= missing[other]) & (lengths[rows] >= lengths[other])
+        return np.asarray(more & (shapes[rows] == shapes[other]))
+
     def reserve(self, row: int, *, later: bool) -> bool:
         """Move a job's reservation to the earliest time, ``later`` than now if so asked. Return whether it has one."""
         self._book(row, 1)
         times, short = self._times, (self._free < self._demands[row]).any(axis=1)
         next_short = np.minimum.accumulate(np.where(short, times, inf)[::-1])[::-1]
         options = times[(next_short >= times + self._lengths[row]) & (times >= self.now + later)].tolist()
-        self.starts[row] = next((time for time in options if self._fits_on_nodes(row, time)), inf)
+        first = 0
+        if options and not self._fits_on_nodes(row, options[0]):  # running jobs only end, so it fits from some time on
+            first = bisect_left(options, True, 1, key=lambda time: self._fits_on_nodes(row, time))
+        self.starts[row] = options[first] if first < len(options) else inf
         self._book(row, -1)
         return bool(self.starts[row] < inf)
 
@@ -90,9 +103,11 @@ class CapacityForecast:
 
     def _nodes_at(self, time: float) -> Int64Array:
         ends, (rows, shapes) = self._releases
-        count, free = ends.searchsorted(time, "right"), self._plan.free.copy()
-        self._capacity.add(free, Placement(rows[:count], shapes[:count]))
-        return free
+        count = int(ends.searchsorted(time, "right"))
+        if count not in self._released:
+            released = self._released[count] = np.zeros_like(self._plan.free)
+            self._capacity.add(released, Placement(rows[:count], shapes[:count]))
+        return self._plan.free + self._released[count]
 
     def _shapes(self, row: int) -> list[int]:
         size = self._plan.sizes.item(row)
