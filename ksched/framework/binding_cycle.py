@@ -84,7 +84,7 @@ class BindingCycle:
                 return status
             timeout_s = cycle.waits[plugin.name] = min(status.timeout_s, _MAX_PERMIT_WAIT_S)
             if waiting is None or timeout_s < waiting.timeout_s:
-                waiting = replace(status, timeout_s=timeout_s)
+                waiting = status if timeout_s == status.timeout_s else replace(status, timeout_s=timeout_s)
         return waiting
 
     def pre_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:

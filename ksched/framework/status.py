@@ -53,8 +53,8 @@ class Status:
         return cls(Code.WAIT, timeout_s=timeout_s)
 
     def by(self, plugin: str) -> Status:
-        """Return a copy attributed to ``plugin``."""
-        return Status(self.code, self.reasons, plugin, self.timeout_s)
+        """Return the status attributed to ``plugin``."""
+        return self if plugin == self.plugin else Status(self.code, self.reasons, plugin, self.timeout_s)
 
     @property
     def rejected(self) -> bool:

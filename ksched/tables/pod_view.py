@@ -102,7 +102,7 @@ class PodView:
     ``estimated_run_s``, if the replay has estimates.
     """
 
-    __slots__ = ("_label_key", "gpu", "info", "key", "name", "namespace", "pod", "uid", "workload")
+    __slots__ = ("_label_key", "_start_unit", "gpu", "info", "key", "name", "namespace", "pod", "uid", "workload")
 
     def __init__(self, pod: Pod) -> None:
         self.pod = pod
@@ -121,6 +121,7 @@ class PodView:
         self.workload: str = pairing_id(meta.annotations, key)
         """The pairing id: the trace workload, or the pod's own key where it belongs to none."""
         self._label_key: tuple[tuple[str, str], ...] | None = None
+        self._start_unit: tuple[str, str] | None = None
 
     @property
     def index(self) -> int:
@@ -198,7 +199,9 @@ class PodView:
     @property
     def start_unit(self) -> tuple[str, str]:
         """A key that pods share if they start together: namespace and job for a gang, else namespace and uid."""
-        return self.namespace, self.uid if self.gang is None else self.job
+        if self._start_unit is None:
+            self._start_unit = self.namespace, self.uid if gang_name(self.pod) is None else job_name(self.pod)
+        return self._start_unit
 
     @property
     def gang(self) -> str | None:

@@ -64,11 +64,11 @@ class BindingCycles:
             attempt.awaits_response = True
 
     def announce(self, attempt: Attempt) -> None:
-        """Publish the reserved node as the pod's nominated node while binding is pending."""
-        if attempt.announced or not self._features.nominated_node_name_for_expectation:
-            return
-        attempt.announced = True
-        self._scheduler.cluster.nominate(attempt.pod, attempt.node)
+        """Publish the reserved node as the pod's nominated node while binding is pending, if anything can read it."""
+        cluster = self._scheduler.cluster
+        if cluster.stores_conditions and self._features.nominated_node_name_for_expectation and not attempt.announced:
+            attempt.announced = True
+            cluster.nominate(attempt.pod, attempt.node)
 
     def _answered(self, attempt: Attempt) -> None:
         """Resume PreBind if it is waiting for an API response."""

@@ -12,7 +12,7 @@ from ksched.framework import Decision, JobPlan, JobTable, Outcome, QueuedPod, St
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
 from ksched.sim.kernel import SECOND, Kernel
-from ksched.tables import PodView
+from ksched.tables import NODE, PodView
 
 if TYPE_CHECKING:
     from ksched.cluster.scheduler.scheduler import Scheduler
@@ -44,6 +44,8 @@ class JobReports:
         self.version = 0
         """Changes with the pods that wait."""
         self._listed: tuple[object, list[tuple[str, QueuedPod]]] = (None, [])
+        self._feasible: dict[tuple[int, ...], tuple[int, int]] = {}
+        """The version of the nodes at which pods of these shapes were found to fit in an empty cluster."""
         self._scheduler = scheduler
         self._kernel = kernel
         self._planner = planner
@@ -112,11 +114,14 @@ class JobReports:
 
     def _default_reason(self, job: Job) -> tuple[str, str]:
         capacity, plugin = self._planner.capacity, self._planner.policies[-1].name
-        shapes, empty = job.shapes[: job.min_size], capacity.free(empty=True)
+        shapes = job.shapes[: job.min_size]
         if len(shapes) < job.min_size:
             return plugin, f"{len(shapes)} of the {job.min_size} pods that start together exist"
-        if len(capacity.fit(shapes, empty, vacated=True)) < len(shapes):
-            return plugin, f"even in an empty cluster, {capacity.shortage(shapes, empty)}"
+        key, version = tuple(shapes), (capacity.table.structure, capacity.table.logs[NODE].position)
+        if self._feasible.get(key) != version:
+            if len(capacity.fit(shapes, empty := capacity.free(empty=True), vacated=True)) < len(shapes):
+                return plugin, f"even in an empty cluster, {capacity.shortage(shapes, empty)}"
+            self._feasible[key] = version
         return plugin, "waiting for free capacity or for its turn"
 
     def _mark(self, pod: PodView, status: Status, *, is_held: bool) -> None:

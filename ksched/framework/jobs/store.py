@@ -16,7 +16,7 @@ from ksched.objects import CPU, Node
 from ksched.objects.scaling import SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.tables import PodView
-from ksched.tables.arrays import FloatArray, IntArray
+from ksched.tables.arrays import AnyArray, FloatArray, IntArray
 from ksched.units import SECOND
 
 TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
@@ -98,6 +98,7 @@ class JobStore:
     def __init__(self, capacity: Capacity, objects: Listers) -> None:
         self.capacity = capacity
         self.fixed, self.state = np.zeros(16, _FIXED), np.zeros(16, _STATE)
+        self.columns = _columns(self.fixed, self.state)
         self.texts: dict[str, dict[str, int]] = {name: {} for name in TEXT_COLUMNS}
         self.memory: dict[Hashable, tuple[FloatArray, float]] = {}
         """The policies' own columns, with their initial values."""
@@ -167,6 +168,7 @@ class JobStore:
         slot = self._free_slots.pop() if self._free_slots else len(self.by_slot)
         if slot == len(self.fixed):
             self.fixed, self.state = _doubled(self.fixed), _doubled(self.state)
+            self.columns = _columns(self.fixed, self.state)
             self.memory = {name: (_doubled(values), initial) for name, (values, initial) in self.memory.items()}
         for values, initial in self.memory.values():
             values[slot] = initial
@@ -244,7 +246,7 @@ class JobStore:
 
     def slots(self) -> IntArray:
         """Return the slots of the present jobs in order of submission."""
-        order, listed = self._order, self.state["listed"]
+        order, listed = self._order, self.columns["listed"]
         if self._entered:
             entered = np.array([slot for slot in self._entered if listed[slot]], dtype=np.intp)
             listed[entered] = False  # a reused slot is still at its old position
@@ -272,6 +274,10 @@ def job_key(pod: PodView) -> tuple[str | int, ...]:
 def service_rate(pod: PodView) -> float:
     """Return a pod's GPUs, or its cores if it requests no GPU."""
     return (pod.gpu.total_milli if pod.gpu is not None else pod.requests.get(CPU, 0)) / 1000
+
+
+def _columns(*tables: AnyArray) -> dict[str, AnyArray]:
+    return {name: table[name] for table in tables for name in table.dtype.names or ()}
 
 
 def _doubled(values: Any) -> Any:

@@ -20,7 +20,7 @@ _GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys
 
 
 def _read_only(values: AnyArray) -> AnyArray:
-    values.setflags(write=False)
+    values.setflags(False)
     return values
 
 
@@ -79,13 +79,13 @@ class JobTable:
 
     def gather(self, name: str) -> AnyArray:
         """Return a writable copy of a stored column."""
-        state, slots = self._store.state, self.slots
+        columns, slots = self._store.columns, self.slots
         if name in TEXT_COLUMNS:
             names, codes = self.groups(name)
             return np.array(names, dtype=np.str_)[codes]
-        values: AnyArray = (state if name in (state.dtype.names or ()) else self._store.fixed)[name][slots]
+        values: AnyArray = columns[name][slots]
         if name in ("ran_s", "service", "done_s"):
-            values += state[f"{name}_rate"][slots] * ((self._now - state["since"][slots]) / SECOND)
+            values += columns[f"{name}_rate"][slots] * ((self._now - columns["since"][slots]) / SECOND)
         return values
 
     def record(self, row: Any) -> Job:

@@ -53,8 +53,8 @@ class DirectPort(ApiServerPort):
         return self._store.unfinished
 
     def watch_succeeded_pods(self, handlers: Handlers) -> Subscription:
-        self._store.succeeded = PodWatch(self._kernel, handlers)
-        return self._store.succeeded
+        self._store.on_success = handlers.on_add
+        return PodWatch(self._kernel, handlers)
 
     def watch_all_pods(self, handlers: Handlers) -> Subscription:
         self._store.everything = PodWatch(self._kernel, handlers)

@@ -101,7 +101,8 @@ class PodStore:
     def __init__(self, api: ApiServer, observers: PodObservers) -> None:
         self.by_name: dict[str, StoredPod] = {}
         self.everything: PodWatch | None = None
-        self.succeeded: PodWatch | None = None
+        self.on_success: Callable[[Pod], object] | None = None
+        """Called with the last running version of a gang's pod: the scheduler only counts the members that succeed."""
         self.on_bound_pod: Callable[[StoredPod, str], object] = lambda stored, node: None
         """Called after each update of a pod that has a node and has not finished."""
         self.on_unbound_deletion: Callable[[StoredPod], object] = lambda stored: None
@@ -195,13 +196,12 @@ class PodStore:
         else:
             del stored.owner.pods[stored]
             stored.owner.pod_succeeded(stored)
-        # The scheduler asks for successes only to count the members of gangs.
-        successes = self.succeeded if GANG in pod.metadata.annotations else None
-        if self.everything is not None or successes is not None:
+        if self.everything is not None:
             finished = pod.replaced(status=pod.status.replaced(phase=SUCCEEDED))
-            for watch in filter(None, (self.everything, successes)):
-                watch.send(finished)
-                watch.send(finished, True)
+            self.everything.send(finished)
+            self.everything.send(finished, True)
+        if self.on_success is not None and GANG in pod.metadata.annotations:
+            self._kernel.post(self.on_success, pod)
         self.unfinished.drop(stored.name, pod)
 
     def purge(self, uids: Sequence[str], t_us: int | None) -> None:

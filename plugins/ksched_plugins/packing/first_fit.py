@@ -28,5 +28,5 @@ class FirstFit:
         """Score by name, int64[n]; the plugin is not node-local, so it receives exactly the feasible nodes."""
         points = np.zeros(len(nodes), dtype=np.int64)
         if len(nodes):
-            points[nodes.names.argmin()] = 100
+            points[nodes.name_ranks.argmin()] = 100
         return points
