@@ -268,4 +268,4 @@ def test_explain_life_and_diff_follow_a_preemption(tmp_path):
     explained = [ksched.explain_run(results, "w1", attempt=attempt, policy="srtf").decision for attempt in (1, 2)]
     assert [(each.node, each.victims) for each in explained] == [(None, ("default/w0",)), ("n0", ())]
     assert ksched.open_run(results, policy="srtf").step().node == "n0"
-    assert "w1" in str(ksched.diff(fifo.folder, srtf.folder))
+    assert "w1" in str(ksched.diff(*(results / "runs" / each.run_id for each in (fifo, srtf))))

@@ -15,7 +15,7 @@ from ksched_plugins.queues.making_room import RunningJob, make_room
 from ksched_plugins.queues.waiting_line import WaitingLine
 from pydantic import Field
 
-from ksched.framework import PostFilterResult, Status
+from ksched.framework import PostFilterResult, Status, load_configuration
 from ksched.objects import PodDisruptionBudget, PriorityClass
 from ksched.testing import Cluster, check_plugin, make_node, make_pod
 from ksched_plugins.backfilling.backfill import Backfill
@@ -29,6 +29,7 @@ from ksched_plugins.shares.fair_share import FairShare
 from ksched_plugins.shares.kueue import Kueue
 from ksched_plugins.shares.owners import offered
 from tests.unit.experiments.small import S, columns, make_trace, run_one
+from tests.unit.live.harness import in_loop, live
 
 SECOND = 10**9
 THREE = [(0, 1000), (100, 3000), (200, 2000), (300, 500)]
@@ -275,12 +276,16 @@ class RejectsA(Kueue):
         return super().reserve(cycle, pod, node_name)
 
 
-def cluster_with(plugin, nodes, args=None):
+def configuration(plugin, args):
     own = {"enabled": [{"name": ref(plugin)}]}
     points = {"multiPoint": own} | ({} if plugin is RejectsA else {"queueSort": own | {"disabled": [{"name": "*"}]}})
-    profile = {"plugins": points, "pluginConfig": [{"name": plugin.name, "args": args or {}}]}
+    profile = {"plugins": points, "pluginConfig": [{"name": plugin.name, "args": args}]}
     kind = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
-    return Cluster(nodes, profile=kind | {"profiles": [profile]})
+    return kind | {"profiles": [profile]}
+
+
+def cluster_with(plugin, nodes, args):
+    return Cluster(nodes, profile=configuration(plugin, args))
 
 
 _QUOTA = {"resourceGroups": [{"flavors": [{"resources": [{"name": "cpu", "nominalQuota": 4}]}]}]}
@@ -315,6 +320,30 @@ def test_preemption_by_priority_spares_a_pod_with_a_disruption_budget(protected,
     cluster.apply(urgent.replaced(spec=urgent.spec.replaced(priority_class_name="high", priority=None)))
     cluster.run(100 * SECOND)
     assert {pod.name for pod in cluster.pods().values() if pod.spec.node_name} == {protected, "urgent"}
+
+
+class Narrowest(JobOrder):
+    name = "Narrowest"
+
+    def rank(self, pod, ran_s):
+        return pod.request("cpu")
+
+    def post_bind(self, cycle, pod, node_name):
+        super().post_bind(cycle, pod, node_name)
+
+
+@pytest.mark.slow
+@in_loop
+async def test_a_subclass_orders_and_preempts_in_the_live_scheduler():
+    async with live(cpu="4") as here:
+        for name, cpu in (("wide", 4), ("medium", 3)):
+            await here.create(make_pod(name, cpu=cpu))
+        await here.schedule(configuration=load_configuration(configuration(Narrowest, {"preempt": True})))
+        await here.says("default/medium -> n0")
+        await here.create(make_pod("narrow", cpu=2))
+        await here.says("default/medium is preempted on n0 by default/narrow")
+        await here.says("default/narrow -> n0")
+        assert "nodeName" not in (await here.pod("wide"))["spec"]
 
 
 def test_a_waiting_line():

@@ -90,9 +90,9 @@ class Backfill:
         forecast, first = CapacityForecast(plan, jobs, np.full(len(jobs), math.nan)), 0
         while reservations and first < len(waiting):
             row = waiting.item(first)
-            if fitting[first] and forecast.fit_now(waiting[first : first + 1])[0]:
-                if _start(plan, forecast, row, waiting[:first]):
-                    return
+            fits = fitting[first] and forecast.fit_now(waiting[first : first + 1])[0]
+            if fits and _start(plan, forecast, row, waiting[:first]):
+                return
             reservations -= forecast.reserve(row, later=True)
             first += 1
         ahead, rest = waiting[:first], waiting[first:][fitting[first:]]
