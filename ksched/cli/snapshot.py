@@ -53,7 +53,7 @@ def snapshot(
     counts: Counter[str] = Counter()
     with nullcontext(sys.stdout) if str(output) == "-" else written_whole(output) as file:
         file.write('{"apiVersion": "v1", "kind": "List", "items": [')
-        for resources in (["nodes"], ["pods"], _others()):
+        for resources in (["nodes"], ["pods"], _others(built_in=True), _others(built_in=False)):
             for item in _items(command, resources, full=full):
                 file.write(",\n" if counts else "\n")
                 json.dump(item, file, separators=(",", ":"))
@@ -68,8 +68,11 @@ def _kubeconfig(path: Path | None) -> list[str]:
     return [] if path is None else ["--kubeconfig", str(path)]
 
 
-def _others() -> list[str]:
-    """List the resources that plugins read and the workload resources, such as ``deployments.apps``."""
+def _others(*, built_in: bool) -> list[str]:
+    """List the resources that plugins read and the workload resources, such as ``deployments.apps``.
+
+    Custom resources are fetched apart, because kubectl names a missing resource without its group.
+    """
     from ksched.objects import CronJob, DaemonSet, Deployment, Job, KubeObject, Namespace, Node, Pod, PriorityClass
     from ksched.objects.apis.devices import ResourceClaimTemplate
     from ksched.objects.core.limits import OF_ADMISSION
@@ -77,6 +80,7 @@ def _others() -> list[str]:
 
     kinds: list[type[KubeObject]] = [Namespace, PriorityClass, Deployment, DaemonSet, Job, CronJob, *OF_ADMISSION]
     kinds += [ResourceClaimTemplate, *(model for model, kind in DECLARED.items() if kind.scheduler_event is not None)]
+    kinds = [kind for kind in kinds if (kind not in DECLARED or DECLARED[kind].is_built_in) == built_in]
     names = ((kind.PLURAL, kind.API_VERSION.rpartition("/")[0]) for kind in kinds if kind not in (Node, Pod))
     return list(dict.fromkeys(f"{plural}.{group}" if group else plural for plural, group in names))
 
@@ -94,11 +98,11 @@ def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[
     except OSError as error:
         raise InputError(f"{command[0]} cannot be run: {error.strerror}", where=where) from None
     error_lines = [line for line in done.stderr.decode(errors="replace").splitlines() if not _LOG_LINE.match(line)]
-    if done.returncode and resources[1:]:
+    if done.returncode and resources[0] not in ("nodes", "pods"):
         absent = _ABSENT.search("\n".join(error_lines))
         served = [name for name in resources if absent is None or name.partition(".")[0] != absent[1]]
         if len(served) < len(resources):
-            yield from _items(command, served, full=full)
+            yield from _items(command, served, full=full) if served else ()
             return
         for line in filter(_UNREADABLE.match, error_lines):
             typer.echo(f"warning: left out: {line}", err=True)

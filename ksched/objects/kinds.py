@@ -9,6 +9,7 @@ from typing import Any, Final, TypeVar
 
 from ksched.objects.apis.apps import *
 from ksched.objects.apis.batch import *
+from ksched.objects.apis.coscheduling import *
 from ksched.objects.apis.devices import *
 from ksched.objects.apis.pod_groups import *
 from ksched.objects.apis.policy import *
@@ -32,8 +33,13 @@ DECLARED: Final[dict[type[KubeObject], Kind[Any]]] = {
 }
 """The declarations, by model."""
 
-KINDS: Final[dict[str, type[KubeObject]]] = {model.KIND: model for model in DECLARED}
-"""The models, by name."""
+KINDS: Final[dict[str, type[KubeObject]]] = {kind.name: model for model, kind in DECLARED.items() if kind.is_built_in}
+"""The models of Kubernetes' own kinds, by name."""
+
+CUSTOM_KINDS: Final = {
+    (model.API_VERSION, kind.name): model for model, kind in DECLARED.items() if not kind.is_built_in
+}
+"""The models of custom resources, by apiVersion and kind."""
 
 
 def default(obj: K) -> K:

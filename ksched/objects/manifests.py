@@ -11,7 +11,7 @@ import os
 import tempfile
 import warnings
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -31,9 +31,10 @@ from ksched.documents import (
     wrong_value,
 )
 from ksched.errors import InputError, nearest
-from ksched.objects.kinds import KINDS
+from ksched.objects.kinds import CUSTOM_KINDS, KINDS
 from ksched.objects.machinery.base import KubeModel, camel, json_names, share_fields_set
 from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.unmodelled import advice_for, group_of
 
 _SUFFIXES: Final = (".yaml", ".yml", ".json")
 
@@ -64,7 +65,7 @@ def read_manifests(
     two duplicates wins.
 
     Raises InputError for unreadable or malformed text, misspelt kinds, wrong types and duplicate objects. Warns with
-    :class:`ManifestWarning` of skipped unsimulated kinds (ConfigMap, Ingress, custom resources) and fractional bytes,
+    :class:`ManifestWarning` of skipped unsimulated kinds (ConfigMap, PyTorchJob, ...) and fractional bytes,
     and with :class:`UnknownFieldWarning` of unknown fields.
     """
     place = where or (None if _is_text(source) else os.fspath(source))
@@ -73,10 +74,18 @@ def read_manifests(
 
 
 def objects_in(
-    documents: Iterable[Document], place: str | None, also: Iterable[type[KubeObject]] = (), *, level: int = 2
+    documents: Iterable[Document],
+    place: str | None,
+    also: Iterable[type[KubeObject]] = (),
+    *,
+    level: int = 2,
+    ignored: Collection[tuple[str, str]] = (),
 ) -> list[KubeObject]:
-    """Read the documents from ``place`` like :func:`read_manifests`. ``level`` is the stack level of warnings."""
-    reading = _Reading(KINDS | {model.KIND: model for model in also})
+    """Read the documents from ``place`` like :func:`read_manifests`. ``level`` is the stack level of warnings.
+
+    ``ignored`` holds the API groups and kinds that the caller reads in another way.
+    """
+    reading = _Reading(KINDS | {model.KIND: model for model in also}, ignored)
     for document in documents:
         reading.add(document)
     reading.pending_warnings.warn(level + 1)
@@ -138,22 +147,24 @@ def no_collections() -> Iterator[None]:
 class _Reading:
     """Reader state: the ``objects`` so far, the counts of kinds ``left_out``, and ``pending_warnings``."""
 
-    def __init__(self, kinds: Mapping[str, type[KubeObject]]) -> None:
+    def __init__(self, kinds: Mapping[str, type[KubeObject]], ignored: Collection[tuple[str, str]]) -> None:
         self._kinds = kinds
+        self._ignored = ignored
+        self._unmodelled: Counter[tuple[str, str]] = Counter()
         self.objects: list[KubeObject] = []
         self.left_out: Counter[str] = Counter()
         self.pending_warnings = _PendingWarnings()
         self._unreadable: list[InputError] = []
         self._unknown: dict[str, None] = {}
-        self._first: dict[tuple[str, str, str], tuple[Document, KeyPath, int]] = {}
+        self._first: dict[tuple[type[KubeObject], str, str], tuple[Document, KeyPath, int]] = {}
 
     def add(self, document: Document) -> None:
         """Add a document's objects. Raise InputError for a malformed or duplicate one."""
-        for data, path in _objects(document):
+        for data, path in each_object(document):
             live = _is_live(data)
             cls = _class_of(data, document, path, live=live, kinds=self._kinds)
             if cls is None:
-                self.left_out[data["kind"]] += 1
+                self._leave_out(group_of(data.get("apiVersion")), data["kind"])
                 continue
             try:
                 obj = _parse(cls, data, document, path)
@@ -170,8 +181,18 @@ class _Reading:
                 self.objects.append(obj)
         document.data = None  # messages about later objects only need the places of these
 
+    def _leave_out(self, group: str, kind: str) -> None:
+        if (group, kind) in self._ignored:
+            return
+        if advice_for(group, kind) is None:
+            self.left_out[kind] += 1
+        else:
+            self._unmodelled[group, kind] += 1
+
     def summary(self) -> Iterator[tuple[type[Warning], str]]:
         """Yield one warning per reason for which objects were skipped."""
+        for (group, kind), count in self._unmodelled.items():
+            yield ManifestWarning, f"{kind} of {group} ({count} left out) {advice_for(group, kind)}"
         if self.left_out:
             kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self.left_out.items()))
             yield ManifestWarning, f"left out, as they have no part in scheduling here: {kinds}"
@@ -187,7 +208,7 @@ class _Reading:
         """Return False if the object replaced an earlier state of itself. Raise InputError for a name clash."""
         if not obj.name:
             return True  # named by the api-server from generateName, or refused by validation
-        key = (obj.KIND, (obj.namespace or "default") if obj.NAMESPACED else "", obj.name)
+        key = (type(obj), (obj.namespace or "default") if obj.NAMESPACED else "", obj.name)
         other, other_path, index = self._first.setdefault(key, (document, path, len(self.objects)))
         if index == len(self.objects):
             return True
@@ -225,8 +246,8 @@ def _documents(source: str | os.PathLike[str], where: str | None, without: froze
         yield from each_document(file, "manifest", str(file), without=without)
 
 
-def _objects(document: Document) -> Iterator[tuple[Any, KeyPath]]:
-    """Yield the objects of a document with their paths."""
+def each_object(document: Document) -> Iterator[tuple[Any, KeyPath]]:
+    """Yield the objects of a document with their paths. The items of a list can be read only once."""
     data = document.data
     if isinstance(data, Mapping):
         yield from _items(data, document, ())
@@ -319,7 +340,9 @@ def _class_of(
     cls = kinds.get(kind)
     if cls is not None and (version in (None, cls.API_VERSION) or version in cls.OLDER_VERSIONS):
         return cls
-    group = version.rpartition("/")[0] if isinstance(version, str) else ""
+    if isinstance(version, str) and (version, kind) in CUSTOM_KINDS:
+        return CUSTOM_KINDS[version, kind]
+    group = group_of(version)
     # Groups of custom resources have a domain, and may have kinds with the names of others (Knative's Service).
     if live or kind in _WITHOUT_PART or ("." in group and group not in _GROUPS):
         return None

@@ -28,7 +28,7 @@ def start_informers(
     ``awaited`` are the kinds for whose events plugins wait.
     """
     for kind in DECLARED.values():
-        if kind.watched_on_demand and kind.name not in awaited:
+        if kind.watched_on_demand and kind.event_resource not in awaited:
             continue
         if kind.scheduler_event:
             _watch(client, objects, kind, moved)
@@ -44,9 +44,9 @@ def start_informers(
 def _watch(client: Client, objects: Listers, kind: Kind[Any], moved: Moved) -> None:
     """Keep a kind in the listers, and report its changes as cluster events."""
     label = kind.scheduler_event
-    came = ClusterEvent(kind.name, Action.ADD, f"{label}Add")
-    changed = ClusterEvent(kind.name, Action.UPDATE, f"{label}Update")
-    gone = ClusterEvent(kind.name, Action.DELETE, f"{label}Delete")
+    came = ClusterEvent(kind.event_resource, Action.ADD, f"{label}Add")
+    changed = ClusterEvent(kind.event_resource, Action.UPDATE, f"{label}Update")
+    gone = ClusterEvent(kind.event_resource, Action.DELETE, f"{label}Delete")
 
     def added(new: KubeObject) -> None:
         objects.put(new)

@@ -98,6 +98,11 @@ class Kind(Generic[K]):
         group = self.model.API_VERSION.rpartition("/")[0]
         return f"{self.name}.{group}" if group else self.name
 
+    @property
+    def event_resource(self) -> str:
+        """Its name in cluster events. A custom resource's has the group, since it may share another kind's name."""
+        return self.name if self.is_built_in else self.qualified_name
+
     def changed(self, attributes: tuple[str, ...], old: K, new: K) -> dict[str, Any]:
         """Return the new values of those ``attributes`` in which two objects differ, by their JSON paths."""
         return {

@@ -12,8 +12,10 @@ from ksched.objects.apis.batch import CronJob
 from ksched.objects.core.networking import Service
 from ksched.objects.core.pod import Container, Pod, PodSpec
 from ksched.objects.core.storage import PersistentVolume
+from ksched.objects.kinds import CUSTOM_KINDS
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.unmodelled import advice_for, group_of
 from ksched.objects.validation.containers import all_containers
 
 DEPRECATED_RESOURCES: Final = {
@@ -56,6 +58,9 @@ def warnings_of(obj: KubeObject) -> list[str]:
         return list(_of_service(obj))
     if isinstance(obj, PersistentVolume):
         return list(_of_volume(obj))
+    advice = advice_for(group_of(obj.API_VERSION), obj.KIND)
+    if advice is not None and (obj.API_VERSION, obj.KIND) not in CUSTOM_KINDS:
+        return [f"unless you run its controller, {obj.KIND} {advice}"]
     spec, path = getattr(obj, "spec", None), "spec.template."
     if isinstance(obj, CronJob):
         spec, path = obj.spec.job_template.spec, "spec.jobTemplate.spec.template."

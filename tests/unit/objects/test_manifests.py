@@ -239,7 +239,7 @@ def test_kinds_without_a_part_in_scheduling_are_left_out_and_counted_in_one_warn
         {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress"},
         {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler"},
         {"apiVersion": "monitoring.coreos.com/v1", "kind": "PodMonitor"},
-        {"apiVersion": "serving.knative.dev/v1", "kind": "Service"},
+        {"apiVersion": "ecs.aws.upbound.io/v1beta1", "kind": "Service"},
         {"apiVersion": "storagemigration.k8s.io/v1beta1", "kind": "StorageVersionMigration"},
         {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}},
     ]
