@@ -105,4 +105,5 @@ UNSCHEDULED_POD_DELETE = ClusterEvent(UNSCHEDULED_POD, Action.DELETE, "Unschedul
 ASSIGNED_POD_UPDATE = ClusterEvent(POD, Action.UPDATE, "AssignedPodUpdate")
 ASSIGNED_POD_DELETE = ClusterEvent(POD, Action.DELETE, "AssignedPodDelete")
 NODE_ADD = ClusterEvent(NODE, Action.ADD, "NodeAdd")
+COSCHEDULING_GROUP_CHANGE = ClusterEvent("PodGroup.scheduling.x-k8s.io", Action.ADD | Action.UPDATE)
 UNSCHEDULABLE_TIMEOUT = ClusterEvent(WILDCARD, Action.ALL, "UnschedulableTimeout")

@@ -1,7 +1,7 @@
 """Tracking of the gang members that count toward the quorum.
 
-This covers gangs declared by the gang annotation, as those of a trace are. A plain PodGroup keeps upstream's rule:
-every pod counts until it ends, and none after that.
+This covers gangs declared by the gang annotation, as those of a trace are, and by the label of scheduler-plugins, whose
+members stop counting when they succeed. Kubernetes' own PodGroup keeps upstream's rule: every pod counts until it ends.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Collection, Set
 from dataclasses import dataclass, field
 
 from ksched.objects import Pod
+from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.wellknown import DISRUPTION_TARGET, GANG, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
@@ -105,8 +106,14 @@ def is_leaving(pod: Pod) -> bool:
     return pod.metadata.deletion_timestamp is not None or (disruption is not None and disruption.status == "True")
 
 
+def tracked_gang(pod: Pod) -> str | None:
+    """Return the name under which the pod's gang is tracked, or None if it is not."""
+    meta = pod.metadata
+    return meta.annotations.get(GANG) or meta.labels.get(POD_GROUP_LABEL) or None
+
+
 def _key(pod: PodView) -> _Key:
-    return pod.namespace, pod.annotations.get(GANG)
+    return pod.namespace, tracked_gang(pod.pod)
 
 
 def _member(pod: PodView) -> _Member:

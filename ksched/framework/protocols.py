@@ -103,6 +103,7 @@ class JobPolicy(Protocol):
     ("admit"), one that starts them ("allocate", the default), and one that uses what is left ("backfill").
     ``saves_work = False`` says that stopped jobs keep only their checkpoints. ``named_owners`` lists pairs of a column
     and a value from its arguments, such as ``("user", "ann")``; a run warns of those that no job has.
+    A method ``connect_workloads(workloads)`` receives a :class:`ksched.framework.workloads.Workloads`.
     """
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> IntArray | BoolArray | None: ...

@@ -5,6 +5,8 @@ from __future__ import annotations
 from ksched.framework.listers import Listers
 from ksched.framework.pod_groups import GroupName
 from ksched.objects import PodGroup, PodGroupSchedulingPolicy, Workload
+from ksched.objects.apis.coscheduling import CoschedulingGroup
+from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.tables import PodView
 
 _NO_GROUP = "waiting for pods's {} {!r} to appear in scheduling queue"
@@ -16,9 +18,17 @@ def quorum(objects: Listers, pod: PodView) -> int:
     policy = None if name is None else group_policy(objects, name)
     if isinstance(policy, PodGroupSchedulingPolicy):
         least = 1 if policy.gang is None else policy.gang.min_count or 1
+    elif (group := coscheduling_group(objects, pod)) is not None:
+        least = group.spec.min_member or 1
     else:
         least = pod.gang_min
     return max(least - objects.gangs.succeeded(pod), 1)
+
+
+def coscheduling_group(objects: Listers, pod: PodView) -> CoschedulingGroup | None:
+    """Return the PodGroup of scheduler-plugins that the pod's label names, if it exists."""
+    name = pod.labels.get(POD_GROUP_LABEL)
+    return objects.get(CoschedulingGroup, pod.namespace, name) if name else None
 
 
 def group_policy(objects: Listers, name: GroupName) -> PodGroupSchedulingPolicy | str:

@@ -36,10 +36,11 @@ from ksched.experiments.file import Experiment, check_place, read_axes
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
 from ksched.features.autoscaling.descheduler.policy import is_policy, read_policy
 from ksched.objects import KubeObject, Node
-from ksched.objects.kinds import KINDS
+from ksched.objects.kinds import CUSTOM_KINDS, KINDS
 from ksched.objects.manifests import check_replicas, objects_in
 from ksched.objects.node_labels import registered
 from ksched.objects.unsimulated import UNSIMULATED
+from ksched.play.addons import READ_BY_KUEUE, has_kueue_objects
 from ksched.play.keys import NodeKeys, PlayKeys, StepKeys
 from ksched.tables.factories import make_node
 
@@ -61,7 +62,7 @@ class Step:
     def applying(self, manifests: list[Document]) -> Step:
         """Return the step with these manifests added."""
         place = manifests[0].file if manifests else None
-        objects = objects_in(manifests, place, _OTHERS)
+        objects = objects_in(manifests, place, _OTHERS, ignored=READ_BY_KUEUE)
         check_replicas(objects, place)
         return replace(self, apply=(*self.apply, *map(registered, objects)))
 
@@ -87,6 +88,9 @@ class Play:
     descheduler: DeschedulerOptions | None = None
     """From a DeschedulerPolicy among the manifests."""
 
+    has_queues: bool = False
+    """Whether Kueue's objects are among the manifests."""
+
     def title(self, cell: Cell) -> str:
         """Label a cell with its values of the axes that vary."""
         varied = {axis for axis in cell.axes if len({other.axes[axis] for other in self.cells}) > 1}
@@ -109,9 +113,8 @@ def read_play(path: Path) -> Play:
     nodes = _nodes(keys.nodes or {})
     if keys.nodes is None and not any(isinstance(obj, Node) for step in steps for obj in step.apply):
         nodes = tuple(make_node(f"n{i}") for i in range(USUAL_NODES))
-    return Play(
-        path, keys.span, (Step(0, apply=nodes), *steps), tuple(expand(_experiment(path, first, keys))), descheduler
-    )
+    cells = tuple(expand(_experiment(path, first, keys)))
+    return Play(path, keys.span, (Step(0, apply=nodes), *steps), cells, descheduler, has_kueue_objects(path))
 
 
 def _is_manifest(document: Document) -> bool:
@@ -159,18 +162,19 @@ def _steps(documents: list[Document]) -> tuple[Step, ...]:
             raise InputError("steps must be in chronological order", where=document.where(("at",)))
         steps[-1] = steps[-1].applying(manifests)
         manifests = []
-        deletions = tuple(_object(text, document.where(("delete", i))) for i, text in enumerate(keys.delete))
+        deletions = tuple(_object(text, document.where(("delete", i)), steps) for i, text in enumerate(keys.delete))
         steps.append(Step(keys.at, deletions, _nodes(keys.nodes)))
     return (*steps[:-1], steps[-1].applying(manifests))
 
 
-def _object(text: str, where: str) -> tuple[type[KubeObject], str]:
-    """Resolve ``KIND NAME`` to a kind and a key."""
+def _object(text: str, where: str, steps: list[Step]) -> tuple[type[KubeObject], str]:
+    """Resolve ``KIND NAME`` to a kind and a key. It means a custom resource if ``steps`` have applied one."""
     kind, _, name = text.partition(" ")
     if kind not in _KINDS or not name.strip():
         guess = nearest(kind, _KINDS) or "Pod"
         raise InputError(
             f"{described(text)} names no object", where=where, hint=f"write for example '{guess} {name or 'web'}'"
         )
-    cls = _KINDS[kind]
+    applied = (type(obj) for step in steps for obj in step.apply if obj.name == name.rpartition("/")[2])
+    cls = next((cls for cls in applied if CUSTOM_KINDS.get((cls.API_VERSION, kind)) is cls), _KINDS[kind])
     return cls, name if "/" in name or not cls.NAMESPACED else f"default/{name}"

@@ -8,9 +8,11 @@ from ksched.cluster.apiserver.client import PersistentClient
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell
-from ksched.experiments.policy import PolicyFragment, scheduler_source
+from ksched.experiments.policy import PolicyFragment, keeping_gangs_whole, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
 from ksched.objects import ManifestWarning
+from ksched.objects.apis.coscheduling import CoschedulingGroup
+from ksched.play.addons import addon_warnings, with_kueue
 from ksched.play.file import Play, Step
 from ksched.play.observer import Observer
 from ksched.play.record import Record, Request
@@ -39,6 +41,11 @@ def _play(file: Play, cell: Cell) -> Record:
         options = options.model_copy(update={"autoscaling": scaling})
     policy = validated(PolicyFragment, cell.policy)
     source = scheduler_source(policy, folder, where=cell.policy.where(), kubernetes=options.kubernetes)
+    applied = [obj for step in file.steps for obj in step.apply]
+    if file.has_queues:
+        source = with_kueue(source, file.path)
+    if any(isinstance(obj, CoschedulingGroup) for obj in applied):
+        source = keeping_gangs_whole(source)
     # As strict as a real api-server: Services, autoscalers and the like are only served there.
     strict = options.apiserver.model_copy(update={"admission": "strict"})
     options = options.model_copy(update={"apiserver": strict})
@@ -63,7 +70,12 @@ def _play(file: Play, cell: Cell) -> Record:
     if (faults := cluster.feature(FaultsFeature)) is not None:
         record.faults = faults.injector.records
     of_features = (text for feature in cluster.features for text in feature.scenario_warnings())
-    for warning in (*without_effect(options, record), *of_features, *never_ending(cluster)):
+    for warning in (
+        *without_effect(options, record),
+        *of_features,
+        *addon_warnings(cluster, applied),
+        *never_ending(cluster),
+    ):
         warnings.warn(f"{file.path}: {warning}", ManifestWarning, stacklevel=3)
     return record
 

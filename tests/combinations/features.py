@@ -6,6 +6,7 @@ others unchanged.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
@@ -399,6 +400,23 @@ def reclaim(s, rng):
         spec["preemption"] = {"reclaimWithinCohort": "Any", "withinClusterQueue": within}
     if rng.random() < 0.3:
         args["fairSharing"] = {}
+
+
+@feature(0.4, needs="kueue")
+def kueue_manifests(s, rng):
+    """The queues come as Kueue's objects, with LocalQueues that lead to them and a Cohort."""
+    args = s.policy["args"]["Kueue"]
+    specs = [("Cohort", "all", {})]
+    for name, spec in args.pop("clusterQueues").items():
+        specs += [("ClusterQueue", f"for-{name}", spec), ("LocalQueue", name, {"clusterQueue": f"for-{name}"})]
+    manifests = [
+        {"apiVersion": "kueue.x-k8s.io/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+        for kind, name, spec in specs
+    ]
+    if rng.random() < 0.5:
+        args["manifests"] = manifests
+    else:
+        args["file"], s.files["queues.json"] = "queues.json", json.dumps(manifests)
 
 
 # Control plane and nodes

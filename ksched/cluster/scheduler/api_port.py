@@ -117,6 +117,9 @@ class ApiServerPort(ClusterPort):
     def watch_all_pods(self, handlers: Handlers) -> Subscription:
         return self._watch(Pod, handlers)
 
+    def watch_kind(self, kind: type[KubeObject], handlers: Handlers) -> None:
+        self._watch(kind, handlers)
+
     def _watch(self, kind: type[KubeObject], handlers: Handlers, selector: str | None = None) -> Subscription:
         self._informers.append(self._client.informer(kind, field_selector=selector, **handlers._asdict()))
         return self._informers[-1]

@@ -16,6 +16,7 @@ import numpy as np
 
 from ksched.cluster.priorities import PLAN_JOBS
 from ksched.cluster.scheduler.job_reports import JobReports
+from ksched.cluster.scheduler.workloads import ClusterWorkloads
 from ksched.errors import PluginError
 from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.decide.invoke import call_plugin
@@ -81,6 +82,10 @@ class JobLevel:
         self._timer: Timer | None = None
         self._plans = (0, 0, 0)
         """The current millisecond, the plans made in it, and their limit."""
+        for policy in planner.policies:
+            if hasattr(policy, "connect_workloads"):
+                workloads = ClusterWorkloads(scheduler.cluster, kernel, self._profiles, self.replan)
+                call_plugin(policy, "connect_workloads", workloads)
 
     # -- events ---------------------------------------------------------------------------------------------
 

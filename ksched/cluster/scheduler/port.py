@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol
 from ksched.framework import Api, ClusterEvent
 from ksched.framework.configure.configuration import ClientRateLimit
 from ksched.framework.listers import Listers
-from ksched.objects import Condition, PodGroup
+from ksched.objects import Condition, KubeObject, PodGroup
 from ksched.sim.kernel import Kernel
 from ksched.tables import Namespaces, PodView
 
@@ -63,6 +63,9 @@ class ClusterPort(Protocol):
 
     def watch_all_pods(self, handlers: Handlers) -> Subscription:
         """Subscribe to pods in every phase."""
+
+    def watch_kind(self, kind: type[KubeObject], handlers: Handlers) -> None:
+        """Subscribe to the objects of another kind, such as Jobs."""
 
     def watch_objects(
         self, objects: Listers, namespaces: Namespaces, on_event: OnEvent, awaited: Collection[str]

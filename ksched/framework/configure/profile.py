@@ -366,7 +366,8 @@ def _expand(
 
     explicit: dict[str, Enabled] = {}
     for entry in own.enabled:
-        plugin = find(entry.name)
+        # A plugin may name another that acts for it at a point, without being enabled there by multiPoint.
+        plugin = find(getattr(find(entry.name).cls, "delegates", {}).get(point, entry.name))
         if not takes_part(plugin):
             points = ", ".join(registry.points_of(plugin.cls))
             hint = f"it has {points}: name it there, or write plugins: [{entry.name}] in the policy"

@@ -22,7 +22,7 @@ from ksched.objects import Node, Pod
 from ksched.objects.manifests import parse
 from ksched.objects.wellknown import MIRROR_POD
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.kube_objects import PodTable, node_differences, pinned, seconds, workload_of
+from ksched.traces.formats.kube_objects import PodTable, node_differences, pinned, queue_columns, seconds, workload_of
 from ksched.traces.formats.raw_files import stem
 from ksched.traces.schema import NodeEventKind, SourceFile
 from ksched.traces.trace import Trace
@@ -188,7 +188,7 @@ class _Log:
                 row.update(start=row["submit"], node=spec.node_name)
                 if verb == "create" or MIRROR_POD in pod.metadata.annotations:
                     spec = pinned(spec)
-            self._pods[key] = self.table.add(spec, **row)
+            self._pods[key] = self.table.add(spec, **row, **queue_columns(pod, {}))
         elif pod.spec.node_name and "start" not in self._pods[key]:
             self.changes["binding not in the log: started at the first update that names a node"] += 1
             self._pods[key].update(start=time, node=pod.spec.node_name)

@@ -15,6 +15,15 @@ from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.core.pod import PodSpec
 from ksched.objects.gpu import GPU_RESOURCES, gpu_request, node_devices
+from ksched.objects.kueue_labels import (
+    MANAGED,
+    POD_GROUP_NAME,
+    PRIORITY_CLASS,
+    QUEUE_NAME,
+    SOURCE_NAMESPACE,
+    Owners,
+    owners_of,
+)
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, amount, pod_requests
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.build import table_of
@@ -39,6 +48,21 @@ def workload_of(pod: Pod) -> str:
     """Return ``namespace/name`` of the pod's controller, or of the pod itself."""
     owner = pod.metadata.controller
     return f"{pod.namespace or 'default'}/{owner.name}" if owner and owner.name and owner.kind != "Node" else pod.key
+
+
+def queue_columns(pod: Pod, owners: Owners) -> dict[str, str]:
+    """Return the columns ``queue`` and ``labels`` of a pod that Kueue manages, through its own label or an owner's."""
+    chain = [*owners_of(pod, owners)[0], pod]
+    source = next((obj for obj in chain if obj.metadata.labels.get(QUEUE_NAME)), None)
+    if source is None:
+        return {}
+    labels = {key: value for key, value in source.metadata.labels.items() if key in (QUEUE_NAME, PRIORITY_CLASS)}
+    if group := pod.metadata.labels.get(POD_GROUP_NAME):
+        labels[POD_GROUP_NAME] = group
+    elif source.KIND in ("Deployment", "ReplicaSet") or MANAGED in pod.metadata.labels:
+        labels[MANAGED] = "true"
+    labels[SOURCE_NAMESPACE] = pod.namespace or "default"
+    return {"queue": labels[QUEUE_NAME], "labels": ",".join(f"{key}={value}" for key, value in labels.items())}
 
 
 def pinned(spec: PodSpec) -> PodSpec:
@@ -132,6 +156,8 @@ class PodTable:
         if not self.rows:
             raise InputError("holds no pods to replay", where=name)
         jobs = pd.DataFrame(self.rows).dropna(axis="columns", how="all")
+        if "labels" in jobs and "tenant" in jobs:  # the other pods need no quota, although they have a tenant
+            jobs["labels"] = jobs["labels"].fillna(f"{SOURCE_NAMESPACE}=" + jobs["tenant"].fillna("default"))
         jobs["task"] = jobs.groupby("job").cumcount()
         machines = list(nodes)
         if self._templates and not (machines or self._keep_selectors):

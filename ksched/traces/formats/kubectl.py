@@ -11,10 +11,11 @@ from collections import Counter
 from pathlib import Path
 
 from ksched.errors import InputError
-from ksched.objects import Node, Pod, read_manifests
+from ksched.objects import Job, Node, Pod, read_manifests
+from ksched.objects.kueue_labels import owner_key
 from ksched.objects.wellknown import MIRROR_POD
 from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.kube_objects import PodTable, pinned, seconds, workload_of
+from ksched.traces.formats.kube_objects import PodTable, pinned, queue_columns, seconds, workload_of
 from ksched.traces.formats.raw_files import named_files, variant_path
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
@@ -43,6 +44,7 @@ def _read(data: Path, variant: str) -> Trace:
         raise InputError("holds no pods", where=str(path), hint=hint)
     drops: Counter[str] = Counter()
     table = PodTable()
+    owners = {owner_key(found): found for found in objects if not isinstance(found, Pod)}
     begin = min((seconds(time) for pod in pods if (time := pod.metadata.creation_timestamp)), default=0)
     # Pods that belong to one node go first, or the others could take their place.
     for pod in sorted(pods, key=lambda pod: not _belongs_to_node(pod)):
@@ -58,7 +60,10 @@ def _read(data: Path, variant: str) -> Trace:
             node=pod.spec.node_name,
             tenant=pod.namespace or None,
             state=(pod.status.phase or "pending").casefold(),
+            **queue_columns(pod, owners),
         )
+    if suspended := sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects):
+        drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
     manifest = {
         "source": "a Kubernetes cluster at one moment",
         "source_files": (SourceFile.of(path),),

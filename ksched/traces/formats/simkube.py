@@ -16,9 +16,10 @@ from typing import Any
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.objects.core.pod import Pod, PodSpec
+from ksched.objects.kueue_labels import MANAGED
 from ksched.objects.manifests import parse
 from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.kube_objects import PodTable
+from ksched.traces.formats.kube_objects import PodTable, queue_columns
 from ksched.traces.formats.raw_files import named_files, variant_path
 from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
@@ -89,6 +90,7 @@ class _Cluster:
         self.drops: Counter[str] = Counter()
         self._lives = lives
         self._pods: dict[str, list[dict[str, Any]]] = {}
+        self._queues: dict[str, dict[str, str]] = {}
         self._specs: dict[str, tuple[str, PodSpec]] = {}
 
     def take(self, event: Mapping[str, Any]) -> None:
@@ -111,6 +113,7 @@ class _Cluster:
             pod = parse({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "pod"}, "spec": template["spec"]})
             assert isinstance(pod, Pod)
             self._specs[key] = (text, pod.spec)
+            self._queues[key] = _queue_columns(applied, template)
             if key not in self._lives:
                 self._scale(key, 0, time)
         if key in self._lives:
@@ -138,15 +141,24 @@ class _Cluster:
         elif "Running" in life:
             start = life["Running"]
         if start is not None:
-            self.table.add(self._specs[key][1], job=key, submit=start, start=start, end=end)
+            self.table.add(self._specs[key][1], job=key, submit=start, start=start, end=end, **self._queues[key])
 
     def _scale(self, key: str, replicas: int, time: int) -> None:
         pods = self._pods.setdefault(key, [])
         while len(pods) < replicas:
-            pods.append(self.table.add(self._specs[key][1], job=key, submit=time))
+            pods.append(self.table.add(self._specs[key][1], job=key, submit=time, **self._queues[key]))
         for pod in pods[replicas:]:
             pod.update(start=pod["submit"], end=time, state="killed")
         del pods[replicas:]
+
+
+def _queue_columns(applied: Mapping[str, Any], template: Mapping[str, Any]) -> dict[str, str]:
+    """Return the columns of the Kueue queue that a workload or its pod template names."""
+    labels = {**((template.get("metadata") or {}).get("labels") or {}), **(applied["metadata"].get("labels") or {})}
+    if applied["kind"] in ("Deployment", "ReplicaSet"):
+        labels[MANAGED] = "true"
+    metadata = {"namespace": applied["metadata"].get("namespace"), "labels": labels}
+    return queue_columns(Pod.model_validate({"metadata": metadata}), {})
 
 
 def _key(found: Mapping[str, Any]) -> str:

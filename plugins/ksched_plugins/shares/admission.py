@@ -122,6 +122,13 @@ class Admission:
             if place < len(waits) and waits[place].workload is workload:
                 del waits[place]
 
+    def charge(self, queue: ClusterQueue, workload: Workload) -> None:
+        """Admit a pending workload whether or not it fits, because it runs already."""
+        self.remove(queue, workload)
+        self._admitted += 1
+        workload.admitted = self._admitted
+        queue.admit(workload)
+
     def released(self, queue: ClusterQueue) -> None:
         """Retry all workloads that could use the released quota."""
         for other in queue.in_cohort:

@@ -2,34 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
-from ksched.objects.gpu import GPU_MILLI
-from ksched.objects.wellknown import DEFAULT_NAMESPACE
+from ksched.framework.workloads import Workloads
+from ksched.objects import PODS, Job, StatefulSet
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
 from ksched.tables import NodeView, PodView
 from ksched_plugins.compat.pod_hooks import QuotaHooks
 from ksched_plugins.shares.admission import Admission
+from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues, requests_of
-from ksched_plugins.shares.owners import owner_of
+from ksched_plugins.shares.kueue_submissions import Key, Submission, Submissions, resource_names, size_of
 from ksched_plugins.shares.quota import Amounts, ClusterQueue, Workload
 
-_Key = tuple[str, str]
-"""The namespace and name of a job."""
+_OWNER_PATIENCE_S = 5
+"""How long a pod waits for its owner to be seen, which may name a queue."""
 
 
 @dataclass(eq=False)
 class _Job:
     """A workload and its pods, by uid, each with the id of its row in the job table."""
 
-    key: _Key
+    key: Key
     queue: ClusterQueue
     workload: Workload
     pods: dict[str, int] = field(default_factory=dict)
     is_admitted: bool = False
+    min_pods: int = 1
+    """It is not considered for admission with fewer pods."""
+    owner: Job | StatefulSet | None = None
+    """If set, the workload holds quota for ``size`` pods with the requests ``per_pod``, however many exist."""
+    size: int = 0
+    per_pod: Amounts = field(default_factory=dict)
 
 
 class Kueue(QuotaHooks):
@@ -49,17 +56,25 @@ class Kueue(QuotaHooks):
 
     def __init__(self, args: KueueArgs) -> None:
         self._args = args
-        self._queues = cluster_queues(args.cluster_queues)
+        objects = KueueObjects(args)
+        shared = {name: spec.resource_groups for name, spec in objects.cohorts.items()}
+        self._queues = cluster_queues(objects.cluster_queues, shared)
+        self._submissions = Submissions(args, objects, self._queues)
         strategies = args.fair_sharing.preemption_strategies if args.fair_sharing is not None else None
         self._admission = Admission(self._queues.values(), strategies)
         self._jobs: dict[str, _Job] = {}
         """By the name of the workload."""
         self._job_of: dict[str, _Job] = {}
         """By uid of the pod."""
-        self._open: dict[_Key, _Job] = {}
+        self._open: dict[Key, _Job] = {}
         """The jobs that are not admitted: new pods join them."""
-        self._created: dict[_Key, int] = {}
+        self._of_owner: dict[str | None, _Job] = {}
+        """The latest job of each owner, by its uid."""
+        self._undecided: set[int] = set()
+        """The ids of rows whose obstacle may be removed by a change to another object."""
+        self._created: dict[Key, int] = {}
         """Numbers the workloads in arrival order; one that was preempted keeps its own."""
+        self._now_s = 0.0
         self._arrivals = 0
         self._additions = 0
         """Numbers the workloads of pods that arrived after their job was admitted."""
@@ -68,20 +83,31 @@ class Kueue(QuotaHooks):
         self._reasons: dict[str, int] = {}
         self.named_owners = [(args.local_queue_from or "owner", name) for name in args.local_queues if name != "*"]
 
+    def connect_workloads(self, workloads: Workloads) -> None:
+        """Watch the Jobs and other workloads whose labels name a queue."""
+        self._submissions.connect(workloads)
+
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         """Hold each job at the number of its pods that have quota, and suspend those whose quota is reclaimed."""
+        self._now_s = plan.now_s
         granted, reasons = plan.memory("pods with quota"), plan.memory("reason", -1)
-        rows = jobs.changed.tolist()
+        rows = jobs.changed.tolist() + self._follow_owners(plan, jobs)
+        if self._undecided:
+            rows += jobs.rows_of(sorted(self._undecided)).tolist()
+            self._undecided.clear()
+        self._charge_running(jobs, rows)
         for row in rows:
             self._submit(jobs, row)
         while self._changed:
             self._changed = False
             rows += self._admit(plan, jobs)
         for row in dict.fromkeys(rows):
-            problems = [self._problem(plan, pod) for pod in jobs.members(row)]
+            problems = [self._problem(plan, jobs, row, pod) for pod in jobs.members(row)]
             granted[row] = problems.count(None)
             reason = next(filter(None, problems), "waiting for more of its pods")
             reasons[row] = self._reasons.setdefault(reason, len(self._reasons))
+        while self._submissions.warnings:
+            plan.warn(self._submissions.warnings.popitem()[0])
         limited, texts = granted < jobs.max_size, list(self._reasons)
         for reason in np.unique(reasons[limited]).astype(int).tolist():
             held = limited & (reasons == reason)
@@ -97,79 +123,135 @@ class Kueue(QuotaHooks):
 
     # -- workloads ------------------------------------------------------------------------------------------
 
+    def _follow_owners(self, plan: JobPlan, jobs: JobTable) -> list[int]:
+        """Release the quota that owners no longer need. One that needs more is stopped and waits anew, as in Kueue."""
+        resized, self._submissions.resized = self._submissions.resized, {}
+        rows: list[int] = []
+        for uid, size in resized.items():
+            job = self._of_owner.get(uid)
+            if job is None or job.workload.evicted:
+                continue
+            rows += _rows(jobs, job)
+            if not size:
+                self._drop(job)
+            elif job.is_admitted and size > job.size:
+                job.workload.evicted = True
+                self._stop(plan, jobs, job, "it needs quota for more pods")
+            else:
+                self._resize(job, job.per_pod, size - job.size)
+        return rows
+
+    def _charge_running(self, jobs: JobTable, rows: list[int]) -> None:
+        """Charge the pods that had a node before this scheduler saw them."""
+        charged: dict[_Job, None] = {}
+        for row in rows:
+            for pod in jobs.members(row) if jobs.running[row] else ():
+                if not pod.spec.node_name or pod.uid in self._job_of or WORKLOAD_ANNOTATION in pod.annotations:
+                    continue
+                if self._awaits_owner(jobs, row, pod):
+                    self._undecided.add(jobs.id.item(row))
+                elif (submission := self._submissions.of(pod)) is not None and submission.queue is not None:
+                    charged[self._join(pod, jobs.id.item(row), submission)] = None
+        for job in charged:
+            if not job.is_admitted:
+                self._admission.charge(job.queue, job.workload)
+                job.is_admitted = True
+                del self._open[job.key]
+
     def _submit(self, jobs: JobTable, row: int) -> None:
         """Let the pods of a row wait for quota if they have a quorum. Those of a preempted workload wait anew."""
         pods = jobs.members(row)
         has_quorum = len(pods) >= jobs.min_size[row]
         for pod in pods:
             job = self._job_of.get(pod.uid)
+            if job is not None and job.owner is not None and job.workload.evicted and pod.spec.node_name:
+                continue  # it holds its quota until it is gone
             if job is not None and (job.workload.evicted or not (has_quorum or jobs.running[row] or jobs.stalled[row])):
                 self._leave(job, pod)
-            if job is None and pod.spec.node_name:
-                self._adopt(pod, jobs.id.item(row))
-            elif has_quorum and pod.uid not in self._job_of and not pod.spec.node_name:
-                self._join(pod, jobs.id.item(row))
+            if not has_quorum or pod.uid in self._job_of or pod.spec.node_name or self._awaits_owner(jobs, row, pod):
+                continue
+            submission = self._submissions.of(pod)
+            if submission is not None and submission.problem is None:
+                self._join(pod, jobs.id.item(row), submission)
 
-    def _join(self, pod: PodView, row_id: int) -> None:
-        """Add a pod to the pending workload of its job, unless it needs no quota or cannot get any."""
-        queue = self._queue_of(pod)
-        if queue is None or self._undeclared(pod, queue):
-            return
-        key = (pod.namespace, pod.job)
-        job = self._open.get(key)
-        if job is None:
-            if key not in self._created:
-                self._created[key] = self._arrivals = self._arrivals + 1
-                self._admission.demand_changed()
-            name, number = _name_of(key), self._created[key]
-            if name in self._jobs:  # pods arriving after admission form a separate workload
-                self._additions += 1
-                name = f"{name}+{self._additions}"
-            job = self._open[key] = self._jobs[name] = _Job(key, queue, Workload(name, {}, pod.priority, number))
+    def _awaits_owner(self, jobs: JobTable, row: int, pod: PodView) -> bool:
+        return self._submissions.unknown_owner(pod) is not None and self._now_s < _end_of_patience(jobs, row)
+
+    def _join(self, pod: PodView, row_id: int, submission: Submission) -> _Job:
+        """Add a pod to the workload of its owner, or else to the pending workload of its job."""
+        if submission.owner is None:
+            job = self._open.get(submission.key)
+        elif (job := self._of_owner.get(submission.owner.metadata.uid)) is not None and job.workload.evicted:
+            job = None
+        job = job or self._create(pod, submission)
         job.pods[pod.uid] = row_id
         self._job_of[pod.uid] = job
-        self._resize(job, pod, 1)
+        if job.owner is None:
+            self._resize(job, self._requests(pod, job.queue), 1)
+        return job
 
-    def _adopt(self, pod: PodView, row_id: int) -> None:
-        """Charge a pod that was bound before this scheduler saw it, as after a restart."""
-        queue = self._queue_of(pod)
-        if queue is None or self._undeclared(pod, queue):
-            return
-        key = (pod.namespace, pod.job)
-        name = f"{_name_of(key)} (running)"
-        job = self._jobs.get(name)
-        if job is None:
-            self._arrivals += 1
-            workload = Workload(name, {}, pod.priority, self._arrivals)
-            job = self._jobs[name] = _Job(key, queue, workload, is_admitted=True)
-            self._admission.admit(queue, workload)
-        job.pods[pod.uid] = row_id
-        self._job_of[pod.uid] = job
-        self._resize(job, pod, 1)
+    def _create(self, pod: PodView, submission: Submission) -> _Job:
+        key, queue, priority, _, owner, min_pods = submission
+        assert queue is not None
+        if key not in self._created:
+            self._created[key] = self._arrivals = self._arrivals + 1
+            self._admission.demand_changed()
+        name = _name_of(key)
+        if name in self._jobs:  # pods arriving after admission form a separate workload
+            self._additions += 1
+            name, min_pods = f"{name}+{self._additions}", 1
+        workload = Workload(name, {}, priority, self._created[key])
+        job = self._open[key] = self._jobs[name] = _Job(key, queue, workload, min_pods=min_pods)
+        if owner is not None:
+            job.owner, job.per_pod, job.min_pods = owner, self._requests(pod, queue), 0
+            self._of_owner[owner.metadata.uid] = job
+            self._resize(job, job.per_pod, size_of(owner))
+        return job
 
     def _leave(self, job: _Job, pod: PodView) -> None:
         del job.pods[pod.uid], self._job_of[pod.uid]
-        self._resize(job, pod, -1)
-        if job.pods:
-            return
+        if job.owner is None:
+            self._resize(job, self._requests(pod, job.queue), -1)
+        if not job.pods and (job.owner is None or job.workload.evicted):
+            self._drop(job)
+
+    def _drop(self, job: _Job) -> None:
+        for uid in job.pods:
+            del self._job_of[uid]
         del self._jobs[job.workload.name]
+        if job.owner is not None and self._of_owner.get(job.owner.metadata.uid) is job:
+            del self._of_owner[job.owner.metadata.uid]
         if not job.workload.evicted and self._open.get(job.key, job) is job:
             self._created.pop(job.key, None)
+        self._changed = True
         if job.is_admitted:
             job.queue.release(job.workload)
-        else:
-            del self._open[job.key]
-
-    def _resize(self, job: _Job, pod: PodView, sign: int) -> None:
-        requests, self._changed = self._requests(pod, job.queue), True
-        job.workload.requests = _sum(job.workload.requests, requests, sign)
-        if job.is_admitted:
-            job.queue.add(requests, sign)
             self._admission.released(job.queue)
         else:
             self._admission.remove(job.queue, job.workload)
-            if job.pods:
+            del self._open[job.key]
+
+    def _resize(self, job: _Job, requests: Amounts, pods: int) -> None:
+        """Add the requests of some pods to a workload, or subtract them if ``pods`` is negative."""
+        self._changed = True
+        job.size += pods
+        job.workload.requests = _sum(job.workload.requests, requests, pods)
+        if job.is_admitted:
+            job.queue.add(requests, pods)
+            self._admission.released(job.queue)
+        else:
+            self._admission.remove(job.queue, job.workload)
+            if job.size >= job.min_pods:
                 self._admission.add(job.queue, job.workload)
+
+    def _stop(self, plan: JobPlan, jobs: JobTable, job: _Job, reason: str, preemptor: int | None = None) -> None:
+        """Stop an evicted workload. A Job is suspended, so that its pods do not count toward its backoffLimit."""
+        if job.owner is not None and not job.pods:
+            self._drop(job)
+        elif isinstance(job.owner, Job):
+            self._submissions.set_suspended(job.owner, True)
+        else:
+            plan.suspend(_rows(jobs, job), reason, preemptor=preemptor)
 
     def _admit(self, plan: JobPlan, jobs: JobTable) -> list[int]:
         """Run admission, and return the rows whose quota has changed."""
@@ -184,10 +266,10 @@ class Kueue(QuotaHooks):
                 if self._jobs[name].is_admitted:  # it got quota in a later cycle
                     target.workload.evicted, self._changed = False, True
                 else:
-                    rows = _rows(jobs, self._jobs[target.workload.name])
+                    victim = self._jobs[target.workload.name]
                     preemptor = next(iter(_rows(jobs, self._jobs[name])), None)
-                    plan.suspend(rows, f"preempted for the quota of {name} ({target.reason})", preemptor=preemptor)
-                    changed += rows
+                    changed += _rows(jobs, victim)
+                    self._stop(plan, jobs, victim, f"preempted for the quota of {name} ({target.reason})", preemptor)
         for row in changed:
             if not (jobs.running[row] or jobs.stalled[row]):  # nothing has to be stopped first
                 self._submit(jobs, row)
@@ -195,52 +277,42 @@ class Kueue(QuotaHooks):
 
     # -- quotas ---------------------------------------------------------------------------------------------
 
-    def _local_queue(self, pod: PodView) -> str | None:
-        return owner_of(pod, self._args.local_queue_from) or None
-
-    def _queue_of(self, pod: PodView) -> ClusterQueue | None:
-        """Return the ClusterQueue a pod belongs to."""
-        name, known = self._local_queue(pod), self._args.local_queues
-        return None if name is None else self._queues.get(known.get(name, known.get("*", name)))
-
     def _requests(self, pod: PodView, queue: ClusterQueue) -> dict[str, int]:
-        return {resource: amount for resource, amount in requests_of(pod).items() if resource in queue.quotas}
+        requests = requests_of(pod) | {PODS: 1}
+        return {resource: amount for resource, amount in requests.items() if resource in queue.quotas}
 
-    def _undeclared(self, pod: PodView, queue: ClusterQueue) -> Iterable[str]:
-        """Return the resources that block a pod because its queue has no quota for them."""
-        if self._args.quota_check_strategy == "IgnoreUndeclared":
-            return ()
-        return [resource for resource in requests_of(pod) if resource not in queue.quotas]
-
-    def _missing(self, pod: PodView) -> str | None:
-        """Return why a pod without a job can never get quota; None if it needs none."""
-        name, queue = self._local_queue(pod), self._queue_of(pod)
-        if name is None:
+    def _obstacle(self, plan: JobPlan, jobs: JobTable, row: int, pod: PodView) -> str | None:
+        """Return why a pod without a workload cannot get quota; None if it needs none."""
+        if owner := self._submissions.unknown_owner(pod):
+            if self._awaits_owner(jobs, row, pod):
+                plan.wake_at(_end_of_patience(jobs, row))
+                self._undecided.add(jobs.id.item(row))
+                return f"waiting to see whether {owner} names a queue"
+            plan.warn(f"cannot read {owner}, so a queue in its labels does not apply to its pods")
+        submission = self._submissions.of(pod)
+        if submission is None or submission.problem is None:
             return None
-        if queue is None:
-            return f"{name!r} belongs to no ClusterQueue: name it under localQueues"
-        undeclared = _named(self._undeclared(pod, queue))
-        if not undeclared:
-            return None
-        add = "add it, or set quotaCheckStrategy: IgnoreUndeclared"
-        return f"ClusterQueue {queue.name} has no quota for {undeclared}: {add}"
+        plan.warn(submission.problem)
+        if WORKLOAD_ANNOTATION not in pod.annotations:
+            self._undecided.add(jobs.id.item(row))
+        return submission.problem
 
-    def _problem(self, plan: JobPlan, pod: PodView) -> str | None:
+    def _problem(self, plan: JobPlan, jobs: JobTable, row: int, pod: PodView) -> str | None:
         """Return why a pod may not start, or None if it may."""
         job = self._job_of.get(pod.uid)
         if job is None:
-            if missing := self._missing(pod):
-                plan.warn(missing)
-            return missing
+            return self._obstacle(plan, jobs, row, pod)
+        if not job.is_admitted and job.size < job.min_pods:
+            return f"waiting for all {job.min_pods} pods of its pod group"
         if job.is_admitted and not job.workload.evicted:
             return None
         short = [r for r, amount in job.workload.requests.items() if amount > job.queue.available(r)]
         if not short:
             return f"ClusterQueue {job.queue.name}: others come first"
-        return f"ClusterQueue {job.queue.name} has too little free quota of {_named(short)}"
+        return f"ClusterQueue {job.queue.name} has too little free quota of {resource_names(short)}"
 
 
-def _name_of(key: _Key) -> str:
+def _name_of(key: Key) -> str:
     """Return the workload's name, with its namespace unless that is the default one."""
     namespace, name = key
     return name if namespace == DEFAULT_NAMESPACE else f"{namespace}/{name}"
@@ -251,8 +323,8 @@ def _rows(jobs: JobTable, job: _Job) -> list[int]:
     return rows
 
 
-def _named(resources: Iterable[str]) -> str:
-    return ", ".join("GPU" if resource == GPU_MILLI else resource for resource in resources)
+def _end_of_patience(jobs: JobTable, row: int) -> float:
+    return float(jobs.submit_s[row]) + _OWNER_PATIENCE_S
 
 
 def _sum(requests: Amounts, more: Amounts, sign: int) -> dict[str, int]:

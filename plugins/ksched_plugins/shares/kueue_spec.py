@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
-from pydantic import AfterValidator, BeforeValidator, Field, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_serializer, model_validator
 
+from ksched.documents import Document, validated
+from ksched.errors import InputError
+from ksched.framework import InputFile
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.machinery.selectors import LabelSelector
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.fair_reclaim import Strategy
@@ -24,6 +28,24 @@ def _checked(amount: str | int | float) -> str | int | float:
 
 Amount = Annotated[str | int | float, AfterValidator(_checked)]
 """A quantity such as 4, 500m or 16Gi."""
+StopPolicy = Literal["None", "Hold", "HoldAndDrain"]
+
+
+class KueueSpec(PluginArgs):
+    """The ``spec`` of one of Kueue's objects."""
+
+    unsupported: ClassVar[Mapping[str, str]] = {}
+    """The fields that are not modelled, each with what to do instead."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _refuse_unsupported(cls, data: Any) -> Any:
+        if not isinstance(data, dict):
+            return data
+        for key, advice in cls.unsupported.items():
+            if data.get(key) and data[key] != {"admissionMode": "NoAdmissionFairSharing"}:
+                raise ValueError(f"spec.{key} is not modelled: {advice}")
+        return {key: value for key, value in data.items() if key not in cls.unsupported}
 
 
 class ResourceQuota(PluginArgs):
@@ -38,7 +60,7 @@ class ResourceQuota(PluginArgs):
 class FlavorQuotas(PluginArgs):
     """The quotas of one flavor."""
 
-    name: str = Field("default", description="of the ResourceFlavor; means nothing here")
+    name: str = Field("default", description="of the ResourceFlavor")
     resources: tuple[ResourceQuota, ...] = Field(description="quotas by resource")
 
 
@@ -83,8 +105,15 @@ class QueueWeight(PluginArgs):
     weight: Amount = Field(1, description="one of weight 2 may borrow twice as much as others")
 
 
-class ClusterQueueSpec(PluginArgs):
+class ClusterQueueSpec(KueueSpec):
     """The ``spec`` of a ClusterQueue (v1beta1 or v1beta2) with one flavor for each resource."""
+
+    unsupported: ClassVar = {
+        "admissionChecks": "remove it to admit by quota alone",
+        "admissionChecksStrategy": "remove it to admit by quota alone",
+        "admissionScope": "remove it, and add the plugin FairShare to order jobs by past usage",
+        "concurrentAdmissionPolicy": "remove it, and add up the quotas of the flavors",
+    }
 
     resource_groups: tuple[ResourceGroup, ...] = Field(min_length=1, description="its quotas")
     cohort_name: str | None = Field(None, description="queues of one cohort lend each other what is idle")
@@ -94,9 +123,18 @@ class ClusterQueueSpec(PluginArgs):
     )
     preemption: Preemption = Field(Preemption(), description="which workloads it may preempt")
     fair_sharing: QueueWeight = Field(QueueWeight(), description="its weight")
-    namespace_selector: dict[str, Any] | None = Field(None, description="changes nothing here")
+    namespace_selector: dict[str, Any] | None = Field(
+        None, description="the namespaces that may use it; not for traces"
+    )
     flavor_fungibility: dict[str, Any] | None = Field(None, description="changes nothing here")
-    stop_policy: Literal["None"] = Field("None", description="changes nothing here")
+    stop_policy: StopPolicy = Field("None", description="a stopped queue admits nothing")
+
+    @field_validator("namespace_selector")
+    @classmethod
+    def _is_a_selector(cls, selector: dict[str, Any] | None) -> dict[str, Any] | None:
+        if selector and LabelSelector.model_validate(selector).model_extra:
+            raise ValueError("a selector has matchLabels and matchExpressions")
+        return selector
 
 
 class FairSharing(PluginArgs):
@@ -114,27 +152,54 @@ def _by_name(given: Any) -> Any:
     found = {}
     for manifest in given:
         try:
-            found[str(manifest["metadata"]["name"])] = manifest["spec"]
+            name, spec = str(manifest["metadata"]["name"]), manifest["spec"]
+            found[name] = validated(ClusterQueueSpec, Document(spec))
+        except InputError as error:
+            raise ValueError(
+                f"ClusterQueue {name}: {error.message}" + (f" ({error.hint})" if error.hint else "")
+            ) from None
         except (KeyError, TypeError):
             raise ValueError("a list holds ClusterQueue manifests, each with metadata.name and a spec") from None
     return found
 
 
 class KueueArgs(PluginArgs):
-    """``clusterQueues``: name -> spec, or a list of manifests. ``localQueues``: the trace's queue, tenant or user ->
+    """``file``: a file with manifests of ClusterQueue, LocalQueue, ResourceFlavor, WorkloadPriorityClass and Cohort.
+    ``manifests``: a list of them.
+    ``clusterQueues``: name -> spec, or a list of manifests. ``localQueues``: the trace's queue, tenant or user ->
     the ClusterQueue it belongs to; "*" stands for all others; without an entry the ClusterQueue of that name is meant.
     ``localQueueFrom``: which of the three it is, by default the first that a pod names. ``fairSharing``: absent as in
     Kueue means off, ``{}`` on. ``quotaCheckStrategy``: whether resources without a quota keep a workload out
     (BlockUndeclared, Kueue's default) or do not count (IgnoreUndeclared)."""
 
-    cluster_queues: Annotated[dict[str, ClusterQueueSpec], BeforeValidator(_by_name)] = Field(min_length=1)
+    cluster_queues: Annotated[dict[str, ClusterQueueSpec], BeforeValidator(_by_name)] = Field(default_factory=dict)
+    file: InputFile = ""
+    manifests: tuple[dict[str, Any], ...] = ()
     local_queues: dict[str, str] = Field(default_factory=dict)
     local_queue_from: By | None = None
     fair_sharing: FairSharing | None = None
     quota_check_strategy: Literal["BlockUndeclared", "IgnoreUndeclared"] = "BlockUndeclared"
 
+    @model_validator(mode="before")
+    @classmethod
+    def _other_kinds_are_manifests(cls, data: Any) -> Any:
+        """Read a list under ``clusterQueues`` that has other kinds as well as ``manifests``."""
+        given = data.get("clusterQueues") if isinstance(data, dict) else None
+        if not isinstance(given, list) or "manifests" in data:
+            return data
+        kinds = {str(one.get("kind", "ClusterQueue")) for one in given if isinstance(one, dict)}
+        return {**data, "clusterQueues": {}, "manifests": given} if kinds - {"ClusterQueue"} else data
+
+    @model_serializer(mode="wrap")
+    def _without_empty_file(self, dump: Any) -> Any:
+        return {key: value for key, value in dump(self).items() if value or key not in ("file", "manifests")}
+
     @model_validator(mode="after")
     def _queues_exist(self) -> KueueArgs:
+        if self.file or self.manifests:
+            return self  # checked when they are read
+        if not self.cluster_queues:
+            raise ValueError("Kueue needs queues: give 'clusterQueues', 'manifests' or 'file'")
         for local, name in self.local_queues.items():
             if name not in self.cluster_queues:
                 known = ", ".join(self.cluster_queues)
@@ -162,9 +227,11 @@ def _amount(resource: str, amount: str | int | float) -> int:
     return quantity.value() * (MILLI_PER_GPU if resource in WHOLE_GPU_RESOURCES else 1)
 
 
-def cluster_queues(specs: Mapping[str, ClusterQueueSpec]) -> dict[str, ClusterQueue]:
-    """Build the queues from their specs and join them into cohorts."""
-    cohorts: dict[str, Cohort] = {}
+def cluster_queues(
+    specs: Mapping[str, ClusterQueueSpec], shared: Mapping[str, Sequence[ResourceGroup]] | None = None
+) -> dict[str, ClusterQueue]:
+    """Build the queues from their specs and join them into cohorts. ``shared`` is the cohorts' own quota."""
+    cohorts = {name: Cohort(name, own=_quotas(groups)) for name, groups in (shared or {}).items()}
     found = {}
     for name, spec in specs.items():
         cohort = spec.cohort_name or spec.cohort
@@ -173,7 +240,7 @@ def cluster_queues(specs: Mapping[str, ClusterQueueSpec]) -> dict[str, ClusterQu
         reclaim: Policy = spec.preemption.reclaim_within_cohort
         found[name] = ClusterQueue(
             name,
-            {_key(one.name): _quota(one) for group in spec.resource_groups for one in group.flavors[0].resources},
+            _quotas(spec.resource_groups),
             cohorts.setdefault(cohort, Cohort(cohort)) if cohort else None,
             within_queue=within,
             reclaim=reclaim,
@@ -183,6 +250,10 @@ def cluster_queues(specs: Mapping[str, ClusterQueueSpec]) -> dict[str, ClusterQu
             strict=spec.queueing_strategy == "StrictFIFO",
         )
     return found
+
+
+def _quotas(groups: Sequence[ResourceGroup]) -> dict[str, Quota]:
+    return {_key(one.name): _quota(one) for group in groups for one in group.flavors[0].resources}
 
 
 def _quota(given: ResourceQuota) -> Quota:

@@ -163,10 +163,13 @@ class Cohort:
 
     name: str
     queues: list[ClusterQueue] = field(default_factory=list)
+    own: Mapping[str, Quota] = field(default_factory=dict)
+    """Quota that belongs to none of the queues."""
 
     def lent(self, resource: str) -> int:
-        """Return the quota that the queues lend to the cohort."""
-        return sum(queue.quota(resource).nominal - queue.quota(resource).kept for queue in self.queues)
+        """Return the quota of the cohort, including what the queues lend to it."""
+        lent = sum(queue.quota(resource).nominal - queue.quota(resource).kept for queue in self.queues)
+        return lent + self.own.get(resource, _NOTHING).nominal
 
     def free(self, resource: str) -> int:
         """Return the unused lent quota; negative when overcommitted."""

@@ -132,6 +132,15 @@ def test_replicas_of_simkube_come_and_go(tmp_path: Path) -> None:
     assert column(trace, "pods", "run_us") == [60 * S, 30 * S, 20 * S]
 
 
+def test_simkube_keeps_the_queue_that_a_workload_names(tmp_path: Path) -> None:
+    queued = deployment(1)
+    queued["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "team"}
+    events = [{"ts": 1000, "applied_objs": [queued], "deleted_objs": []}]
+    path = tmp_path / "small.json"
+    path.write_text(json.dumps({"version": 2, "events": events, "pod_lifecycles": {}}))
+    assert column(load_trace("simkube", data=path), "workloads", "queue") == ["team"]
+
+
 @pytest.mark.parametrize("event", [{}, {"ts": 1, "applied_objs": [{"kind": "Pod"}], "deleted_objs": []}])
 def test_an_event_of_simkube_that_lacks_something_is_named(tmp_path: Path, event: dict) -> None:
     path = tmp_path / "damaged.json"

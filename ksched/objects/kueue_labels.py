@@ -1,0 +1,42 @@
+"""Kueue's labels, and the workload whose labels decide the queue of a pod (upstream: pkg/controller/jobframework)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from ksched.objects.machinery.meta import KubeObject
+
+QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
+PRIORITY_CLASS: Final = "kueue.x-k8s.io/priority-class"
+POD_GROUP_NAME: Final = "kueue.x-k8s.io/pod-group-name"
+POD_GROUP_TOTAL: Final = "kueue.x-k8s.io/pod-group-total-count"
+MANAGED: Final = "kueue.x-k8s.io/managed"
+"""Marks a pod that Kueue admits itself, rather than as part of a Job."""
+SOURCE_NAMESPACE: Final = "ksched.dev/namespace"
+"""Label of a trace's pods that come from a cluster with Kueue: the namespace that they had there."""
+
+Owners = Mapping[tuple[str, str, str], KubeObject]
+"""Workloads by kind, namespace and name."""
+_OWNER_KINDS: Final = {
+    ("batch/v1", "Job"),
+    *(("apps/v1", kind) for kind in ("ReplicaSet", "Deployment", "StatefulSet")),
+}
+
+
+def owner_key(obj: KubeObject) -> tuple[str, str, str]:
+    """Return an object's key in :data:`Owners`."""
+    return obj.KIND, obj.namespace or "default", obj.name
+
+
+def owners_of(obj: KubeObject, owners: Owners) -> tuple[list[KubeObject], str | None]:
+    """Return an object's built-in controllers, outermost first, and the name of the next one if it is unknown."""
+    found: list[KubeObject] = []
+    while (reference := obj.metadata.controller) is not None and len(found) < 2:
+        if (reference.api_version, reference.kind) not in _OWNER_KINDS:
+            break
+        owner = owners.get((reference.kind or "", obj.namespace or "default", reference.name or ""))
+        if owner is None or owner.metadata.uid not in (None, reference.uid):
+            return found, f"{reference.kind} {reference.name}"
+        found.insert(0, obj := owner)
+    return found, None

@@ -1,0 +1,178 @@
+"""Reads Kueue's own objects (v1beta1 and v1beta2), and refuses the fields whose effect is not modelled."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, ClassVar, Literal, TypeVar
+
+from pydantic import ConfigDict, Field
+
+from ksched.documents import Document, KeyPath, each_document, validated
+from ksched.errors import InputError, nearest
+from ksched.objects import Taint
+from ksched.objects.manifests import each_object
+from ksched.objects.unmodelled import KUEUE_GROUP, KUEUE_KINDS, group_of
+from ksched.objects.wellknown import DEFAULT_NAMESPACE
+from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.shares.kueue_spec import (
+    ClusterQueueSpec,
+    KueueArgs,
+    KueueSpec,
+    QueueWeight,
+    ResourceGroup,
+    StopPolicy,
+)
+
+_Spec = TypeVar("_Spec", bound=PluginArgs)
+
+
+class LocalQueueSpec(KueueSpec):
+    """The ``spec`` of a LocalQueue. Its weight counts only under ``admissionScope``, which is refused."""
+
+    cluster_queue: str
+    stop_policy: StopPolicy = "None"
+    fair_sharing: QueueWeight | None = None
+
+
+class FlavorSpec(KueueSpec):
+    """The ``spec`` of a ResourceFlavor."""
+
+    unsupported: ClassVar = {
+        "topologyName": "remove it; to keep a gang in one rack or zone, use the plugin TopologyPlacementGenerator",
+        "nodeLabels": "move them to the nodeSelector of the pods",
+        "tolerations": "move them to the pods",
+    }
+
+    node_taints: tuple[dict[str, Any], ...] = ()
+
+
+class CohortSpec(KueueSpec):
+    """The ``spec`` of a Cohort: quota that belongs to none of its queues."""
+
+    unsupported: ClassVar = dict.fromkeys(("parentName", "parent"), "put the ClusterQueues into one cohort")
+
+    resource_groups: tuple[ResourceGroup, ...] = ()
+    fair_sharing: QueueWeight | None = None
+
+
+class _Metadata(PluginArgs):
+    model_config = ConfigDict(extra="ignore")
+
+    name: str = Field(min_length=1)
+    namespace: str = DEFAULT_NAMESPACE
+
+
+class _Manifest(PluginArgs):
+    api_version: Literal["kueue.x-k8s.io/v1beta1", "kueue.x-k8s.io/v1beta2"]
+    kind: str
+    metadata: _Metadata
+    spec: dict[str, Any] = Field(default_factory=dict)
+    status: Any = None
+
+
+class _PriorityClass(_Manifest):
+    value: int
+    description: str = ""
+
+
+class KueueObjects:
+    """The objects of the plugin's arguments, by name.
+
+    Raises:
+        InputError: An object is malformed, defined twice, or uses a field that is not modelled.
+    """
+
+    def __init__(self, args: KueueArgs) -> None:
+        self.cluster_queues = dict(args.cluster_queues)
+        self.local_queues: dict[tuple[str, str], LocalQueueSpec] = {}
+        """By namespace and name."""
+        self.cohorts: dict[str, CohortSpec] = {}
+        self.priorities: dict[str, int] = {}
+        self._flavors: dict[str, tuple[Document, KeyPath, Mapping[str, Any]]] = {}
+        self._places: dict[tuple[str, str], str | None] = {("ClusterQueue", name): None for name in args.cluster_queues}
+        for document in _documents(args):
+            for data, path in each_object(document):
+                if isinstance(data, Mapping) and group_of(data.get("apiVersion")) == KUEUE_GROUP:
+                    self._add(document, path, data)
+        if not self._places:
+            hint = f"write ClusterQueue and LocalQueue manifests with apiVersion: {KUEUE_GROUP}/v1beta2"
+            raise InputError("Kueue's manifests hold no queue", where=args.file or None, hint=hint)
+        for local, name in args.local_queues.items():
+            if name not in self.cluster_queues:
+                problem = f"localQueues: {local!r} belongs to {name!r}, which is no ClusterQueue"
+                raise InputError(problem, hint=f"known: {', '.join(self.cluster_queues)}")
+        self.taints = {name: self._taints(name, spec) for name, spec in self.cluster_queues.items()}
+        """What the pods of each ClusterQueue have to tolerate."""
+        self._check_cohorts(args)
+
+    def _add(self, document: Document, path: KeyPath, data: Mapping[str, Any]) -> None:
+        kind = str(data.get("kind"))
+        if kind not in KUEUE_KINDS:
+            if guess := nearest(kind, [known for known in KUEUE_KINDS if abs(len(known) - len(kind)) < 3]):
+                raise InputError(f"unknown kind {kind!r}", where=document.place(path), hint=f"did you mean {guess}?")
+            return  # the others act only through fields that are refused
+        model = _PriorityClass if kind == "WorkloadPriorityClass" else _Manifest
+        manifest = validated(model, document.part(data, path, kind), strict=True)
+        name, namespace = manifest.metadata.name, manifest.metadata.namespace
+        key = (kind, f"{namespace}/{name}" if kind == "LocalQueue" else name)
+        if key in self._places:
+            raise InputError(f"{kind} {key[1]} is defined twice", where=document.place(path))
+        self._places[key] = document.place(path)
+        if isinstance(manifest, _PriorityClass):
+            self.priorities[name] = manifest.value
+        elif kind == "ClusterQueue":
+            self.cluster_queues[name] = _spec(ClusterQueueSpec, document, path, data)
+        elif kind == "LocalQueue":
+            self.local_queues[namespace, name] = _spec(LocalQueueSpec, document, path, data)
+        elif kind == "Cohort":
+            self.cohorts[name] = _spec(CohortSpec, document, path, data)
+        else:
+            self._flavors[name] = (document, path, data)  # checked if a queue uses it
+
+    def _taints(self, queue: str, spec: ClusterQueueSpec) -> list[Taint]:
+        taints = []
+        for name in (group.flavors[0].name for group in spec.resource_groups):
+            if name in self._flavors:
+                taints += map(Taint.model_validate, _spec(FlavorSpec, *self._flavors[name]).node_taints)
+            elif self._flavors:
+                problem = f"ClusterQueue {queue} uses the ResourceFlavor {name!r}, which is not defined"
+                where = self._places["ClusterQueue", queue]
+                raise InputError(problem, where=where, hint=f"defined: {', '.join(self._flavors)}")
+        return taints
+
+    def _check_cohorts(self, args: KueueArgs) -> None:
+        """Refuse a cohort with two flavors of a resource, between which Kueue lends nothing."""
+        members = [("Cohort", name, name, spec.resource_groups) for name, spec in self.cohorts.items()]
+        members += [
+            ("ClusterQueue", name, cohort, spec.resource_groups)
+            for name, spec in self.cluster_queues.items()
+            if (cohort := spec.cohort_name or spec.cohort) and name not in args.cluster_queues
+        ]
+        seen: dict[tuple[str, str], str] = {}
+        for kind, name, cohort, groups in members:
+            for flavor, quota in ((g.flavors[0].name, quota) for g in groups for quota in g.flavors[0].resources):
+                where = self._places[kind, name]
+                if (other := seen.setdefault((cohort, quota.name), flavor)) != flavor:
+                    problem = f"cohort {cohort} has the flavors {other} and {flavor} of {quota.name}; one is modelled"
+                    raise InputError(problem, where=where, hint="use one flavor, or one cohort for each")
+                if kind == "Cohort" and (quota.borrowing_limit, quota.lending_limit) != (None, None):
+                    problem = f"Cohort {name} has no parent, so it cannot have a borrowingLimit or lendingLimit"
+                    raise InputError(problem, where=where, hint="remove it")
+
+
+def _documents(args: KueueArgs) -> Iterator[Document]:
+    for index, manifest in enumerate(args.manifests):
+        document = Document(dict(manifest), f"Kueue's manifests[{index}]")
+        if not {"apiVersion", "kind"} <= manifest.keys():
+            raise InputError("every manifest begins with apiVersion and kind", where=document.place())
+        if isinstance(manifest.get("items"), list):
+            document.data["items"] = list(manifest["items"])  # reading empties the list
+        yield document
+    if args.file:
+        yield from each_document(Path(args.file), "manifest", args.file, without=frozenset())
+
+
+def _spec(model: type[_Spec], document: Document, path: KeyPath, data: Mapping[str, Any]) -> _Spec:
+    title = f"{data['kind']} {data['metadata']['name']}"
+    return validated(model, document.part(data.get("spec") or {}, (*path, "spec"), title), strict=True)

@@ -1,0 +1,245 @@
+"""Decides which Kueue workload and queue a pod belongs to, from its labels and those of its owners."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from ksched.framework.workloads import Workloads
+from ksched.objects import Deployment, Job, KubeObject, Namespace, ReplicaSet, StatefulSet, find_untolerated
+from ksched.objects.gpu import GPU_MILLI
+from ksched.objects.kueue_labels import (
+    MANAGED,
+    POD_GROUP_NAME,
+    POD_GROUP_TOTAL,
+    PRIORITY_CLASS,
+    QUEUE_NAME,
+    SOURCE_NAMESPACE,
+    owner_key,
+    owners_of,
+)
+from ksched.objects.machinery.meta import condition_of
+from ksched.objects.machinery.selectors import LabelSelector, LabelSelectorMatcher
+from ksched.objects.wellknown import WORKLOAD_ANNOTATION
+from ksched.tables import PodView
+from ksched_plugins.shares.kueue_manifests import KueueObjects
+from ksched_plugins.shares.kueue_spec import KueueArgs, requests_of
+from ksched_plugins.shares.owners import owner_of
+from ksched_plugins.shares.quota import ClusterQueue
+
+Key = tuple[str, str]
+"""The namespace and name of a workload."""
+
+_DEFAULT_QUEUE = "default"
+"""A LocalQueue of this name receives the workloads of its namespace that name none."""
+_UNMODELLED = ("job-min-parallelism", "elastic-job", "max-exec-time-seconds", "podset-", "prebuilt-workload-name")
+"""Beginnings of the names of Kueue's labels and annotations that have no effect here."""
+
+
+class Submission(NamedTuple):
+    """A pod's request for quota."""
+
+    key: Key
+    queue: ClusterQueue | None
+    priority: int
+    problem: str | None = None
+    """Why it cannot be admitted, whatever quota is free."""
+    owner: Job | StatefulSet | None = None
+    """The workload that holds quota for all its pods, including those that do not exist yet."""
+    min_pods: int = 1
+
+
+class Submissions:
+    """Follows the owners of pods, and resumes the suspended Jobs that Kueue manages: their pods wait instead."""
+
+    def __init__(self, args: KueueArgs, objects: KueueObjects, queues: Mapping[str, ClusterQueue]) -> None:
+        self.resized: dict[str | None, int] = {}
+        """The new sizes of owners by uid, until the caller clears them."""
+        self.warnings: dict[str, None] = {}
+        self._args = args
+        self._objects = objects
+        self._queues = queues
+        self._owners: dict[tuple[str, str, str], KubeObject] = {}
+        self._namespaces: dict[str, Mapping[str, str]] = {}
+        self._workloads: Workloads | None = None
+        self._selectors = {
+            name: LabelSelectorMatcher(LabelSelector.model_validate(spec.namespace_selector))
+            for name, spec in objects.cluster_queues.items()
+            if spec.namespace_selector
+        }
+
+    # -- owners ---------------------------------------------------------------------------------------------
+
+    def connect(self, workloads: Workloads) -> None:
+        """Begin to watch."""
+        self._workloads = workloads
+        if self._selectors:
+            workloads.watch(Namespace, self._namespace_changed)
+        for kind in (Job, Deployment, ReplicaSet, StatefulSet):
+            workloads.watch(kind, self._owner_changed)
+
+    def _namespace_changed(self, old: Namespace | None, new: Namespace | None) -> bool:
+        if old is not None:
+            self._namespaces.pop(old.name, None)
+        if new is not None:
+            self._namespaces[new.name] = new.metadata.labels
+        return True
+
+    def _owner_changed(self, old: Any, new: Any) -> bool:
+        owner = old if new is None else new
+        if WORKLOAD_ANNOTATION in owner.spec.template.metadata.annotations:
+            return False  # the pods of a trace name their queues themselves
+        if new is None:
+            self._owners.pop(owner_key(old), None)
+        else:
+            self._owners[owner_key(new)] = new
+        if isinstance(new, Job) and _is_at_rest(new) and self._queue_name(new.namespace, new.metadata.labels):
+            self.set_suspended(new, False)
+        is_resized = isinstance(owner, Job | StatefulSet) and size_of(old) != size_of(new)
+        if is_resized and self._queue_name(owner.namespace, owner.metadata.labels):
+            self.resized[owner.metadata.uid] = size_of(new)
+        return is_resized or old is None or new is None or old.metadata.labels != new.metadata.labels
+
+    def set_suspended(self, job: Job, suspended: bool) -> None:
+        """Suspend or resume a Job. Pods that its controller deletes for that do not count as failed."""
+        if self._workloads is not None:
+            self._workloads.set_suspended(job, suspended)
+
+    def unknown_owner(self, pod: PodView) -> str | None:
+        """Return the name of an owner that may put the pod into a queue, if it has not been seen yet."""
+        if self._workloads is None or WORKLOAD_ANNOTATION in pod.annotations or owner_of(pod, None):
+            return None
+        return owners_of(pod.pod, self._owners)[1]
+
+    # -- pods -----------------------------------------------------------------------------------------------
+
+    def of(self, pod: PodView) -> Submission | None:
+        """Return the pod's request for quota, or None if it needs none."""
+        is_from_trace = WORKLOAD_ANNOTATION in pod.annotations
+        chain = [pod.pod] if is_from_trace else [*owners_of(pod.pod, self._owners)[0], pod.pod]
+        labelled = next((obj for obj in chain if obj.metadata.labels.get(QUEUE_NAME)), None)
+        if labelled is None and SOURCE_NAMESPACE not in pod.labels:
+            if name := owner_of(pod, self._args.local_queue_from):
+                return self._of_owner_name(pod, name)
+            if is_from_trace:
+                return None
+        source = labelled or chain[0]
+        namespace = pod.labels.get(SOURCE_NAMESPACE, pod.namespace)
+        local = self._queue_name(namespace, source.metadata.labels)
+        return None if local is None else self._of_label(pod, source, namespace, local)
+
+    def _queue_name(self, namespace: str, labels: Mapping[str, str]) -> str | None:
+        has_default = (namespace, _DEFAULT_QUEUE) in self._objects.local_queues
+        return labels.get(QUEUE_NAME) or (_DEFAULT_QUEUE if has_default else None)
+
+    def _of_owner_name(self, pod: PodView, name: str) -> Submission:
+        """Submit a pod under its queue, tenant or user. These names have no namespace."""
+        known = self._args.local_queues
+        local = [spec for (_, other), spec in self._objects.local_queues.items() if other == name]
+        targets = [] if name in known else sorted({spec.cluster_queue for spec in local})
+        queue = self._queues.get(targets[0] if targets else known.get(name, known.get("*", name)))
+        if len(targets) > 1:
+            problem: str | None = f"the LocalQueues called {name!r} have different ClusterQueues: choose in localQueues"
+        elif queue is None:
+            problem = f"{name!r} belongs to no ClusterQueue: name it under localQueues"
+        elif targets and all(spec.stop_policy != "None" for spec in local):
+            problem = f"LocalQueue {name} is stopped (stopPolicy)"
+        else:
+            problem = next(self._queue_problems(pod, queue), None)
+        return Submission((pod.namespace, pod.job), queue, pod.priority, problem)
+
+    def _of_label(self, pod: PodView, source: KubeObject, namespace: str, name: str) -> Submission:
+        """Submit a pod by Kueue's rules. ``source`` is the pod or the owner that names the LocalQueue."""
+        self._warn_of_unmodelled(source.metadata.labels, source.metadata.annotations, pod.annotations)
+        queue, problem = self._resolve(namespace, name)
+        class_name = source.metadata.labels.get(PRIORITY_CLASS)
+        if class_name and class_name not in self._objects.priorities:
+            problem = problem or f"WorkloadPriorityClass {class_name} does not exist"
+        if queue is not None and problem is None:
+            problem = next(self._namespace_problems(pod, queue, namespace), None)
+            problem = problem or next(self._queue_problems(pod, queue), None)
+        priority = self._objects.priorities.get(class_name or "", pod.priority)
+        if isinstance(source, Job | StatefulSet):
+            if not size_of(source):
+                return Submission(_key_of(source), None, priority, f"{source.KIND} {source.name} needs no more pods")
+            return Submission(_key_of(source), queue, priority, problem, source)
+        if group := pod.labels.get(POD_GROUP_NAME):
+            total = pod.annotations.get(POD_GROUP_TOTAL, "")
+            if not total.isdecimal() and WORKLOAD_ANNOTATION not in pod.annotations:
+                problem = problem or f"the pod group {group} needs a number in the annotation {POD_GROUP_TOTAL}"
+            key = (namespace, f"group/{group}")
+            return Submission(key, queue, priority, problem, None, int(total) if total.isdecimal() else 1)
+        is_whole = pod.gang is not None or (WORKLOAD_ANNOTATION in pod.annotations and MANAGED not in pod.labels)
+        return Submission((pod.namespace, pod.job if is_whole else f"pod/{pod.name}"), queue, priority, problem)
+
+    def _resolve(self, namespace: str, name: str) -> tuple[ClusterQueue | None, str | None]:
+        """Return the ClusterQueue of a LocalQueue, and why it cannot be used."""
+        known, local = self._args.local_queues, self._objects.local_queues.get((namespace, name))
+        if local is None or name in known:
+            target = known.get(name, known.get("*", name if name in self._args.cluster_queues else None))
+            if target is None:
+                return None, f"LocalQueue {name} does not exist in namespace {namespace}"
+            return self._queues[target], None
+        if local.cluster_queue not in self._queues:
+            return None, f"ClusterQueue {local.cluster_queue} of LocalQueue {name} does not exist"
+        problem = None if local.stop_policy == "None" else f"LocalQueue {name} is stopped (stopPolicy)"
+        return self._queues[local.cluster_queue], problem
+
+    def _namespace_problems(self, pod: PodView, queue: ClusterQueue, namespace: str) -> Iterator[str]:
+        """Yield the obstacles that traces cannot have: they have no namespace labels, and count devices as GPUs."""
+        if WORKLOAD_ANNOTATION in pod.annotations:
+            return
+        spec, selector = self._objects.cluster_queues[queue.name], self._selectors.get(queue.name)
+        if spec.namespace_selector is None and queue.name not in self._args.cluster_queues:
+            yield f"ClusterQueue {queue.name} admits no namespace: write namespaceSelector: {{}} to admit all"
+        labels = {"kubernetes.io/metadata.name": namespace, **self._namespaces.get(namespace, {})}
+        if selector is not None and not selector.matches(labels):
+            yield f"the namespaceSelector of ClusterQueue {queue.name} does not match namespace {namespace}"
+        if pod.spec.resource_claims:
+            yield "quota for resourceClaims is not modelled: request the devices as an extended resource"
+
+    def _queue_problems(self, pod: PodView, queue: ClusterQueue) -> Iterator[str]:
+        if self._objects.cluster_queues[queue.name].stop_policy != "None":
+            yield f"ClusterQueue {queue.name} is stopped (stopPolicy)"
+        taint = find_untolerated(self._objects.taints[queue.name], pod.tolerations, ("NoSchedule", "NoExecute"))
+        if taint is not None:
+            yield f"the pod does not tolerate the taint {taint.key} of the ResourceFlavor of ClusterQueue {queue.name}"
+        if self._args.quota_check_strategy == "BlockUndeclared":
+            undeclared = [resource for resource in requests_of(pod) if resource not in queue.quotas]
+            if undeclared:
+                add = "add it, or set quotaCheckStrategy: IgnoreUndeclared"
+                yield f"ClusterQueue {queue.name} has no quota for {resource_names(undeclared)}: {add}"
+
+    def _warn_of_unmodelled(self, *metadata: Mapping[str, str]) -> None:
+        for key in (key for keys in metadata for key in keys):
+            domain, _, name = key.partition("/")
+            if domain == "kueue.x-k8s.io" and name.startswith(_UNMODELLED):
+                self.warnings[f"{key} is not modelled and has no effect"] = None
+
+
+def resource_names(resources: list[str]) -> str:
+    """Format resource names for a message."""
+    return ", ".join("GPU" if resource == GPU_MILLI else resource for resource in resources)
+
+
+def size_of(owner: Job | StatefulSet | None) -> int:
+    """Return the number of pods for which an owner needs quota. A Job returns what its last pods leave unused."""
+    if owner is None:
+        return 0
+    if isinstance(owner, StatefulSet):
+        return 1 if owner.spec.replicas is None else owner.spec.replicas
+    if any(one.type in ("Complete", "Failed") and one.status == "True" for one in owner.status.conditions):
+        return 0
+    parallelism = 1 if owner.spec.parallelism is None else owner.spec.parallelism
+    completions = parallelism if owner.spec.completions is None else owner.spec.completions
+    return max(min(parallelism, completions - (owner.status.succeeded or 0)), 0)
+
+
+def _key_of(owner: KubeObject) -> Key:
+    return owner.namespace, f"{owner.KIND.lower()}/{owner.name}"
+
+
+def _is_at_rest(job: Job) -> bool:
+    """Return whether a Job is suspended and its controller has stopped its pods."""
+    condition = condition_of(job.status.conditions, "Suspended")
+    return bool(job.spec.suspend) and condition is not None and condition.status == "True" and not job.status.active
