@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
-from pydantic import BaseModel, Field, SerializerFunctionWrapHandler, create_model, model_serializer
+from pydantic import BaseModel, Field, SerializerFunctionWrapHandler, create_model, model_serializer, model_validator
 
 from ksched.cluster.cluster import ClusterConfig
 from ksched.cluster.scheduler.scheduler import SchedulerModel
@@ -14,6 +14,12 @@ from ksched.sim.delays import Constant, Exponential, LogNormal, Uniform
 
 FEATURE_KEYS = {feature.key: feature for feature in feature_classes() if feature.key}
 """The features that have options, by key."""
+
+REALISTIC: dict[str, dict[str, Any]] = {
+    "apiserver": {"request": "8ms", "response": "2ms", "watch": "1ms"},
+    "scheduler": {"decision": "500us", "rate_limit": True},
+}
+"""The preset ``realistic``. docs/conformance.md says how it was measured."""
 
 if TYPE_CHECKING:
 
@@ -37,6 +43,11 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
     version whose api-server and scheduler are modelled, which an experiment file has at its top level.
     """
 
+    preset: Literal["ideal", "realistic"] = Field(
+        "ideal",
+        description="`realistic` gives the api-server's latencies and the scheduler's decision time measured values, "
+        "and applies kube-scheduler's rate limit; keys that are set take precedence",
+    )
     scheduler: SchedulerModel = SchedulerModel()
     full_model: bool = Field(
         False,
@@ -44,12 +55,27 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
         "gives the same results",
     )
 
+    @model_validator(mode="before")
+    @classmethod
+    def _with_preset(cls, keys: Any) -> Any:
+        """Fill in the values of the preset for keys that are not set."""
+        if not isinstance(keys, dict) or keys.get("preset") != "realistic":
+            return keys
+        filled = dict(keys)
+        for component, values in REALISTIC.items():
+            given = keys.get(component, {})
+            if isinstance(given, BaseModel):
+                given = {name: getattr(given, name) for name in given.model_fields_set}
+            filled[component] = {**values, **given} if isinstance(given, dict) else given
+        return filled
+
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
         """Omit later additions that are unset, so that they leave stored configurations unchanged."""
         dumped: dict[str, Any] = dump(self)
-        if not self.full_model:
-            dumped.pop("full_model", None)
+        for key in ("full_model", "preset"):
+            if getattr(self, key) == type(self).model_fields[key].default:
+                dumped.pop(key, None)
         return {key: value for key, value in dumped.items() if value is not None or key not in FEATURE_KEYS}
 
     @property

@@ -71,6 +71,11 @@ class Driver:
         """Schedule the first arrivals; :meth:`step` then advances the run."""
         raise NotImplementedError
 
+    @property
+    def is_over(self) -> bool:
+        """Whether the run has ended."""
+        return self._over
+
     def step(self) -> bool:
         """Process the next event; return False once the run is over."""
         return not self._over and self.kernel.step() and not self._over

@@ -33,6 +33,16 @@ class SchedulerSource:
         return load_configuration(self.data, base=self.base, where=self.where, kubernetes=self.kubernetes)
 
 
+class ExternalScheduler(NamedTuple):
+    """A scheduler that runs as a program of its own. ``sha256`` has the hashes of the files that its command names."""
+
+    command: list[str]
+    configuration: dict[str, Any]
+    sha256: list[str]
+    skip_after_ns: int
+    timeout_ns: int
+
+
 class TraceWindow(NamedTuple):
     """The part of an edited trace that a run replays, and the content hash of the whole."""
 
@@ -71,6 +81,12 @@ class RunSpec:
     folder: Path | None = None
     """Directory that long tables are streamed to; None keeps them in memory."""
     trace_window: TraceWindow | None = None
+
+    @property
+    def external(self) -> ExternalScheduler | None:
+        """The policy, if it is an external scheduler. ``scheduler`` is then a passive one with the default profile."""
+        stored = self.config.get("policy", {}).get("external")
+        return None if stored is None else ExternalScheduler(**stored)
 
     @cached_property
     def group(self) -> str:

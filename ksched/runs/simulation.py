@@ -26,6 +26,7 @@ from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, submitter_table
+from ksched.runs.recording.request_rate import RequestRate
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.source import expected_pods, release_trace, setup_source, shapes, trace_of
 from ksched.sim.event_log import logged_kernel
@@ -65,6 +66,13 @@ def simulate(
 
 
 def _setup(spec: RunSpec) -> Setup:
+    if spec.external is not None:
+        raise InputError("a policy with a command runs only in an experiment", hint="use `ksched run` or `compare`")
+    return setup_of(spec)
+
+
+def setup_of(spec: RunSpec) -> Setup:
+    """Load what the cluster of a run is built from."""
     assert spec.scheduler is not None
     trace, options = trace_of(spec), spec.config["replay"]
     return Setup(
@@ -116,7 +124,12 @@ class Simulation:
             for framework in scheduler.frameworks.values():
                 framework.expect(expected)
         probes = {name: PROBES[name](table, expected) for name in spec.config["probes"]}
-        self.recorder = Recorder(cluster, table, shapes(trace), probes, spec.folder, counted="decisions" in options)
+        model = setup.options.scheduler
+        is_unlimited = setup.is_timed and not model.rate_limit and spec.external is None
+        requests = RequestRate(configuration.rate_limit if is_unlimited else None, model.instances)
+        self.recorder = Recorder(
+            cluster, table, shapes(trace), probes, spec.folder, counted="decisions" in options, requests=requests
+        )
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)
         client = cluster.api.client("trace")
@@ -132,6 +145,11 @@ class Simulation:
     def pods(self) -> int:
         """The number of pods that the replay creates."""
         return self._driver.replay.pods
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the run has ended."""
+        return self._driver.is_over
 
     def retry_in_bulk(self) -> list[BulkRetries]:
         """Let the schedulers fail equal pods together where they can. Only the recorder learns of such attempts."""
@@ -157,6 +175,7 @@ class Simulation:
             *(text for _, text in missing_requests(self._trace).values()),
             *self._driver.warnings(),
             *self.recorder.decisions.warnings(),
+            *self.recorder.requests.warnings(),
             *(text for feature in self.cluster.features for text in feature.warnings(self.cluster.kernel.now)),
             *(one.sentence(table) for one in unknown if one.kind in ("label", "usage") or one.name not in known),
         )

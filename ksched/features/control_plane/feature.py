@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -12,6 +13,7 @@ from ksched.cluster.apiserver.load import COUNTS
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet import StartUp
 from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.objects import Pod
 from ksched.runs.feature import Feature
@@ -35,6 +37,14 @@ class ControlPlaneFeature(Feature[None]):
     @property
     def counts_load(self) -> bool:
         return self.setup.options.has_latencies or self.setup.options.has_faults
+
+    def check(self, replay: Mapping[str, Any]) -> None:
+        if self.setup.options.scheduler.rate_limit and not self.setup.is_timed:
+            raise InputError(
+                f"the scheduler's rate limit needs a timed replay, but the mode is {replay['mode']}",
+                where=self.setup.where(("scheduler", "rate_limit")),
+                hint="replay the trace in mode timestamp, or remove rate_limit and the preset that sets it",
+            )
 
     def needs_full_model(self) -> str | None:
         return "the cluster has latencies or faults" if self.counts_load else None

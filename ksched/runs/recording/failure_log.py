@@ -17,6 +17,7 @@ from ksched.common.row_store import RowStore
 from ksched.framework import Decision
 from ksched.runs.recording.decision_log import DecisionLog, FailedAttempts, main_reason
 from ksched.runs.recording.pod_log import PodLog
+from ksched.runs.recording.request_rate import RequestRate
 from ksched.tables import PodView
 from ksched.tables.arrays import Int64Array
 
@@ -52,7 +53,8 @@ class _Events(RowStore):
 class FailureLog:
     """The failed attempts of one run (:class:`ksched.cluster.scheduler.bulk_retries.FailureSink`)."""
 
-    def __init__(self, decisions: DecisionLog, pods: PodLog) -> None:
+    def __init__(self, decisions: DecisionLog, pods: PodLog, requests: RequestRate) -> None:
+        self._requests = requests
         self._decisions = decisions
         self._pod_log = pods
         self._pods = _FailedPods()
@@ -111,6 +113,8 @@ class FailureLog:
             pods.repeats[pod] += 1
             self._decisions.append(decision, is_repeat=True)
             return
+        # The pod's status changes, and each victim gets a condition and is deleted.
+        self._requests.sent(decision.time_ns, 1 + 2 * len(decision.victims))
         if pods.repeats[pod]:
             self._end_streaks(np.array([pod]))
         events = self._events
@@ -136,6 +140,7 @@ class FailureLog:
         self._pod_log.retried(state.pod_row[pods], attempts)
         new = (~is_repeat).nonzero()[0]
         if len(new):
+            self._requests.sent(time_ns, len(new))
             self._begin_streaks(time_ns // 1000, pods[new], failures[new])
         self._decisions.extend(FailedAttempts(time_ns // 1000, pods, attempts, failures), new)
 

@@ -25,6 +25,7 @@ from ksched.runs.recording.decision_log import DecisionLog
 from ksched.runs.recording.failure_log import FailureLog
 from ksched.runs.recording.pod_log import Ints, NodeLog, PodLog
 from ksched.runs.recording.probes import Probe, probe_table
+from ksched.runs.recording.request_rate import RequestRate
 from ksched.runs.recording.samples import GPU, RESOURCES, Shape, StateSampler
 from ksched.tables import NodeTable
 from ksched.traces import Trace
@@ -81,6 +82,7 @@ class Recorder:
         folder: Path | None = None,
         *,
         counted: bool = False,
+        requests: RequestRate | None = None,
     ) -> None:
         self._folder = folder
         self._kernel = cluster.kernel
@@ -88,7 +90,8 @@ class Recorder:
         self.pods = PodLog()
         self.nodes = NodeLog()
         self.decisions = DecisionLog(self._file("decisions"), counted=counted)
-        self.failures = FailureLog(self.decisions, self.pods)
+        self.requests = requests or RequestRate()
+        self.failures = FailureLog(self.decisions, self.pods, self.requests)
         self.samples = SampleLog(StateSampler(table, shapes))
         self._last_sample = (-1, 0, 0)
         self._probes = probes
@@ -136,6 +139,7 @@ class Recorder:
             self.failures.record(decision)
             return
         self.decisions.append(decision)
+        self.requests.sent(decision.time_ns)
         self.pods.attempted(decision.pod, decision.attempt, None)
         if decision.attempt > 1:
             self.failures.placed(decision.pod.uid)
