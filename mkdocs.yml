@@ -74,6 +74,7 @@ nav:
   - Interfaces:
       - guides/scenarios.md
       - guides/serve.md
+      - guides/external-schedulers.md
       - guides/real-cluster.md
   - Validity:
       - limitations.md

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from ksched.cli.scheduler import not_installed, warn
-from ksched.cli.serve import listen
+from ksched.common.sockets import listen
 
 if TYPE_CHECKING:
     from ksched.framework import SchedulerConfiguration

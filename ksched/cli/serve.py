@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -10,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder
+from ksched.common.sockets import listen
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def serve(
     try:
         import uvicorn
 
-        from ksched.serve.asgi import application
+        from ksched.serve.asgi import application, server_config
         from ksched.serve.credentials import new_certificate, new_token, write_kubeconfig
     except ModuleNotFoundError as error:
         raise InputError(
@@ -81,16 +81,8 @@ def serve(
     write_kubeconfig(kubeconfig, url, certificate, token)
     typer.echo(f"serving {url}\nexport KUBECONFIG={kubeconfig.resolve()}")
     with tempfile.TemporaryDirectory(prefix="ksched-") as folder:
-        options: dict[str, Any] = {}
-        if certificate is not None:
-            for name, content in (("ssl_certfile", certificate.certificate), ("ssl_keyfile", certificate.key)):
-                path = Path(folder, name)
-                path.touch(0o600)
-                path.write_bytes(content)
-                options[name] = path
         app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token)
-        config = uvicorn.Config(app, log_level="warning", access_log=False, timeout_graceful_shutdown=1, **options)
-        uvicorn.Server(config).run(sockets=[listening])
+        uvicorn.Server(server_config(app, certificate, Path(folder))).run(sockets=[listening])
 
 
 def _pace(kernel: Any, speed: str) -> RealTime | WhileWaiting:
@@ -107,18 +99,3 @@ def _pace(kernel: Any, speed: str) -> RealTime | WhileWaiting:
             f"{speed!r} is not a valid speed", where="--speed", hint="write a factor such as 1 or 60, or wait"
         )
     return RealTime(kernel, factor)
-
-
-def listen(host: str, port: int) -> socket.socket:
-    """Open the listening socket."""
-    try:
-        listening = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
-    except OSError as error:
-        raise InputError(
-            f"cannot listen on {host} port {port}: {error.strerror}",
-            where="--port",
-            hint="choose another, or 0 for any",
-        ) from None
-    # Connections inherit this. Without it, each response body waits for the delayed ACK of its headers.
-    listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return listening

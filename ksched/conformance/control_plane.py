@@ -17,7 +17,8 @@ from typing import Any, Self
 
 import yaml
 
-from ksched.common.programs import Program, free_ports
+from ksched.common.programs import Program
+from ksched.common.sockets import LOOPBACK, free_ports
 from ksched.errors import InputError
 from ksched.live.connection import read_answer
 from ksched.serve.credentials import new_certificate, new_token, write_kubeconfig
@@ -34,7 +35,6 @@ CONTROLLERS = (
     "job",
 )
 """The controllers that scheduling depends on. The node lifecycle controller would taint nodes without a kubelet."""
-_HOST = "127.0.0.1"
 _TLS_FILES = ("--tls-cert-file=server.crt", "--tls-private-key-file=server.key")
 _READY_S = 120
 _REQUEST_S = 30
@@ -58,8 +58,8 @@ class ControlPlane:
             )
         self.folder = folder = folder.resolve()
         self._port, self._etcd_port, self._peer_port = free_ports(3)
-        self.url = f"https://{_HOST}:{self._port}"
-        self._certificate, self._token = new_certificate(_HOST), new_token()
+        self.url = f"https://{LOOPBACK}:{self._port}"
+        self._certificate, self._token = new_certificate(LOOPBACK), new_token()
         self._tls = ssl.create_default_context(cadata=self._certificate.certificate.decode())
         self._programs: list[Program] = []
         folder.mkdir(parents=True, exist_ok=True)
@@ -73,7 +73,7 @@ class ControlPlane:
         return f"{self._token},admin,1,system:masters\n".encode()
 
     def __enter__(self) -> Self:
-        clients, peers = f"http://{_HOST}:{self._etcd_port}", f"http://{_HOST}:{self._peer_port}"
+        clients, peers = f"http://{LOOPBACK}:{self._etcd_port}", f"http://{LOOPBACK}:{self._peer_port}"
         try:
             self._start(
                 "etcd",
@@ -99,9 +99,9 @@ class ControlPlane:
         """Start kube-apiserver, also after :meth:`stop_apiserver`, and wait until it is ready."""
         self._apiserver = self._start(
             "kube-apiserver",
-            f"--etcd-servers=http://{_HOST}:{self._etcd_port}",
-            f"--bind-address={_HOST}",
-            f"--advertise-address={_HOST}",
+            f"--etcd-servers=http://{LOOPBACK}:{self._etcd_port}",
+            f"--bind-address={LOOPBACK}",
+            f"--advertise-address={LOOPBACK}",
             f"--secure-port={self._port}",
             "--endpoint-reconciler-type=none",
             *_TLS_FILES,
@@ -109,7 +109,7 @@ class ControlPlane:
             "--authorization-mode=RBAC",
             "--service-account-key-file=server.crt",
             "--service-account-signing-key-file=server.key",
-            f"--service-account-issuer=https://{_HOST}",
+            f"--service-account-issuer=https://{LOOPBACK}",
             "--service-cluster-ip-range=10.0.0.0/24",
             "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
         )
@@ -142,13 +142,13 @@ class ControlPlane:
         file = self.folder / f"kube-scheduler-{len(self._programs)}.yaml"
         file.write_text(yaml.safe_dump(whole))
         (self._metrics_port,) = free_ports(1)
-        serving = (f"--bind-address={_HOST}", f"--secure-port={self._metrics_port}", *_TLS_FILES)
+        serving = (f"--bind-address={LOOPBACK}", f"--secure-port={self._metrics_port}", *_TLS_FILES)
         open_metrics = "--authorization-always-allow-paths=/metrics"
         return self._start("kube-scheduler", f"--config={file}", *serving, open_metrics, *flags)
 
     def scheduler_metrics(self) -> str:
         """Fetch the Prometheus metrics of the kube-scheduler that was started last."""
-        return self._open(urllib.request.Request(f"https://{_HOST}:{self._metrics_port}/metrics"))[1].decode()
+        return self._open(urllib.request.Request(f"https://{LOOPBACK}:{self._metrics_port}/metrics"))[1].decode()
 
     def start_controller_manager(self, controllers: Sequence[str] = CONTROLLERS) -> Program:
         """Start kube-controller-manager with these controllers."""

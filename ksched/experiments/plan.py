@@ -16,6 +16,7 @@ from typing import Any
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
+from ksched.experiments.external import check_cluster, external_scheduler
 from ksched.experiments.file import Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
 from ksched.experiments.policy import PolicyFragment, canonical_policy, keeping_gangs_whole, scheduler_source
@@ -198,6 +199,9 @@ class _Resolver:
         if key not in self._policies:
             model = validated(PolicyFragment, fragment)
             source = scheduler_source(model, self._experiment.folder, where=fragment.where(), kubernetes=kubernetes)
+            if model.command is not None:
+                self._policies[key] = self._external_policy(model, source, fragment.where())
+                return self._policies[key]
             if gangs:
                 source = keeping_gangs_whole(source)
             configuration = source.load()
@@ -211,6 +215,11 @@ class _Resolver:
                 declaring_plugins(configuration.profiles),
             )
         return self._policies[key]
+
+    def _external_policy(self, model: PolicyFragment, source: SchedulerSource, where: str) -> _Policy:
+        external = external_scheduler(model, source.data, self._experiment.folder, where)
+        passive = replace(source, data={})
+        return _Policy(passive, passive.load(), {"profiles": [], "external": external._asdict()}, {}, [])
 
     def _cluster_options(self, fragment: Fragment) -> tuple[ClusterOptions, ClusterOptions]:
         """Return the options as written, and with their files resolved."""
@@ -232,6 +241,8 @@ class _Resolver:
             replay=replay,
             trace=partial(self.workloads.load, trace),
         )
+        if "external" in policy.canonical:
+            check_cluster(setup, cell.policy.where())
         features, as_written = setup.features(), written.model_dump(mode="json")
         stored = options.model_dump(mode="json") | {"runtime": as_written["runtime"]}
         references: dict[str, str] = {}

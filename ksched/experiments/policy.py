@@ -12,7 +12,7 @@ from __future__ import annotations
 import warnings
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from pydantic import ConfigDict, Field, NonNegativeInt, model_validator
 
@@ -23,6 +23,7 @@ from ksched.framework.configure import configuration, registry
 from ksched.framework.protocols import POINTS, implements
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.run_spec import SchedulerSource
+from ksched.sim.delays import Duration
 
 GANG_PLUGIN = "ksched_plugins.groups.coscheduling:Coscheduling"
 """Keeps gangs whole for policies that say nothing of them."""
@@ -54,6 +55,28 @@ class PolicyFragment(Options):
     disable: list[str] | None = Field(None, description="plugins disabled at every extension point")
     args: dict[str, dict[str, Any]] = Field({}, description="plugin -> arguments that override the profile's")
     configuration: dict[str, Any] = Field({}, description="top-level keys of the scheduler configuration")
+    command: str | list[str] | None = Field(
+        None,
+        description="an external scheduler to run in place of the modelled one, in the experiment file's folder. "
+        "`{kubeconfig}` and `$KUBECONFIG` name the cluster, and `{config}` a KubeSchedulerConfiguration made from the "
+        "other keys",
+    )
+    skip_after: Duration | None = Field(
+        None,
+        gt=0,
+        description="with `command`: the wait for a rejected pod that now fits, before time jumps (default 11s)",
+    )
+    timeout: Duration | None = Field(
+        None,
+        gt=0,
+        description="with `command`: how long the scheduler may take to start, or ignore a pod that fits (default 2m)",
+    )
+
+    @model_validator(mode="after")
+    def _times_need_a_command(self) -> Self:
+        if self.command is None and (self.skip_after or self.timeout):
+            raise ValueError("'skip_after' and 'timeout' apply only to a policy with a 'command'")
+        return self
 
     @model_validator(mode="before")
     @classmethod
@@ -83,7 +106,7 @@ def scheduler_source(
         path = folder / fragment.profile
         base = path.resolve().parent
         data = _profile_file(path, where)
-        if not fragment.args:
+        if not fragment.args and fragment.command is None:  # an external scheduler has plugins of its own
             # Says the line of a mistake, which the mapping below cannot.
             load_configuration(path, base=base, kubernetes=kubernetes)
         where = str(path)

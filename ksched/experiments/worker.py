@@ -68,7 +68,7 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
     spec = replace(spec, folder=store.new_folder(spec.run_id))
     try:
         _check_same_ksched(spec)
-        output = simulate(spec, progress)
+        output = (simulate if spec.external is None else _simulate_external)(spec, progress)
     except Exception as error:
         message = describe(error)
         record_failure(spec, store, message, "".join(traceback.format_exception(error)))
@@ -79,6 +79,12 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
     store.write_timing(spec.run_id, _timing(output, wall, cpu))
     release_memory()
     return Outcome(spec.run_id, "done", seconds=wall, warnings=output.warnings)
+
+
+def _simulate_external(spec: RunSpec, progress: Progress) -> RunOutput:
+    from ksched.serve.external.run import simulate_external  # needs an extra
+
+    return simulate_external(spec, progress)
 
 
 def record_failure(spec: RunSpec, store: ResultStore, message: str, details: str) -> None:
@@ -116,6 +122,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         "status": "done",
         "t_end_us": output.t_end_us,
         "pending_time_meaningful": output.pending_time_meaningful,
+        **({} if spec.external is None else {"reproducible": False}),
         "path": output.path,
         "path_reason": output.path_reason,
         "notes": list(output.notes),

@@ -64,15 +64,26 @@ def _classes(specs: Iterable[RunSpec]) -> dict[str, type]:
 
 def describe(runs: Mapping[str, Mapping[str, Any]], classes: Mapping[str, type]) -> dict[str, str]:
     """Describe each run's policy, given its run.json. Omit arguments and non-score plugins common to all."""
+    found = {run_id: line for run_id, facts in runs.items() if (line := _external_line(facts))}
+    runs = {run_id: facts for run_id, facts in runs.items() if run_id not in found}
     profiles = {run_id: _profile(facts).get("plugins") or {} for run_id, facts in runs.items()}
     extras = {run_id: _beside_scores(profile, runs[run_id]) for run_id, profile in profiles.items()}
     common = set.intersection(*map(set, extras.values())) if len(extras) > 1 else set()
     arguments = _differing({run_id: _arguments(facts) for run_id, facts in runs.items()})
-    found = {}
     for run_id, profile in profiles.items():
         description = _line(profile, [name for name in extras[run_id] if name not in common], runs[run_id], classes)
         found[run_id] = f"{description} With {', '.join(arguments[run_id])}." if arguments[run_id] else description
     return found
+
+
+def _external_line(facts: Mapping[str, Any]) -> str | None:
+    external = facts.get("config", {}).get("policy", {}).get("external")
+    if external is None:
+        return None
+    profile = external["configuration"]["profiles"][0]
+    named = [*_names(profile.get("plugins") or {}), *(entry["name"] for entry in profile.get("pluginConfig") or ())]
+    configured = f", configured for {', '.join(list(dict.fromkeys(named))[:MOST_NAMED])}" if named else ""
+    return f"An external scheduler in real time: {' '.join(external['command'])}{configured}."
 
 
 def _arguments(facts: Mapping[str, Any]) -> dict[str, str]:

@@ -82,8 +82,10 @@ def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Pat
         data: The folder of public traces, if it was moved.
 
     Raises:
-        InputError: The trace changed, or it or a plugin cannot be found.
+        InputError: The trace changed, or it or a plugin cannot be found, or the run is not reproducible.
     """
+    if not run.facts.get("reproducible", True):
+        raise InputError("the run used an external scheduler, so it cannot be repeated", where=run.label)
     root = run.directory.root
     origin = read_json(root / ORIGIN)
     if data is None and origin.get("data") and Path(origin["data"]).is_dir():

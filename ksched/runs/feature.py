@@ -118,6 +118,10 @@ class Feature(Generic[OptionsT]):
     def check(self, replay: Mapping[str, Any]) -> None:
         """Raise InputError if the options cannot work with this trace, replay and policy."""
 
+    def needs_modelled_scheduler(self) -> str | None:
+        """Name what among the options would not reach an external scheduler; else None."""
+        return None
+
     def possible_nodes(self, nodes: Sequence[Node]) -> Sequence[Node]:
         """Return examples of all nodes that a run may have, given those it would have without this feature."""
         return nodes

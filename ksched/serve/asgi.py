@@ -7,7 +7,10 @@ import hmac
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
 
+import uvicorn
 from starlette import responses
 from starlette.applications import Starlette
 from starlette.requests import ClientDisconnect
@@ -16,6 +19,7 @@ from starlette.routing import Route
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.serve.backend import RealTime, WhileWaiting
+from ksched.serve.credentials import Certificate
 from ksched.serve.handlers.router import RequestHandler, check_size
 from ksched.serve.messages import JSON, Request, Response, failure, json_line
 
@@ -24,14 +28,15 @@ _OPEN = ("/healthz", "/livez", "/readyz", "/version")
 """Paths that need no token."""
 
 
-def application(handler: RequestHandler, pace: RealTime | WhileWaiting, token: str | None) -> Starlette:
-    """Build the application. Clients must present ``token`` unless it is None."""
+def application(handler: RequestHandler, pace: RealTime | WhileWaiting | None, token: str | None) -> Starlette:
+    """Build the application. Clients must present ``token`` unless it is None. It runs ``pace``, if given."""
 
     @asynccontextmanager
     async def running(app: Starlette) -> AsyncIterator[None]:
-        passing = asyncio.create_task(pace.run())
+        passing = None if pace is None else asyncio.create_task(pace.run())
         yield
-        passing.cancel()
+        if passing is not None:
+            passing.cancel()
 
     async def answer(http: HttpRequest) -> responses.Response:
         if token is not None and http.url.path not in _OPEN and not _is_allowed(http, token):
@@ -46,6 +51,19 @@ def application(handler: RequestHandler, pace: RealTime | WhileWaiting, token: s
         return _sent(await handler.answer(Request(http.method, http.url.path, query, http.headers, body)))
 
     return Starlette(routes=[Route("/{path:path}", answer, methods=_METHODS)], lifespan=running)
+
+
+def server_config(
+    app: Starlette, certificate: Certificate | None, folder: Path, *, log_level: str = "warning"
+) -> uvicorn.Config:
+    """Configure the HTTP server. With a certificate it uses TLS, and keeps the files for that in ``folder``."""
+    options: dict[str, Any] = {}
+    if certificate is not None:
+        for name, content in (("ssl_certfile", certificate.certificate), ("ssl_keyfile", certificate.key)):
+            options[name] = path = folder / name
+            path.touch(0o600)
+            path.write_bytes(content)
+    return uvicorn.Config(app, log_level=log_level, access_log=False, timeout_graceful_shutdown=1, **options)
 
 
 def _is_allowed(http: HttpRequest, token: str) -> bool:

@@ -64,7 +64,7 @@ class InProcess:
         self._changed = True
 
 
-class _ServerPace:
+class ServerPace:
     """Base of server pacing, with wall-clock timeouts and concurrent waiters."""
 
     def __init__(self, kernel: Kernel) -> None:
@@ -90,7 +90,7 @@ class _ServerPace:
         self._change = asyncio.Event()
 
 
-class RealTime(_ServerPace):
+class RealTime(ServerPace):
     """``factor`` virtual seconds pass in each second of real time."""
 
     def __init__(self, kernel: Kernel, factor: float = 1) -> None:
@@ -128,7 +128,7 @@ class RealTime(_ServerPace):
         return self._target() + 3600 * SECOND if upcoming is None else upcoming
 
 
-class WhileWaiting(_ServerPace):
+class WhileWaiting(ServerPace):
     """Pacing that advances time only while a client waits, until no event is pending."""
 
     def __init__(self, kernel: Kernel) -> None:

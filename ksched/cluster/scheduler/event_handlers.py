@@ -282,7 +282,7 @@ class EventHandlers:
     def _responsible(self, pod: Pod) -> bool:
         if pod.spec.scheduler_name not in self._scheduler.frameworks or pod.metadata.deletion_timestamp is not None:
             return False
-        return self._instances == 1 or self._is_of_this_instance(pod)
+        return not self._scheduler.is_passive and (self._instances == 1 or self._is_of_this_instance(pod))
 
     def _is_of_this_instance(self, pod: Pod) -> bool:
         """Shard the pods so that those which start together have the same scheduler."""

@@ -181,6 +181,8 @@ class Scheduler:
         self.progress = Progress()
         self.stalls = StallDetector(kernel, lambda: len(self.pods.store))
         self.retries: BulkRetries | None = None
+        self.is_passive = False
+        """Whether it only keeps its cache current, and leaves pending pods to an external scheduler."""
         self.stepwise = False
         self.held: QueuedPod | None = None
         self.cycle_began = 0

@@ -13,6 +13,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.documents import KeyPath
 from ksched.errors import InputError, nearest
 from ksched.features.faults.injector import FaultRecord, Faults
+from ksched.features.faults.kinds import ApiserverRestart
 from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate
 from ksched.features.faults.targets import OfMember, OfNodes
 from ksched.objects import Node, allocatable_amounts
@@ -38,6 +39,13 @@ class FaultsFeature(Feature[FaultsOptions]):
         self.require_timed_replay(replay)
         _check_targets(self.setup)
         _check_checkpoints(self.setup, replay["expand"])
+
+    def needs_modelled_scheduler(self) -> str | None:
+        for entry in (*self.options.schedule, *self.options.rates):
+            fault = entry.fault
+            if isinstance(fault, OfMember | ApiserverRestart) or getattr(fault, "component", None) == "scheduler":
+                return f"the fault {entry.kind} of the control plane"
+        return None
 
     def needs_full_model(self) -> str | None:
         return "faults are injected" if self.setup.options.has_faults else None

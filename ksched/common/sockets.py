@@ -1,0 +1,31 @@
+"""Listening sockets."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import ExitStack
+
+from ksched.errors import InputError
+
+LOOPBACK = "127.0.0.1"
+
+
+def listen(host: str, port: int) -> socket.socket:
+    """Open a listening socket; port 0 selects a free one."""
+    try:
+        listening = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+    except OSError as error:
+        raise InputError(
+            f"cannot listen on {host} port {port}: {error.strerror}",
+            where="--port",
+            hint="choose another, or 0 for any",
+        ) from None
+    # Connections inherit this. Without it, each response body waits for the delayed ACK of its headers.
+    listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return listening
+
+
+def free_ports(count: int) -> list[int]:
+    """Return distinct loopback ports that are free now."""
+    with ExitStack() as sockets:
+        return [sockets.enter_context(listen(LOOPBACK, 0)).getsockname()[1] for _ in range(count)]

@@ -1,0 +1,1 @@
+"""Runs whose policy is an external scheduler: ``run`` serves the trace to it, and ``observer`` records what it does."""
