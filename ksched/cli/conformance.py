@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, TextIO
 import typer
 
 from ksched.cli.agreement_text import percent, print_table
-from ksched.cli.control_plane_conformance import compare_scenarios, compare_sessions
+from ksched.cli.control_plane_conformance import compare_replays, compare_scenarios, compare_sessions
 from ksched.cli.options import KubernetesOption
 from ksched.errors import InputError
 
@@ -22,7 +22,10 @@ _FIRST = 10
 
 
 def conformance(
-    file: Annotated[Path, typer.Argument(metavar="FILE.jsonl.gz", help="Recorded decisions, one case per line.")],
+    file: Annotated[
+        Path,
+        typer.Argument(metavar="FILE.jsonl.gz|DIR", help="Recorded decisions, one case per line, or a recorded trace."),
+    ],
     out: Annotated[
         Path | None, typer.Option("--out", metavar="RESULTS", help="Write ksched's results in the format of 'expect'.")
     ] = None,
@@ -32,13 +35,27 @@ def conformance(
     kubernetes: KubernetesOption = None,
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=0, help="Processes; 0: one per CPU.")] = 0,
     first: Annotated[int, typer.Option("--show", min=0, help="Maximum number of disagreements to show.")] = _FIRST,
+    record: Annotated[
+        int,
+        typer.Option("--record", min=0, metavar="N", help="With DIR: first record N more real runs of each policy."),
+    ] = 0,
 ) -> None:
     """Evaluate recorded decisions and compare. Exit code 1 on any disagreement, 2 if the file cannot be read.
 
     A case is one decision or a trajectory of many. A file may also hold sessions, requests to kube-apiserver with its
     answers, or scenarios, what the controller manager wrote after a user's requests. What cannot be evaluated counts
     as disagreement. Without --kubernetes the version is that of the recording.
+
+    A folder holds a trace and its runs on a real control plane, which are compared with simulated runs. --record needs
+    etcd and the Kubernetes servers on PATH, and an idle machine.
     """
+    if file.is_dir():
+        if out or tag or kubernetes:
+            raise InputError("--out, --tag and --kubernetes apply to a file of decisions", where=str(file))
+        compare_replays(file, record=record, jobs=jobs)
+        return
+    if record:
+        raise InputError("needs the folder of a trace, not a file", where="--record")
     recorded = _first_line(file)
     if "steps" in recorded:
         compare_sessions(file, set(tag or ()), first)

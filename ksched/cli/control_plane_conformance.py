@@ -75,3 +75,34 @@ def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
     typer.echo(f"{scenarios[True]} of {scenarios.total()} scenarios agree")
     if scenarios[False] or not scenarios:
         raise typer.Exit(1)
+
+
+def compare_replays(folder: Path, *, record: int, jobs: int) -> None:
+    """Print real and simulated figures of a trace. Exit code 1 if the realistic preset misses a mean wait."""
+    from ksched.cli import wide_table
+    from ksched.common.terminal import Console
+    from ksched.conformance import replays
+
+    for file in replays.record(folder, record) if record else ():
+        typer.echo(f"recorded {file}")
+    runs = replays.compare(folder, jobs=jobs or None, progress=True)
+    rows, missed = [], []
+    for policy in runs.loc[runs["source"] == replays.REAL, "policy"].unique():
+        of_policy = runs[runs["policy"] == policy]
+        real = of_policy.loc[of_policy["source"] == replays.REAL, "wait"]
+        for source in (replays.REAL, *replays.PRESETS):
+            chosen = of_policy[of_policy["source"] == source]
+            wait, makespan, attempts, preempted = chosen[list(replays.FIGURES)].mean()
+            spread = f"{chosen['wait'].min():.2f} to {chosen['wait'].max():.2f}"
+            error = "" if source == replays.REAL else f"{wait / real.mean() - 1:+.1%}"
+            figures = f"{wait:.2f}", spread, error, f"{makespan:.1f}", f"{attempts:,.0f}", f"{preempted:.1f}"
+            rows.append((policy, source, str(len(chosen)), *figures))
+            if source == "realistic" and not replays.agrees(wait, real):
+                missed.append(policy)
+    header = ("policy", "source", "runs", "wait (s)", "range", "error", "makespan (s)", "attempts", "preempted")
+    wide_table.print_table(Console(highlight=False), header, rows)
+    criterion = f"within {replays.TOLERANCE:.0%} of the real one, or within the range of the real runs"
+    if missed:
+        typer.echo(f"with the realistic preset, the mean wait of {', '.join(missed)} is not {criterion}")
+        raise typer.Exit(1)
+    typer.echo(f"with the realistic preset, every mean wait is {criterion}")

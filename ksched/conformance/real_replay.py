@@ -73,7 +73,7 @@ def replay(jobs: pd.DataFrame, nodes: pd.DataFrame, configuration: Mapping[str, 
         metrics = plane.scheduler_metrics()
     pods = pd.DataFrame([{"job": name, **row, "attempts": attempts[name]} for name, row in run.rows.items()])
     pods = pods.reindex(columns=COLUMNS)
-    conditions = {
+    conditions: dict[str, Any] = {
         "idle": idle / total if total else float("nan"),
         "lag_p95": (pods["created"] - jobs["submit"].to_numpy()).quantile(0.95),
         "decision_ms": _mean_ms(metrics, "scheduler_scheduling_algorithm_duration_seconds"),
