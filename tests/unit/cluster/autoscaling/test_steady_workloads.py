@@ -9,7 +9,7 @@ import pytest
 from ksched.sim.kernel import MINUTE
 from tests.unit.cluster.autoscaling.scenarios import HOST, ZONE, affinity, group, scaled, spread, workload
 
-SPAN_MIN, SETTLED_MIN = 60, 35
+SPAN_MIN, SETTLED_MIN = 45, 30
 
 
 def scenario(seed):
@@ -17,7 +17,7 @@ def scenario(seed):
     rng = Random(seed)
     groups = {}
     for zone in "abc":
-        for cpu in (8, *rng.sample([2, 4, 16], rng.randint(0, 2))):
+        for cpu in (8, *rng.sample([2, 4, 16], rng.randint(1, 3))):
             price = round(cpu * rng.uniform(0.8, 1.2), 2)
             start_up = rng.choice(["20s", "45s", "2m"])
             groups[f"{zone}{cpu}"] = group(cpu, price, zone=zone, start_up=start_up, start=int(rng.random() < 0.3))
@@ -29,7 +29,8 @@ def scenario(seed):
         manifests.append(workload(f"agent{number}", rng.choice([0.25, 0.5, 1]), **spec))
     for name in "uvw"[: rng.randint(1, 3)]:
         rules = [
-            {},
+            *[{}] * 4,
+            {"tolerations": [{"operator": "Exists"}]},
             {"nodeSelector": {ZONE: rng.choice("abc")}},
             spread(name),
             spread(name, minDomains=3),
@@ -38,8 +39,9 @@ def scenario(seed):
             affinity("podAntiAffinity", name, HOST),
             affinity("podAffinity", name, ZONE),
         ]
-        spec, replicas = rng.choice([*((rule, 7) for rule in rules), (affinity("podAntiAffinity", name, ZONE), 3)])
-        manifests.append(workload(name, rng.choice([0.5, 1, 1.5, 2.5, 3.5]), rng.randint(1, replicas), **spec))
+        spec, replicas = rng.choice([*((rule, 9) for rule in rules), (affinity("podAntiAffinity", name, ZONE), 3)])
+        made = workload(name, rng.choice([0.5, 1, 1.5, 2, 2.5, 3.5]), rng.randint(1, replicas), **spec)
+        manifests.append(rng.choice([made, made | {"kind": "StatefulSet"}]))
     karpenter = {
         "kind": "karpenter",
         "preference_policy": rng.choice(["Respect", "Ignore"]),
