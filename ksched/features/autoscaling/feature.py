@@ -16,6 +16,7 @@ from ksched.features.autoscaling.autoscaling import Autoscaling
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.descheduler import Strategy
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
+from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
@@ -148,9 +149,15 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         return max(now if self.components.may_help else 0, idle_since + descheduler.interval if descheduler else 0)
 
     def scenario_warnings(self) -> Sequence[str]:
-        if self.options.descheduler is None or self._strategies:
-            return ()
-        return ("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance",)
+        found, scaler = [], self.components.scaler
+        if self.options.descheduler is not None and not self._strategies:
+            found.append("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance")
+        if isinstance(scaler, Karpenter) and scaler.cycles.found:
+            found.append(
+                "Karpenter had to buy back a node that it had consolidated, and the run did not repeat this cycle; "
+                "a real cluster may keep replacing nodes, unless the scheduling policy packs pods as Karpenter does"
+            )
+        return found
 
     def warnings(self, end_ns: int) -> Sequence[str]:
         if self.options.has_trace_nodes:

@@ -12,6 +12,7 @@ from ksched.cluster.priorities import PERIODIC
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import Drain, release, taint
 from ksched.features.autoscaling.karpenter.consolidation import Candidate, Command, Consolidation
+from ksched.features.autoscaling.karpenter.cycles import Cycles
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.rounds import Rounds
@@ -44,6 +45,7 @@ class Karpenter:
         self._options = options
         self._samples = Samples(snapshot, cloud)
         self._consolidation = Consolidation(snapshot, cloud, options, self._samples)
+        self.cycles = Cycles(snapshot, cloud)
         self._batch: tuple[Timer, int] | None = None
         """The batch's idle deadline and maximum deadline."""
         self._going: set[str] = set()
@@ -91,6 +93,8 @@ class Karpenter:
             self._batch = None
         with self._expected_state() as (packing, _):
             groups = [claim.groups[0] for claim in packing.claims]
+        if groups:
+            self.cycles.buying()
         for group in groups:
             self._cloud.order(group)
 
@@ -130,8 +134,9 @@ class Karpenter:
         nodes = self._nodes()
         if self._proposed is None and not self._replacing and (self._going or any(map(self._is_quiet, nodes))):
             with self._expected_state() as (_, places):
-                self._proposed = self._consolidation.find(self._candidates(nodes), self._allowed(nodes), places)
-            if self._proposed is not None:
+                command = self._consolidation.find(self._candidates(nodes), self._allowed(nodes), places)
+            if command is not None and not self.cycles.repeats(command):
+                self._proposed = command
                 self._kernel.call_later(VALIDATION, self._validate, priority=PERIODIC)
         # A nomination that was just renewed would be renewed again until the cluster changes.
         expiring = [until for until in self._nominated.values() if until < now + self._nomination]
@@ -178,6 +183,7 @@ class Karpenter:
             candidates = self._candidates([name for name in nodes if name in proposed.nodes])
             command = self._consolidation.still_holds(proposed, candidates, self._allowed(nodes), places)
         if command is not None:
+            self.cycles.executing(command)
             for name in command.nodes:
                 self._mark(name)
             if command.replacement is None:

@@ -6,8 +6,9 @@ from random import Random
 
 import pytest
 
+from ksched.objects import ManifestWarning
 from ksched.sim.kernel import MINUTE
-from tests.unit.cluster.autoscaling.scenarios import HOST, ZONE, affinity, group, scaled, spread, workload
+from tests.unit.cluster.autoscaling.scenarios import HOST, ZONE, affinity, bought, group, scaled, spread, workload
 
 SPAN_MIN, SETTLED_MIN = 45, 30
 
@@ -70,6 +71,30 @@ def violations(folder, seed):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*had to buy back")
 @pytest.mark.parametrize("seed", range(24))
 def test_the_cluster_settles_with_all_pods_running(tmp_path, seed):
     assert list(violations(tmp_path, seed)) == []
+
+
+EAGER = {"kind": "karpenter", "pools": {"all": {"budgets": ["100%"]}}}
+
+
+@pytest.mark.slow
+def test_a_consolidation_that_the_scheduler_undoes_is_not_repeated(tmp_path):
+    stateful = workload("v", 2, 4) | {"kind": "StatefulSet"}
+    manifests = workload("u", 1.5, 2), stateful, workload("w", 0.5, 2), workload("x", 2.5, 2)
+    with pytest.warns(ManifestWarning, match="had to buy back"):
+        record = scaled(tmp_path, {"six": group(6, 1, start_up="45s")}, EAGER, *manifests, span="20m")
+    assert len(record.nodes) <= 7, "without the check, one more every 70 seconds"
+
+
+@pytest.mark.slow
+def test_the_same_consolidation_is_repeated_after_demand_grew(tmp_path):
+    steps = [workload("base", 1, 1)]
+    for minute in (0, 10, 20):
+        steps += [{"at": f"{minute + 3}m"}, workload("peak", 6, 1)]
+        steps += [{"at": f"{minute + 7}m", "delete": ["Deployment peak"]}]
+    record = scaled(tmp_path, {"small": group(2, 1), "big": group(8, 3)}, EAGER, *steps, span="32m")
+    assert bought(record) == {"small": 4, "big": 3}
+    assert [name for name, node in record.nodes.items() if node.present[-1][1] is None] == ["small-3"]
