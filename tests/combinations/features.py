@@ -520,11 +520,24 @@ def _autoscale(s, rng, scaler):
 def cluster_autoscaler(s, rng):
     delays = {"scale_down_unneeded_time": "30s", "scale_down_delay_after_add": "30s"}
     _autoscale(s, rng, {"kind": "cluster-autoscaler", **delays})
+    s.configure(autoscaling={"scaler": {"ignore_daemonsets_utilization": rng.random() < 0.5}})
 
 
 @feature(0.1, group="autoscaler", full_model=True)
 def karpenter(s, rng):
     _autoscale(s, rng, {"kind": "karpenter", "pools": {"all": {"consolidate_after": rng.choice(["0s", "30s"])}}})
+    s.configure(autoscaling={"scaler": {"preference_policy": rng.choice(["Respect", "Ignore"])}})
+
+
+def _descheduler_policy(strategies, rng):
+    ((name, args),) = strategies.items()
+    evictor = {"nodeFit": rng.random() < 0.5, "minPodAge": rng.choice(["0s", "60s"]), "minReplicas": rng.randint(0, 2)}
+    profile = {
+        "pluginConfig": [{"name": name, "args": args}, {"name": "DefaultEvictor", "args": evictor}],
+        "plugins": {"deschedule" if name == "PodLifeTime" else "balance": {"enabled": [name]}},
+    }
+    keys = rng.choice([{}, {"gracePeriodSeconds": 0}, {"nodeSelector": "kubernetes.io/hostname!=n0"}])
+    return {"apiVersion": "descheduler/v1alpha2", "kind": "DeschedulerPolicy", "profiles": [profile], **keys}
 
 
 @feature(0.12, full_model=True)
@@ -538,6 +551,8 @@ def descheduler(s, rng):
         ]
     )
     options = {"interval": rng.choice(["100s", "270s"]), "strategies": strategies, "evictor": {"protect": []}}
+    if rng.random() < 0.5:
+        options = _descheduler_policy(strategies, rng) | {"interval": options["interval"]}
     s.configure(autoscaling={"descheduler": options})
     s.may_thrash = True
 
