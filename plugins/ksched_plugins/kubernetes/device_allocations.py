@@ -171,8 +171,9 @@ class DeviceAllocations:
     # -- claims that are being allocated --------------------------------------------------------------------
 
     def is_pending(self, claim: ResourceClaim) -> bool:
-        """Return whether the claim was allocated for a pod that is not bound yet."""
-        return key_of(claim) in self._pending
+        """Return whether the claim is assumed to be allocated, which the watch has not shown yet."""
+        change = self._pending.get(key_of(claim))
+        return change is not None and change.after.metadata.resource_version == claim.metadata.resource_version
 
     def assume(self, pending: Iterable[Pending], objects: Listers) -> None:
         """Assume that claims are allocated, withholding their devices from others."""

@@ -28,7 +28,7 @@ from ksched.framework import (
     Reject,
     Status,
 )
-from ksched.framework.events import DEVICE_CLASS, NODE, RESOURCE_CLAIM, RESOURCE_SLICE, TARGET_POD
+from ksched.framework.events import DEVICE_CLASS, NODE, POD, RESOURCE_CLAIM, RESOURCE_SLICE, TARGET_POD
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
 from ksched.framework.served_resources import classes_by_resource
@@ -99,6 +99,8 @@ class DynamicResources:
         self._serves = features.extended_resources_from_devices
         self._allocations = DeviceAllocations()
         self._objects = Listers()
+        self._last_unreserved = ""
+        """The uid of the last pod whose assumed allocations were reverted. No claim event reports that."""
 
     def observe(self, objects: Listers) -> None:
         """Store the listers, which PreEnqueue needs."""
@@ -119,13 +121,14 @@ class DynamicResources:
         return None if pod.spec.resource_claims or cycle.objects.version(DeviceClass) else ()
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Retry on changes to claims, slices, classes, nodes and the pod's generated claims."""
+        """Retry on changes to claims, slices, classes, nodes and the pod's generated claims, and after Unreserve."""
         both = Action.ADD | Action.UPDATE
         node = Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_ALLOCATABLE
         return [
             EventToRegister(ClusterEvent(NODE, node)),
             EventToRegister(ClusterEvent(RESOURCE_CLAIM, both), self._claim_helps),
             EventToRegister(ClusterEvent(TARGET_POD, Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM), self._has_claims),
+            EventToRegister(ClusterEvent(POD, Action.DELETE), self._was_unreserved),
             EventToRegister(ClusterEvent(DEVICE_CLASS, both)),
             EventToRegister(ClusterEvent(RESOURCE_SLICE, both)),
         ]
@@ -139,6 +142,9 @@ class DynamicResources:
         if old is not None and old.status.allocation is not None and new.status.allocation is None:
             return True
         return own and (old is None or old.status != new.status)
+
+    def _was_unreserved(self, pod: PodView, old: Pod, new: None) -> bool:
+        return old.metadata.uid == self._last_unreserved
 
     def _has_claims(self, pod: PodView, old: Pod, new: Pod) -> bool:
         return self.pre_enqueue(pod) is None
@@ -207,7 +213,7 @@ class DynamicResources:
             served = [(resource, lacks.tolist()) for resource, lacks in lacking if resource in state.classes]
             wanted = [claim.spec.devices for claim in state.waiting]
             offers = self._allocations.offers(cycle.objects, pod.pod, wanted, served, state.classes, nodes)
-            state.offers = {offer.node: offer for offer in offers}
+            state.offers |= {offer.node: offer for offer in offers}  # what-ifs filter some of the nodes again
             none_left = np.array([offer.found.claims is None for offer in offers], dtype=np.bool_) & ~settled
             settled |= none_left
             rejects[_NONE_LEFT, False] = none_left
@@ -297,6 +303,8 @@ class DynamicResources:
             return
         self._allocations.written(state.reservations.stored)
         self._allocations.restore(state.reservations.pending, cycle.objects)
+        if state.reservations.pending:
+            self._last_unreserved = pod.uid
         if cycle.api is not None:
             state.reservations.withdraw(cycle.api)
         state.reservations = None
