@@ -49,6 +49,8 @@ class RemoteApi(Watches):
         self.kernel, self.streams, self.config = kernel, Streams(0), ApiServerConfig()
         self.load = None
         self._slots = asyncio.Semaphore(_WRITES_AT_ONCE)
+        self._condition_slots = asyncio.Semaphore(_WRITES_AT_ONCE)
+        """A backlog of pods' conditions must not delay bindings."""
         self._in_flight: set[asyncio.Task[Any]] = set()
         self._is_closed = False
 
@@ -81,7 +83,8 @@ class RemoteApi(Watches):
         then: Then,
     ) -> None:
         """Apply ``change`` to the stored object. Only the difference is sent, with its version as a precondition."""
-        self._start(then, self._patch, cls, namespace, name, change, subresource, uid)
+        slots = self._condition_slots if cls is Pod else None
+        self._start(then, self._patch, cls, namespace, name, change, subresource, uid, slots=slots)
 
     def delete(
         self, cls: type[KubeObject], namespace: str | None, name: str, options: DeleteOptions, then: Then
@@ -98,10 +101,12 @@ class RemoteApi(Watches):
         """POST a Binding. It fails only if the pod is known not to be on the node, whose capacity is then released."""
         self._start(then, self._bind, namespace, name, wanted)
 
-    def _start(self, then: Then, call: Callable[..., Awaitable[Any]], *args: Any) -> None:
+    def _start(
+        self, then: Then, call: Callable[..., Awaitable[Any]], *args: Any, slots: asyncio.Semaphore | None = None
+    ) -> None:
         async def write() -> None:
             result, refused = None, None
-            async with self._slots:
+            async with slots or self._slots:
                 if self._is_closed:
                     return
                 self._in_flight.add(task)
@@ -181,14 +186,14 @@ class RemoteApi(Watches):
                     raise
             else:
                 if self._last[source].get(key) is current:  # saves the next write a conflict
-                    self._remember(source, stored)
+                    self._last[source][key] = stored
                 return stored
 
     def _parsed(self, cls: type[K], document: dict[str, Any]) -> K:
-        obj = self._parser.parse(cls, document)
+        obj = self._parse(Source.of(cls), document)
         if obj is None:
             raise internal(f"the stored {cls.KIND} cannot be parsed")
-        return obj
+        return cast(K, obj)
 
 
 class _Client(Client):

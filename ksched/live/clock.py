@@ -9,8 +9,30 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
+from ksched.cluster.priorities import SCHEDULE
 from ksched.common.times import format_timestamp
-from ksched.sim.kernel import SECOND, Kernel
+from ksched.sim.kernel import SECOND, Kernel, Timer
+
+
+class RealKernel(Kernel):
+    """A kernel in which scheduling cycles take the time that they really take.
+
+    Otherwise a backlog would be one endless instant, and bindings and timers would wait for its end.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._began = time.monotonic_ns()
+
+    def real_time(self) -> int:
+        """Return the time that has really passed (ns). ``now`` is that of the latest event."""
+        return time.monotonic_ns() - self._began
+
+    def call_at(self, time: int, fn: Callable[..., object], *args: Any, priority: int = 0) -> Timer:
+        """Schedule a call; a step of the scheduler comes after all that is due by now."""
+        return super().call_at(
+            max(time, self.real_time()) if priority == SCHEDULE else time, fn, *args, priority=priority
+        )
 
 
 class RealClock:
@@ -20,9 +42,8 @@ class RealClock:
     turn then.
     """
 
-    def __init__(self, kernel: Kernel) -> None:
+    def __init__(self, kernel: RealKernel) -> None:
         self._kernel = kernel
-        self._began = time.monotonic_ns() - kernel.now
         self._news = asyncio.Event()
 
     def call(self, function: Callable[..., object], *args: Any) -> None:
@@ -35,7 +56,7 @@ class RealClock:
         """Let time pass, for ever."""
         while True:
             self._news.clear()
-            self._kernel.drain(until=self._now())
+            self._kernel.drain(until=self._kernel.real_time())
             wait_s = self._catch_up()
             if wait_s == 0:
                 await asyncio.sleep(0)
@@ -46,17 +67,13 @@ class RealClock:
 
     def _catch_up(self) -> float | None:
         """Set the kernel's time to now, or to that of an event still to come by now; seconds until the next event."""
-        now, upcoming = self._now(), self._kernel.next_time()
+        now, upcoming = self._kernel.real_time(), self._kernel.next_time()
         if upcoming is not None and upcoming <= now:
             return 0
         self._kernel.now = max(self._kernel.now, now)
         return None if upcoming is None else (upcoming - now) / SECOND
 
-    def _now(self) -> int:
-        return time.monotonic_ns() - self._began
 
-
-# Times as the api writes them.
 def micro_time(seconds: float) -> str:
     """Format seconds since 1970 as a MicroTime, with six decimals."""
     return format_timestamp(datetime.fromtimestamp(seconds, UTC), micro=True)

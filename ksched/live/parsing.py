@@ -18,10 +18,12 @@ from ksched.live.diagnostics import describe
 from ksched.objects import CPU, PODS, KubeObject, Node, Pod, Quantity, allocatable_amounts, amount
 from ksched.objects.apis.devices import ResourceClaim
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
+from ksched.objects.machinery.base import KubeModel
 from ksched.objects.wellknown import COMPLETION_INDEX, GANG_MIN
 from ksched.tables import PodView
 
 K = TypeVar("K", bound=KubeObject)
+M = TypeVar("M", bound=KubeModel)
 Document = dict[str, Any]
 
 UNUSABLE = "ksched.dev/unusable"
@@ -57,13 +59,16 @@ class Parser:
         """Forget an object that was deleted."""
         self._rejected.pop(uid, None)
 
-    def parse(self, cls: type[K], document: Document) -> K | None:
-        """Return the object or its replacement; None if it is left out."""
+    def parse(self, cls: type[K], document: Document, last: KubeObject | None = None) -> K | None:
+        """Return the object or its replacement; None if it is left out.
+
+        Parts that equal those of its ``last`` version are the same Python objects: the scheduler compares by identity.
+        """
         meta = document["metadata"]
         meta.pop("managedFields", None)
         content, rejected = self._rejected.get(meta.get("uid"), (None, ""))
         try:
-            obj = _checked(cls, document)
+            obj = _checked(cls, document, last)
         except Exception as error:
             problem = _problem(error)
         else:
@@ -73,7 +78,7 @@ class Parser:
         name = "/".join(filter(None, (meta.get("namespace"), meta.get("name"))))
         for replacement, outcome in _replacements(cls, deepcopy(document), problem, is_rejected=bool(rejected)):
             with suppress(Exception):
-                obj = _checked(cls, replacement)
+                obj = _checked(cls, replacement, last)
                 self._warn(f"{cls.KIND} {name} {outcome}: {problem}")
                 return obj
         self._warn(f"{cls.KIND} {name} is ignored: {problem}")
@@ -85,9 +90,11 @@ def _content(obj: KubeObject) -> object:
     return getattr(obj, "spec", obj), obj.metadata.labels, obj.metadata.annotations, allocatable
 
 
-def _checked(cls: type[K], document: Document) -> K:
+def _checked(cls: type[K], document: Document, last: KubeObject | None) -> K:
     """Parse a document, and raise what would otherwise be raised when the scheduler counts the object."""
     obj = cls.model_validate(document, by_alias=True, by_name=False)
+    if isinstance(last, cls) and last.metadata.uid == obj.metadata.uid:
+        obj = _with_parts_of(last, obj)
     if isinstance(obj, Pod):
         _check_pod(PodView(obj))
     elif isinstance(obj, Node):
@@ -95,6 +102,18 @@ def _checked(cls: type[K], document: Document) -> K:
             if value > _MAX_OF_NODE.get(resource, _MAX_ALLOCATABLE):
                 raise InputError(f"its allocatable {resource} is too large")
     return obj
+
+
+def _with_parts_of(old: M, new: M) -> M:
+    """Return ``new`` sharing its unchanged parts, including those of the status, with ``old``."""
+    same: dict[str, Any] = {}
+    for name in new.__pydantic_fields_set__ & type(new).model_fields.keys():
+        before, now = getattr(old, name), getattr(new, name)
+        if now == before:
+            same[name] = before
+        elif name == "status" and isinstance(before, KubeModel):
+            same[name] = _with_parts_of(before, now)
+    return new.replaced(**same)
 
 
 def _check_pod(pod: PodView) -> None:

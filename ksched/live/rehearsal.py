@@ -38,15 +38,15 @@ class Rehearsal(RemoteApi):
             self._send = send
         return super().watch(cls, selection, revision, send)
 
-    def _read(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
-        pod = self._parser.parse(source.cls, document)
+    def _parse(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
+        pod = super()._parse(source, document)
         if source == _PODS and isinstance(pod, Pod):
             uid = pod.metadata.uid or ""
             if uid in self._evicted:
                 return None
             for change in self._changes.get(uid, {}).values():
                 pod = change(pod)
-        return None if pod is None else self._remember(source, pod)
+        return pod
 
     def _deleted(self, source: Source, uid: str) -> None:
         super()._deleted(source, uid)

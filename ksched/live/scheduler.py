@@ -23,7 +23,7 @@ from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration
 from ksched.framework.kubernetes.version import known_versions
 from ksched.live.api import RemoteApi
-from ksched.live.clock import RealClock
+from ksched.live.clock import RealClock, RealKernel
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
@@ -188,7 +188,7 @@ class LiveScheduler:
             await asyncio.sleep(pause_s)
 
     async def _run_once(self, tasks: asyncio.TaskGroup) -> None:
-        kernel = Kernel()
+        kernel = RealKernel()
         clock = RealClock(kernel)
         api = self._api_type(self._connection, clock, kernel, tasks, self._parser, self._warn)
         self._scheduler = scheduler = self._build(kernel, api)

@@ -6,7 +6,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from contextlib import aclosing, suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver import outages
 from ksched.cluster.apiserver.cacher import DELETED, ERROR, WatchEvent
@@ -19,10 +19,7 @@ from ksched.live.clock import RealClock
 from ksched.live.connection import Backoff, Connection, Unreachable, refusal
 from ksched.live.parsing import Parser
 from ksched.objects import KubeObject, Node, Pod
-from ksched.objects.machinery.base import KubeModel
 
-K = TypeVar("K", bound=KubeObject)
-M = TypeVar("M", bound=KubeModel)
 Send = Callable[[WatchEvent], object]
 
 _PAGE = 500
@@ -194,16 +191,15 @@ class Watches:
         self._parser.forget(uid)
 
     def _read(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
-        obj = self._parser.parse(source.cls, document)
-        return None if obj is None else self._remember(source, obj)
-
-    def _remember(self, source: Source, obj: K) -> K:
-        """Store an object. Its unchanged parts stay the same Python objects: the scheduler compares by identity."""
-        last = self._last[source].get(obj.key)
-        if isinstance(last, type(obj)) and last.metadata.uid == obj.metadata.uid:
-            obj = with_parts_of(last, obj)
-        self._last[source][obj.key] = obj
+        obj = self._parse(source, document)
+        if obj is not None:
+            self._last[source][obj.key] = obj
         return obj
+
+    def _parse(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
+        meta = document["metadata"]
+        last = self._last[source].get(key_of(source.cls, meta.get("namespace"), meta["name"]))
+        return self._parser.parse(source.cls, document, last)
 
 
 def key_of(cls: type[KubeObject], namespace: str | None, name: str) -> str:
@@ -218,15 +214,3 @@ def path_of(cls: type[KubeObject], namespace: str | None = None, name: str | Non
         parts += ["namespaces", namespace]
     parts.append(cls.PLURAL)
     return "/".join([*parts, name] if name else parts)
-
-
-def with_parts_of(old: M, new: M) -> M:
-    """Return ``new`` sharing its unchanged parts, including those of the status, with ``old``."""
-    same: dict[str, Any] = {}
-    for name in new.__pydantic_fields_set__ & type(new).model_fields.keys():
-        before, now = getattr(old, name), getattr(new, name)
-        if now == before:
-            same[name] = before
-        elif name == "status" and isinstance(before, KubeModel):
-            same[name] = with_parts_of(before, now)
-    return new.replaced(**same)

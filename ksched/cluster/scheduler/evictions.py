@@ -44,6 +44,7 @@ class Evictions:
 
     ``reject_waiting(uid)`` rejects a pod that Permit holds and returns whether it did: such a victim was never bound,
     so there is nothing to delete. ``still_there(pod)`` returns whether the pod exists and is not being deleted.
+    ``node_of(uid)`` returns the node that a pod is counted on.
     """
 
     def __init__(
@@ -53,12 +54,14 @@ class Evictions:
         reject_waiting: Callable[[str], bool],
         still_there: Callable[[PodView], bool],
         recorders: Sequence[EventRecorder] = (),
+        node_of: Callable[[str], str | None] = lambda uid: None,
     ) -> None:
         self._cluster = cluster
         self._nominator = nominator
         self._reject_waiting = reject_waiting
         self._still_there = still_there
         self._recorders = recorders
+        self._node_of = node_of
         self._running: dict[str, _Preemption] = {}
         """By uid of the preemptor: its latest preemption, while victims are being deleted."""
 
@@ -140,6 +143,9 @@ class Evictions:
             reason=PREEMPTION_BY_SCHEDULER,
             message=f"{preemptor.scheduler_name}: preempting to accommodate a higher priority pod",
         )
+
+        if self._recorders and not victim.pod.spec.node_name:  # the watch has yet to confirm its binding
+            victim = PodView(victim.pod.replaced(spec=victim.spec.replaced(node_name=self._node_of(victim.uid))))
 
         def finish(deleted: bool, error: Exception | None) -> None:
             if deleted:

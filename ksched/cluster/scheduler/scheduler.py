@@ -201,7 +201,7 @@ class Scheduler:
         self.on_release = self._held.on_release
         self._others = OtherPods(self, kernel)
         self._evictions = Evictions(
-            cluster, self.nominator, self._reject_victim, self.still_wanted, recorders=self.recorders
+            cluster, self.nominator, self._reject_victim, self.still_wanted, self.recorders, self.cache.table.node_of
         )
         self._awaited_writes = 0
         self._is_paused = False

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.framework import load_configuration
+from ksched.framework import Status, load_configuration
 from ksched.live.events import Events
 from ksched.live.leadership import Leadership
 from ksched.objects import ObjectMeta
@@ -277,3 +277,25 @@ async def test_writes_are_limited_only_if_the_profile_says_so(connection: dict, 
         await until(lambda: len(here.lines) == bound, here.lines)
         await asyncio.sleep(0.1)
         assert sum(path.endswith("/binding") for _, path in here.connection.requests) == bound
+
+
+class Restless:
+    """Keeps the active queue busy: each attempt of a pod that fits nowhere activates the other one."""
+
+    name = "Restless"
+
+    def pre_filter(self, cycle, pod):
+        if pod.name.startswith("restless"):
+            cycle.activate([other.uid for other in cycle.queue.pods])
+            return Status.unschedulable("not yet")
+        return None
+
+
+@in_loop
+async def test_a_queue_that_is_never_empty_does_not_hold_back_bindings() -> None:
+    async with live() as here:
+        scheduler = await here.schedule(configuration=with_plugin(f"{__name__}:Restless"))
+        for name in ("restless-1", "restless-2", "web"):
+            await here.create(make_pod(name))
+        await here.says("default/web -> n0")
+        assert here.running.current is scheduler
