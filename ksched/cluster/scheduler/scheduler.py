@@ -53,6 +53,7 @@ from ksched.framework.listers import Listers
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.queue.entries import NO_SLOT, Place
 from ksched.framework.queue_view import OtherPodsView
+from ksched.framework.quorum import coscheduling_group
 from ksched.framework.requirements import check_scheduler_count
 from ksched.objects import Pod
 from ksched.objects.machinery.meta import condition_of
@@ -563,7 +564,8 @@ class Scheduler:
         forever.
         """
         pod = attempt.queued.pod
-        if pod.gang_min == 1 or other.uid == pod.uid:
+        is_alone = pod.gang_min == 1 and coscheduling_group(self.objects, pod) is None
+        if is_alone or other.uid == pod.uid:
             return other.uid != pod.uid
         queued = self.queue.find(other.uid)
         tried_since = queued is not None and queued.cycle > attempt.queued.cycle
