@@ -53,7 +53,7 @@ def _reading(profile: dict[str, Any], path: Path, source: SchedulerSource) -> di
     if not any(_is_kueue(entry) for point in plugins.values() for entry in (point or {}).get("enabled") or ()):
         plugins = {**plugins, "multiPoint": {**multi, "enabled": [*(multi.get("enabled") or ()), {"name": KUEUE}]}}
     entries = profile.get("pluginConfig") or []
-    own = next(filter(_is_kueue, entries), {"name": KUEUE})
+    own: dict[str, Any] = next(filter(_is_kueue, entries), {"name": KUEUE})
     args = own.get("args") or {}
     if args.get("file"):
         problem = f"Kueue's objects are both in the scenario and in {args['file']}"

@@ -261,15 +261,16 @@ class Kueue(QuotaHooks):
             job.is_admitted = True
             del self._open[job.key]
             changed += _rows(jobs, job)
-        for name, targets in preempting.items():
+        for job, targets in [(self._jobs[name], targets) for name, targets in preempting.items()]:
             for target in targets:
-                if self._jobs[name].is_admitted:  # it got quota in a later cycle
+                if job.is_admitted:  # it got quota in a later cycle
                     target.workload.evicted, self._changed = False, True
                 else:
                     victim = self._jobs[target.workload.name]
-                    preemptor = next(iter(_rows(jobs, self._jobs[name])), None)
+                    preemptor = next(iter(_rows(jobs, job)), None)
                     changed += _rows(jobs, victim)
-                    self._stop(plan, jobs, victim, f"preempted for the quota of {name} ({target.reason})", preemptor)
+                    reason = f"preempted for the quota of {job.workload.name} ({target.reason})"
+                    self._stop(plan, jobs, victim, reason, preemptor)
         for row in changed:
             if not (jobs.running[row] or jobs.stalled[row]):  # nothing has to be stopped first
                 self._submit(jobs, row)

@@ -131,7 +131,7 @@ class KueueObjects:
             self._flavors[name] = (document, path, data)  # checked if a queue uses it
 
     def _taints(self, queue: str, spec: ClusterQueueSpec) -> list[Taint]:
-        taints = []
+        taints: list[Taint] = []
         for name in (group.flavors[0].name for group in spec.resource_groups):
             if name in self._flavors:
                 taints += map(Taint.model_validate, _spec(FlavorSpec, *self._flavors[name]).node_taints)

@@ -13,7 +13,7 @@ from ksched.framework import InputFile
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.machinery.quantity import Quantity
-from ksched.objects.machinery.selectors import LabelSelector
+from ksched.objects.machinery.meta import LabelSelector
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.fair_reclaim import Strategy

@@ -18,8 +18,8 @@ from ksched.objects.kueue_labels import (
     owner_key,
     owners_of,
 )
-from ksched.objects.machinery.meta import condition_of
-from ksched.objects.machinery.selectors import LabelSelector, LabelSelectorMatcher
+from ksched.objects.machinery.meta import LabelSelector, condition_of
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
 from ksched.tables import PodView
 from ksched_plugins.shares.kueue_manifests import KueueObjects
