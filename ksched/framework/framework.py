@@ -343,7 +343,10 @@ class Framework(ReleasedFramework):
         scores: list[int] = []
         for part in scored.parts:
             plugins.append((part.name, part.weight))
-            scores += part.of_few(rows)
+            if isinstance(part, ScoresOfRows) and part.rows is scored.rows:
+                scores += map(part.scores.item, places)
+            else:
+                scores += part.of_few(rows)
         nodes = [*map(self.table.node_names.__getitem__, rows)]
         return Ranking(nodes, [*map(scored.totals.item, places)], tuple(plugins), scores)
 

@@ -12,8 +12,9 @@ from dataclasses import dataclass, field
 from ksched.objects import Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.machinery.meta import condition_of
-from ksched.objects.wellknown import DISRUPTION_TARGET, GANG, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, DISRUPTION_TARGET, GANG, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
+from ksched.tables.pod_view import completion_index
 
 _Key = tuple[str, str | None]
 """The namespace and name of a gang."""
@@ -34,75 +35,83 @@ class Gangs:
     """The members of every gang. The scheduler keeps it current; plugins read it as ``cycle.objects.gangs``."""
 
     def __init__(self) -> None:
+        self.version = 0
+        """Changes with any member, and with any object that may define a quorum."""
         self._live: dict[_Key, _LivePods] = {}
         self._succeeded: dict[_Key, set[_Member]] = {}
 
     def succeeded(self, pod: PodView) -> int:
         """Return how many members of the pod's gang have succeeded."""
-        return len(self._succeeded.get(_key(pod), ()))
+        return len(self._succeeded.get(_key(pod.pod), ()))
 
     def leaving(self, pod: PodView) -> Set[str]:
         """Return the uids of the pods of its gang that still exist but are being evicted or deleted."""
-        live = self._live.get(_key(pod))
+        live = self._live.get(_key(pod.pod))
         return frozenset() if live is None else live.leaving
 
     def count_staying(self, pod: PodView, uids: Collection[str]) -> int:
         """Return how many of ``uids``, which are pods of its gang, are not leaving."""
-        return len(uids) - sum(uid in uids for uid in self.leaving(pod))
+        leaving = self.leaving(pod) if uids else None
+        return len(uids) - sum(uid in uids for uid in leaving) if leaving else len(uids)
 
     def bound(self, pod: PodView) -> Set[str]:
         """Return the uids of the pods of its gang that are bound, by whichever scheduler."""
-        live = self._live.get(_key(pod))
+        live = self._live.get(_key(pod.pod))
         return frozenset() if live is None else live.bound
 
-    def pending(self, pod: PodView) -> list[str]:
+    def pending(self, pod: Pod) -> list[str]:
         """Return the uids of the pods of its gang that are not bound."""
         live = self._live.get(_key(pod))
         return [] if live is None else list(live.pending)
 
-    def put(self, pod: PodView) -> None:
+    def put(self, pod: Pod) -> None:
         """Record a pod that was added or updated."""
-        key, member = _key(pod), _member(pod)
+        self.version += 1
+        key, uid = _key(pod), pod.metadata.uid or pod.key
         live = self._live.get(key) or self._live.setdefault(key, _LivePods())
-        succeeded = self._succeeded.get(key, set())
-        if pod.pod.spec.node_name:
-            live.bound.add(pod.uid)
-            live.pending.pop(pod.uid, None)
+        succeeded = self._succeeded.get(key)
+        if pod.spec.node_name:
+            live.bound.add(uid)
+            live.pending.pop(uid, None)
         else:
-            live.pending[pod.uid] = None
-            succeeded.discard(member)  # it has to run again
-        if is_leaving(pod.pod) or member in succeeded:
-            live.leaving.add(pod.uid)
+            live.pending[uid] = None
+            if succeeded:
+                succeeded.discard(_member(pod))  # it has to run again
+        if is_leaving(pod) or (succeeded and _member(pod) in succeeded):
+            live.leaving.add(uid)
         else:
-            live.leaving.discard(pod.uid)
+            live.leaving.discard(uid)
 
-    def remove(self, pod: PodView) -> None:
+    def remove(self, pod: Pod) -> None:
         """Forget a pod that has ended or was deleted."""
-        key = _key(pod)
+        self.version += 1
+        key, uid = _key(pod), pod.metadata.uid or pod.key
         live = self._live.get(key)
         if live is None:
             return
-        live.bound.discard(pod.uid)
-        live.pending.pop(pod.uid, None)
-        live.leaving.discard(pod.uid)
+        live.bound.discard(uid)
+        live.pending.pop(uid, None)
+        live.leaving.discard(uid)
         if not live.bound and not live.pending:
             del self._live[key]
             if not _is_from_trace(pod):
                 self._succeeded.pop(key, None)
 
-    def record_success(self, pod: PodView) -> None:
+    def record_success(self, pod: Pod) -> None:
         """Count a pod that has succeeded, before or after it is removed."""
-        key = _key(pod)
+        self.version += 1
+        key, uid = _key(pod), pod.metadata.uid or pod.key
         live = self._live.get(key)
         if live is not None or _is_from_trace(pod):
             self._succeeded.setdefault(key, set()).add(_member(pod))
-        if live is not None and (pod.uid in live.bound or pod.uid in live.pending):
-            live.leaving.add(pod.uid)  # or it would count twice
+        if live is not None and (uid in live.bound or uid in live.pending):
+            live.leaving.add(uid)  # or it would count twice
 
 
 def is_leaving(pod: Pod) -> bool:
     """Return whether the pod is being evicted or deleted."""
-    disruption = condition_of(pod.status.conditions, DISRUPTION_TARGET)
+    conditions = pod.status.conditions
+    disruption = condition_of(conditions, DISRUPTION_TARGET) if conditions else None
     return pod.metadata.deletion_timestamp is not None or (disruption is not None and disruption.status == "True")
 
 
@@ -112,14 +121,16 @@ def tracked_gang(pod: Pod) -> str | None:
     return meta.annotations.get(GANG) or meta.labels.get(POD_GROUP_LABEL) or None
 
 
-def _key(pod: PodView) -> _Key:
-    return pod.namespace, tracked_gang(pod.pod)
+def _key(pod: Pod) -> _Key:
+    meta = pod.metadata
+    return meta.namespace or DEFAULT_NAMESPACE, meta.annotations.get(GANG) or tracked_gang(pod)
 
 
-def _member(pod: PodView) -> _Member:
-    return pod.workload, pod.index
+def _member(pod: Pod) -> _Member:
+    annotations = pod.metadata.annotations
+    return annotations.get(WORKLOAD_ANNOTATION) or pod.key, completion_index(annotations)
 
 
-def _is_from_trace(pod: PodView) -> bool:
+def _is_from_trace(pod: Pod) -> bool:
     """Return whether the pod is from a trace, where gang names are never reused."""
-    return WORKLOAD_ANNOTATION in pod.annotations
+    return WORKLOAD_ANNOTATION in pod.metadata.annotations

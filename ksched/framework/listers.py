@@ -104,6 +104,7 @@ class Listers:
             changes = self._changes[cls] = _Changes()
             self.kinds_seen |= {cls}
         changes.note(key)
+        self.gangs.version += 1
 
     def _reindex(self, cls: _Kind, key: Key, old: KubeObject | None, new: KubeObject | None) -> None:
         for index in self._indexes.get(cls, {}).values():

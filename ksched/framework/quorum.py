@@ -14,9 +14,8 @@ _NO_GROUP = "waiting for pods's {} {!r} to appear in scheduling queue"
 
 def quorum(objects: Listers, pod: PodView) -> int:
     """Return the minimum size of the pod's gang less the members that have succeeded; at least 1."""
-    name = GroupName.of(pod)
-    policy = None if name is None else group_policy(objects, name)
-    if isinstance(policy, PodGroupSchedulingPolicy):
+    name = GroupName.of(pod.pod)
+    if name is not None and not isinstance(policy := group_policy(objects, name), str):
         least = 1 if policy.gang is None else policy.gang.min_count or 1
     elif (group := coscheduling_group(objects, pod)) is not None:
         least = group.spec.min_member or 1

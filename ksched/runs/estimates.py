@@ -48,6 +48,8 @@ class Estimates(Options):
 
     def of(self, seconds: float, workload: int, seed: int) -> float:
         """Apply bias and random error to the source's value ``seconds``."""
+        if not self.error and self.spread == 1:
+            return seconds * self.factor
         key = randomness.key(seed, "estimate", workload)
         uniform, normal = ((randomness.draw(key, counter) + 0.5) / 2**64 for counter in (0, 1))
         noise = 1 + self.error * (2 * uniform - 1)

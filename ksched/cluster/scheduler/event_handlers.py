@@ -114,32 +114,33 @@ class GangMembers:
 
     def put(self, pod: Pod) -> None:
         """Record a member that was added or updated."""
-        self._gangs.put(self._changed(pod))
+        self._changed(pod)
+        self._gangs.put(pod)
         if self._successes is None:
             self._successes = self._scheduler.cluster.watch_succeeded_pods(Handlers(self._succeeded))
 
     def remove(self, pod: Pod) -> None:
         """Record a member that has ended or was deleted."""
-        self._gangs.remove(self._changed(pod))
+        self._changed(pod)
+        self._gangs.remove(pod)
         interrupted = self._successes is not None and self._successes.is_lost
         if (interrupted or self._scheduler.pods.is_lost) and pod.spec.node_name and not is_leaving(pod):
             # The pod may be deleted before the watch resumes. If it did fail, its replacement corrects this.
             self._succeeded(pod)
 
-    def _changed(self, pod: Pod) -> PodView:
-        member = PodView(pod)
-        if self._scheduler.retries is not None:
-            self._scheduler.retries.gang_changed(member)
-        return member
+    def _changed(self, pod: Pod) -> None:
+        scheduler = self._scheduler
+        if scheduler.retries is not None and scheduler.queue.members.pods:
+            scheduler.retries.gang_changed(PodView(pod))
 
     def _succeeded(self, pod: Pod) -> None:
         if GANG not in pod.metadata.annotations:
             return
-        member = self._changed(pod)
-        self._gangs.record_success(member)
+        self._changed(pod)
+        self._gangs.record_success(pod)
         if (jobs := self._scheduler.jobs) is not None:
-            jobs.touch(jobs.planner.store.gang_of(member))
-        if pending := self._gangs.pending(member):
+            jobs.touch(jobs.planner.store.gang_of(pod))
+        if pending := self._gangs.pending(pod):
             self._scheduler.progress.version += 1
             self._scheduler.queue.activate(pending)
             self._scheduler.wake()

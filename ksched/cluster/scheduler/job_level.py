@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from functools import partial, reduce
+from math import inf
 from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
 
 _PATIENCE = 90 * SECOND
 """How long a start waits for stopped pods to terminate and to be replaced."""
+_NOT_BLOCKED = (inf, -inf)
 _MAX_PLANS = 500
 """Plans within a millisecond that are always tolerated."""
 
@@ -76,6 +78,9 @@ class JobLevel:
         self._admitted: list[tuple[Job, Start, list[str]]] = []
         """The jobs last handed to the queue, with the uids of those pods."""
         self._stalled: dict[Job, None] = {}
+        self._blocked = _NOT_BLOCKED
+        """The id from which, and the priority up to which, jobs need no plan because they can only wait."""
+        self._arrived: dict[Job, None] = {}
         self._vacating: dict[Job, None] = {}
         self._needs_plan = self._needs_step = self._is_scheduled = False
         self._planned_for: list[int] = []
@@ -103,7 +108,12 @@ class JobLevel:
         if spec.node_name:
             job.nodes[pod.uid] = spec.node_name
         self.reports.forget(job)
-        self.replan()
+        first_new, priority = self._blocked
+        if job.id >= first_new and pod.priority <= priority and not spec.node_name:
+            self._arrived[job], self._needs_step = None, True
+            self.resume()
+        else:
+            self.replan()
         return True
 
     def update(self, old: Pod, new: Pod) -> bool:
@@ -191,6 +201,9 @@ class JobLevel:
                 self._needs_step = self._needs_plan or bool(self._admitted)
             if not self._admitted:
                 self._store.sync(self._kernel.now)
+                if self._arrived and not self._needs_plan:
+                    self.reports.report_arrivals(self._arrived)
+                    self._arrived.clear()
         self._is_scheduled = False
         self._scheduler.wake()
 
@@ -215,6 +228,10 @@ class JobLevel:
         if not planner.allocates:
             self._admit_all(plan, jobs)
         self.reports.report_waiting(plan, jobs)
+        self._arrived.clear()
+        is_settled = not (reserves or self._stalled or self._asks_post_filters) and len(planner.policies) == 1
+        priority = plan.blocked_priority
+        self._blocked = (self._store.next_id, priority) if is_settled and priority is not None else _NOT_BLOCKED
         self._needs_plan |= plan.repeats and bool(plan.changes)
         if self._asks_post_filters and plan.changes:
             self._needs_plan |= self._planned_for != planned_before  # to offer the jobs that are left

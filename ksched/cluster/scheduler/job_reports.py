@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -66,14 +66,22 @@ class JobReports:
         reported = self._planner.store.memory[_REPORTED][0]
         self.latest, self.version = (plan, jobs), self.version + 1
         for row in ((plan.sizes < jobs.pods) & (reported[jobs.slots] != plan.reasons)).nonzero()[0].tolist():
-            job, code = jobs.record(row), plan.reasons.item(row)
-            reported[job.slot] = code
-            if pods := job.held_back()[len(job.start.nodes) if job.start else 0 :]:
-                plugin, reason = self._planner.reasons.values[code - 1] if code else self._default_reason(job)
-                self.emit(job, "wait", plan.sizes.item(row), plugin, reason, pods)
-                if self.as_attempts or self._scheduler.cluster.stores_conditions:
-                    for pod in pods:
-                        self._mark(pod, Status.unschedulable(reason, resolvable=False).by(plugin), is_held=bool(code))
+            self._report_wait(jobs.record(row), plan.reasons.item(row), plan.sizes.item(row))
+
+    def report_arrivals(self, jobs: Iterable[Job]) -> None:
+        """Report new jobs that wait without a plan."""
+        self.version += 1
+        for job in sorted(jobs, key=lambda job: job.id):
+            self._report_wait(job, 0, 0)
+
+    def _report_wait(self, job: Job, code: int, size: int) -> None:
+        self._planner.store.memory[_REPORTED][0][job.slot] = code
+        if pods := job.held_back()[len(job.start.nodes) if job.start else 0 :]:
+            plugin, reason = self._planner.reasons.values[code - 1] if code else self._default_reason(job)
+            self.emit(job, "wait", size, plugin, reason, pods)
+            if self.as_attempts or self._scheduler.cluster.stores_conditions:
+                for pod in pods:
+                    self._mark(pod, Status.unschedulable(reason, resolvable=False).by(plugin), is_held=bool(code))
 
     def report_preemptions(self, plan: JobPlan, jobs: JobTable) -> None:
         """Publish each preemption of a plan as a failed attempt with victims, as a PostFilter plugin's would be."""

@@ -58,6 +58,8 @@ class JobPlan:
         self.memories: dict[Hashable, FloatArray] = {}
         self.wake_ns: int | None = None
         self.repeats = False
+        self.blocked_priority: int | None = None
+        """A policy's promise that new jobs of at most this priority would only wait, which saves the call for them."""
         self.given_order: IntArray | None = None
         self.blocked: int | None = None
         """The row at which :meth:`fill` stopped because of head-of-line blocking."""

@@ -12,9 +12,10 @@ import numpy as np
 from ksched.framework.jobs.capacity import Capacity, Placement
 from ksched.framework.listers import Listers
 from ksched.framework.quorum import quorum
-from ksched.objects import CPU, Node
+from ksched.objects import CPU, Node, Pod
+from ksched.objects.job_identity import job_name
 from ksched.objects.scaling import SUBMITTED_SIZE, WORKER_OF, ScalingCurve
-from ksched.objects.wellknown import ESTIMATED_RUN
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, ESTIMATED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, FloatArray, IntArray
 from ksched.units import SECOND
@@ -120,7 +121,7 @@ class JobStore:
         self._objects = objects
         self._by_key: dict[Hashable, Job] = {}
         self._absent: dict[Job, None] = {}
-        self._submitted = 0
+        self.next_id = 0
         self._order: IntArray = np.empty(0, dtype=np.intp)
         self._entered: set[int] = set()
         self._free_slots: list[int] = []
@@ -160,9 +161,9 @@ class JobStore:
             known[job.name] = Successor(job.name, max(job.estimate_s, before.estimate_s), job.pods + before.pods)
             self.dependency_count += 1
 
-    def gang_of(self, pod: PodView) -> Job | None:
+    def gang_of(self, pod: Pod) -> Job | None:
         """Find the job of a gang's pod, which may have ended."""
-        return self._by_key.get((pod.namespace, pod.job))
+        return self._by_key.get((pod.metadata.namespace or DEFAULT_NAMESPACE, job_name(pod)))
 
     def _create(self, key: Hashable, pod: PodView, now: int) -> Job:
         slot = self._free_slots.pop() if self._free_slots else len(self.by_slot)
@@ -175,10 +176,10 @@ class JobStore:
         if pod.spec.node_name:
             pod = PodView(pod.pod.replaced(spec=pod.spec.replaced(node_name=None)))
         curve = ScalingCurve.of(pod.annotations) if self.can_grow else None
-        job = self._by_key[key] = self.by_slot[slot] = Job(key, self._submitted, slot, pod, curve)
+        job = self._by_key[key] = self.by_slot[slot] = Job(key, self.next_id, slot, pod, curve)
         if curve and self.can_shrink:
             job.submitted = int(pod.annotations.get(SUBMITTED_SIZE, 0))
-        self._submitted += 1
+        self.next_id += 1
         self.priorities.add(pod.priority)
         user, tenant, queue = pod.user, pod.tenant, pod.queue
         texts = zip(self.texts.values(), (user, tenant, queue, queue or tenant or user, pod.model), strict=True)

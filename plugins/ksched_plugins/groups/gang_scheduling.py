@@ -96,7 +96,7 @@ class GangScheduling:
             return ()
         group = self._groups.pods_of(name)
         # Before v1.36 its pods are tried singly, and each has a failure.
-        is_whole = cycle.failure is None and not group.nodes and self._objects.gangs.pending(pod)
+        is_whole = cycle.failure is None and not group.nodes and self._objects.gangs.pending(pod.pod)
         return (quorum(self._objects, pod), len(group.pods)) if is_whole else None
 
     def sign_pod(self, pod: PodView) -> Hashable:

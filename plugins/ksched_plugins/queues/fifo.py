@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from ksched.tables import PodView
+from ksched.framework import JobPlan, JobTable
+from ksched.tables import NodeView, PodView
 from ksched_plugins.queues.job_order import JobOrder
 
 
@@ -18,3 +19,8 @@ class Fifo(JobOrder):
     def rank(self, pod: PodView, ran_s: float) -> float:
         """Rank all jobs equally, so that submission time decides."""
         return 0.0
+
+    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        super().plan_jobs(plan, jobs, nodes)
+        if plan.blocked is not None and type(self) is Fifo:  # a subclass may rank new jobs first
+            plan.blocked_priority = jobs.priority.item(plan.blocked)
