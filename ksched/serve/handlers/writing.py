@@ -195,7 +195,7 @@ class Writer:
         self, served: Served, namespace: str | None, name: str, subresource: str | None, request: Request
     ) -> Response:
         """Handle a PATCH of any of the four types."""
-        kind = form_of(request, served.go_type)
+        kind = form_of(request, served.go_type, is_custom=served.resource.is_custom)
         place = Place(served, namespace, name, subresource)
         if kind == APPLY_PATCH:
             return await self._apply(place, request)

@@ -30,9 +30,11 @@ _FORMS = {
 _MAX_OPERATIONS = 10_000
 
 
-def form_of(request: Request, go_type: Type) -> str:
+def form_of(request: Request, go_type: Type, *, is_custom: bool = True) -> str:
     """Return the patch type of a request, or raise ApiError 415."""
     given = request.headers.get("content-type", "").partition(";")[0]
+    if given == STRATEGIC_PATCH and go_type.nature == ANY and not is_custom:
+        return MERGE_PATCH  # a CustomResourceDefinition, in whose spec no list has a merge key
     # Strategic patches need to know the type, which custom resources do not have.
     known = [form for form in (*_FORMS, APPLY_PATCH) if form != STRATEGIC_PATCH or go_type.nature != ANY]
     if given in known:
