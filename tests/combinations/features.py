@@ -270,6 +270,17 @@ def coscheduling(s, rng):
     s.enable("Coscheduling", permitWaitingTimeSeconds=rng.choice([10, 60, 200]))
 
 
+@feature(0.4, needs="coscheduling")
+def coscheduling_options(s, rng):
+    backoff, percentage = rng.choice([(0, 50), (15, 0), (15, 50)])
+    s.policy["args"]["Coscheduling"] |= {"podGroupBackoffSeconds": backoff, "podGroupRejectPercentage": percentage}
+
+
+@feature(0.3, needs="coscheduling")
+def coscheduling_sort(s, rng):
+    s.enable("ksched_plugins.groups.coscheduling_sort:CoschedulingSort")
+
+
 @feature(0.45, group="gang_plugin", needs="gangs")
 def gang_scheduling(s, rng):
     s.enable("GangScheduling")

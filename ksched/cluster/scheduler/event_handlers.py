@@ -21,7 +21,7 @@ from ksched.framework.events import (
     UNSCHEDULED_POD_DELETE,
 )
 from ksched.framework.framework import Framework
-from ksched.framework.gangs import is_leaving
+from ksched.framework.gangs import is_leaving, tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.protocols import has_method
 from ksched.objects import Node, Pod, pod_requests
@@ -102,7 +102,7 @@ _NODE_UPDATES: dict[Action, ClusterEvent] = {}
 
 
 class GangMembers:
-    """Follows the pods that have the gang annotation.
+    """Follows the pods that have the gang annotation or the label of a Coscheduling PodGroup.
 
     The scheduler's own watch does not show how a pod ended, so the first gang starts a watch of succeeded pods.
     """
@@ -116,7 +116,7 @@ class GangMembers:
         """Record a member that was added or updated."""
         self._changed(pod)
         self._gangs.put(pod)
-        if self._successes is None:
+        if self._successes is None and GANG in pod.metadata.annotations:
             self._successes = self._scheduler.cluster.watch_succeeded_pods(Handlers(self._succeeded))
 
     def remove(self, pod: Pod) -> None:
@@ -192,7 +192,7 @@ class EventHandlers:
         self._capacity_changed()
 
     def pod_added(self, pod: Pod) -> None:
-        if GANG in pod.metadata.annotations:
+        if tracked_gang(pod):
             self._gangs.put(pod)
         is_held = self._jobs is not None and self._responsible(pod) and self._jobs.add(PodView(pod))
         if pod.spec.node_name:
@@ -206,7 +206,10 @@ class EventHandlers:
             self._scheduler.wake()
 
     def pod_updated(self, old: Pod, new: Pod) -> None:
-        if GANG in new.metadata.annotations:
+        gang = tracked_gang(new)
+        if old.metadata.labels is not new.metadata.labels and tracked_gang(old) not in (None, gang):
+            self._gangs.remove(old)
+        if gang:
             self._gangs.put(new)
         if self._jobs is not None and self._jobs.update(old, new):
             return
@@ -251,7 +254,7 @@ class EventHandlers:
         uid = pod.metadata.uid or ""
         self._scheduler.reject_waiting(uid, "removed")
         self._progress.version += 1
-        if GANG in pod.metadata.annotations:
+        if tracked_gang(pod):
             self._gangs.remove(pod)
         if self._jobs is not None:
             self._jobs.remove(pod)

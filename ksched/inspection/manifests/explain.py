@@ -13,6 +13,7 @@ from ksched.framework.explain.obstacles import Obstacle
 from ksched.framework.framework import Framework
 from ksched.inspection.manifests.admission import admit, find_additions
 from ksched.inspection.manifests.controllers import settle, settle_ephemeral
+from ksched.inspection.manifests.gangs import add_gang
 from ksched.inspection.manifests.missing import find_missing
 from ksched.inspection.manifests.objects import Manifests, kubernetes_of
 from ksched.inspection.manifests.preemption import find_choice
@@ -107,6 +108,9 @@ def explain_objects(
     given.put(target.beside)
     pod = PodView(given.admitted(target.pod, features))
     framework = given.framework(_profile_of(pod, configuration), target.instead_of, seed)
+    for enabled in framework.profile.points["jobs"]:
+        added += (f"the job policy {enabled.plugin.name} is not evaluated: it may hold the pod before it is tried",)
+    added += add_gang(given, framework, target, pod)
     explanation = _explain_unbound(given, framework, target, pod, tuple(fit_on))
     bound = given.get(Pod, pod.key) if target.workload is None else None
     if bound is not None and bound.spec.node_name:

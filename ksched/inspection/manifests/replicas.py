@@ -45,6 +45,12 @@ def find_replicas(given: Manifests, framework: Framework, pod: PodView, workload
         yield f"{have}; there is capacity for {len(nodes)} more{places}, then {message}"
 
 
+def missing_replicas(given: Manifests, workload: KubeObject) -> int:
+    """Return how many pods a workload has yet to create."""
+    wanted = _wanted(workload)
+    return wanted - sum(1 for _ in _own(given, workload)) if wanted else 0
+
+
 def _wanted(workload: KubeObject) -> int | None:
     if isinstance(workload, Job):
         left = (workload.spec.completions or _MOST) - (workload.status.succeeded or 0)

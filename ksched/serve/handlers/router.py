@@ -15,6 +15,7 @@ from ksched.serve.handlers.warnings import DEPRECATED_RESOURCES
 from ksched.serve.handlers.writing import Writer
 from ksched.serve.messages import Request, Response, failure, not_served, too_large, wrong_method
 from ksched.serve.registry import pod_groups
+from ksched.serve.registry.coscheduling import install_definition
 from ksched.serve.registry.definitions import Definitions
 from ksched.serve.registry.resources import Catalogue, Served
 
@@ -44,6 +45,7 @@ class RequestHandler:
             pod_groups.serve_pod_groups(self.catalogue)
             extensions.append(pod_groups.GROUP)
         self.definitions = Definitions(backend.api, backend.cluster.clock, self.catalogue, extensions)
+        install_definition(backend.cluster)
         self.reader = Reader(backend)
         self.writer = Writer(backend, self.reader)
         self.subresources = Subresources(backend)

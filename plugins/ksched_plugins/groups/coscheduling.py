@@ -1,7 +1,7 @@
 """Coscheduling: the pods of a gang start together or not at all.
 
-After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/coscheduling). Here the gang's name and minimum
-size come from the pods, not from a PodGroup.
+After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/coscheduling). A gang is that project's
+PodGroup, which pods name in a label, or is described by annotations of its pods.
 
 Permit holds a pod that finds a node, and its siblings are tried next; all start once a quorum is held. If one finds no
 node, all release theirs, so two gangs never deadlock. Events then retry only that pod, and the others follow once it
@@ -11,6 +11,7 @@ has a node.
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
+from typing import ClassVar
 
 from pydantic import Field
 
@@ -22,12 +23,17 @@ from ksched.framework import (
     PostFilterResult,
     Status,
 )
-from ksched.framework.events import NODE, POD, UNSCHEDULED_POD_DELETE, OnlyPods
+from ksched.framework.events import COSCHEDULING_GROUP_CHANGE, NODE, POD, UNSCHEDULED_POD_DELETE, OnlyPods
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
-from ksched.framework.quorum import quorum
-from ksched.objects.wellknown import GANG_MIN
-from ksched.tables import PodView, SpecInfo
+from ksched.framework.quorum import coscheduling_group, quorum
+from ksched.objects import PODS
+from ksched.objects.apis.coscheduling import CoschedulingGroup
+from ksched.objects.job_identity import POD_GROUP_LABEL
+from ksched.objects.resources import amounts
+from ksched.objects.wellknown import GANG_MIN, WORKLOAD_ANNOTATION
+from ksched.tables import NodeView, PodView, SpecInfo
+from ksched.units import SECOND
 from ksched_plugins.capacity import capacity_shortfall
 from ksched_plugins.plugin_args import PluginArgs
 
@@ -37,15 +43,19 @@ _NOT_FIRST = Status.unschedulable("another pod of the gang found no node and is 
 
 class CoschedulingArgs(PluginArgs):
     """``permitWaitingTimeSeconds``: a gang that is not complete this long after its first pod found a node releases its
-    reservations."""
+    reservations; a PodGroup's ``scheduleTimeoutSeconds`` overrides it. ``podGroupBackoffSeconds``: a gang that failed
+    is not tried for this long. ``podGroupRejectPercentage``: a gang keeps its reservations until the timeout if at most
+    this share of its quorum lacks a node (upstream's default is 10)."""
 
     permit_waiting_time_seconds: int = Field(default=60, gt=0)
+    pod_group_backoff_seconds: int = Field(default=0, ge=0)
+    pod_group_reject_percentage: int = Field(default=0, ge=0, le=100)
 
 
 class _Gang:
     """The pods of a gang that exist."""
 
-    __slots__ = ("first", "held", "pods", "started")
+    __slots__ = ("backoff_until", "first", "held", "pods", "started")
 
     def __init__(self) -> None:
         self.pods: dict[str, SpecInfo] = {}
@@ -56,6 +66,7 @@ class _Gang:
         """The pods that have passed Permit or are bound."""
         self.first: str | None = None
         """The pod that found no node last time, and so is tried before the others."""
+        self.backoff_until = 0
 
 
 class Coscheduling:
@@ -68,9 +79,10 @@ class Coscheduling:
     name = "Coscheduling"
     Args = CoschedulingArgs
     skips_hopeless_groups = True
+    delegates: ClassVar = {"queueSort": "ksched_plugins.groups.coscheduling_sort:CoschedulingSort"}
 
     def __init__(self, args: CoschedulingArgs) -> None:
-        self._timeout_s = args.permit_waiting_time_seconds
+        self._args = args
         self._objects = Listers()
         self._gangs: dict[tuple[str, str], _Gang] = {}
         self._first: set[str] = set()
@@ -81,11 +93,15 @@ class Coscheduling:
         self._objects = objects
 
     def _gang(self, pod: PodView) -> _Gang | None:
-        return self._gangs.get(pod.start_unit) if self._gangs and GANG_MIN in pod.annotations else None
+        return (
+            self._gangs.get(pod.start_unit)
+            if self._gangs and (GANG_MIN in pod.annotations or _needs_group(pod))
+            else None
+        )
 
     def _join(self, pod: PodView) -> _Gang | None:
         """Add a pending pod to its gang and return that; None for a pod that starts alone."""
-        if pod.gang_min == 1 or pod.gang is None:
+        if pod.gang is None or (pod.gang_min == 1 and not _needs_group(pod)):
             return None
         gang = self._gang(pod) or self._gangs.setdefault(pod.start_unit, _Gang())
         if pod.uid not in gang.pods:
@@ -102,17 +118,18 @@ class Coscheduling:
         return quorum(self._objects, pod) - self._objects.gangs.count_staying(pod, gang.started)
 
     def events_to_register(self) -> Sequence[EventToRegister]:
-        """Retry a gang's leading pod when node capacity is freed."""
+        """Retry a gang's leading pod when node capacity is freed, and all its pods when their PodGroup changes."""
         freed = ClusterEvent(POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
         node = ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE)
-        return [EventToRegister(event, OnlyPods(self._first)) for event in (freed, node, UNSCHEDULED_POD_DELETE)]
+        leading = [EventToRegister(event, OnlyPods(self._first)) for event in (freed, node, UNSCHEDULED_POD_DELETE)]
+        return [*leading, EventToRegister(COSCHEDULING_GROUP_CHANGE, _is_member)]
 
     def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
         """Sign pods that start alone, and the leading pod of a gang that holds no node."""
         gang = self._gang(pod)
         if gang is None:
             return ()
-        if gang.first != pod.uid or gang.held:
+        if gang.first != pod.uid or gang.held or gang.backoff_until or POD_GROUP_LABEL in pod.labels:
             return None
         return self._missing(gang, pod), len(gang.pods), list(gang.pods.values()).count(pod.info)
 
@@ -130,14 +147,24 @@ class Coscheduling:
         """
         # A pod that was never enqueued joins no gang: an autoscaler only asks where it would fit.
         gang = self._gang(pod) if cycle.others is None else self._join(pod)
-        if gang is None or (least := self._missing(gang, pod)) <= 1:
+        if gang is None or pod.uid not in gang.pods:
             return None
-        if len(gang.pods) < least:
+        group, least = coscheduling_group(self._objects, pod), self._missing(gang, pod)
+        if group is None and _needs_group(pod):
+            text = f"PodGroup {pod.labels[POD_GROUP_LABEL]!r} of {CoschedulingGroup.API_VERSION} was not found"
+            return Status.unschedulable(text, resolvable=False)
+        if least > 1 and len(gang.pods) < least:
             text = f"{len(gang.pods)} of the {least} pods that start together exist"
             return Status.unschedulable(text, resolvable=False)
-        if gang.first not in (None, pod.uid):
+        if least > 1 and gang.first not in (None, pod.uid):
             return _NOT_FIRST
-        if not gang.held and not cycle.cluster.any_priority_below(pod.priority):
+        if least > 1 and cycle.now < gang.backoff_until:
+            cycle.retry_after((gang.backoff_until - cycle.now) / SECOND)
+            return Status.unschedulable("the gang failed recently (podGroupBackoffSeconds)", resolvable=False)
+        if group is not None and not (gang.held or gang.started) and (short := _resource_gap(group, cycle.cluster)):
+            self._try_first(gang, pod.uid)
+            return Status.unschedulable(short, resolvable=False)
+        if least > 1 and not gang.held and not cycle.cluster.any_priority_below(pod.priority):
             same_spec = least - sum(info is not pod.info for info in gang.pods.values())
             if reason := capacity_shortfall(pod, same_spec, cycle.cluster):
                 self._try_first(gang, pod.uid)
@@ -149,9 +176,20 @@ class Coscheduling:
         gang = self._gang(pod)
         if gang is not None and cycle.awaits_admission and not gang.held:
             self._try_first(gang, None)  # all its pods are tried on admission
-        elif gang is not None and gang.first is None and len(gang.pods) >= self._missing(gang, pod) > 1:
-            self._release(cycle, gang, pod)
+        elif gang is not None:
+            if gang.first is None and self._has_failed(gang, pod):
+                self._release(cycle, gang, pod)
+            backoff_s = self._args.pod_group_backoff_seconds
+            if backoff_s and gang.first == pod.uid and gang.backoff_until <= cycle.now:
+                gang.backoff_until = cycle.now + backoff_s * SECOND
         return Status.unschedulable()
+
+    def _has_failed(self, gang: _Gang, pod: PodView) -> bool:
+        """Return whether a complete gang gives up because ``pod`` found no node."""
+        missing = self._missing(gang, pod)
+        tolerated = self._args.pod_group_reject_percentage * quorum(self._objects, pod) / 100
+        is_close = bool(gang.held) and 0 < missing - len(gang.held) <= tolerated
+        return len(gang.pods) >= missing > 1 and not is_close
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         gang = self._gang(pod)
@@ -181,7 +219,9 @@ class Coscheduling:
         if missing > 0 and (is_complete or len(gang.held) == 1):
             cycle.activate([uid for uid in gang.pods if uid not in gang.held])
         if not is_complete:
-            return Status.wait(self._timeout_s)
+            group = coscheduling_group(self._objects, pod)
+            timeout_s = max(group.spec.schedule_timeout_seconds or 0, 0) if group is not None else 0
+            return Status.wait(timeout_s or self._args.permit_waiting_time_seconds)
         held, gang.held = gang.held, set()
         gang.started |= held
         for uid in held:
@@ -218,3 +258,22 @@ class Coscheduling:
         for waiting in cycle.waiting_pods():
             if waiting.pod.uid in held:
                 waiting.reject(f"pod {pod.name} of its gang found no node")
+
+
+def _needs_group(pod: PodView) -> bool:
+    """Return whether the pod's quorum can only come from a PodGroup. Traces have none."""
+    annotations = pod.annotations
+    return bool(pod.labels.get(POD_GROUP_LABEL)) and not (GANG_MIN in annotations or WORKLOAD_ANNOTATION in annotations)
+
+
+def _is_member(pod: PodView, old: object, new: CoschedulingGroup) -> bool:
+    return (pod.namespace, pod.labels.get(POD_GROUP_LABEL)) == (new.namespace, new.name)
+
+
+def _resource_gap(group: CoschedulingGroup, nodes: NodeView) -> str:
+    """Return which of the group's ``minResources`` exceed the free resources of all nodes together; "" if none."""
+    if not group.spec.min_resources:
+        return ""
+    wanted = amounts(group.spec.min_resources) | {PODS: group.spec.min_member or 1}
+    short = [resource for resource, amount in wanted.items() if nodes.free(resource).sum() < amount]
+    return f"too little free {', '.join(short)} for minResources of PodGroup {group.name}" if short else ""
