@@ -11,6 +11,7 @@ has a node.
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
+from functools import lru_cache
 from typing import ClassVar
 
 from pydantic import Field
@@ -55,7 +56,7 @@ class CoschedulingArgs(PluginArgs):
 class _Gang:
     """The pods of a gang that exist."""
 
-    __slots__ = ("backoff_until", "first", "held", "pods", "started")
+    __slots__ = ("backoff_until", "first", "held", "missing", "pods", "started")
 
     def __init__(self) -> None:
         self.pods: dict[str, SpecInfo] = {}
@@ -67,6 +68,8 @@ class _Gang:
         self.first: str | None = None
         """The pod that found no node last time, and so is tried before the others."""
         self.backoff_until = 0
+        self.missing: tuple[Hashable, int] = (None, 0)
+        """The latest result of ``_missing``, after what it depends on."""
 
 
 class Coscheduling:
@@ -101,6 +104,8 @@ class Coscheduling:
 
     def _join(self, pod: PodView) -> _Gang | None:
         """Add a pending pod to its gang and return that; None for a pod that starts alone."""
+        if (gang := self._gangs.get(pod.start_unit)) is not None and pod.uid in gang.pods:
+            return gang
         if pod.gang is None or (pod.gang_min == 1 and not _needs_group(pod)):
             return None
         gang = self._gang(pod) or self._gangs.setdefault(pod.start_unit, _Gang())
@@ -111,11 +116,15 @@ class Coscheduling:
 
     def _missing(self, gang: _Gang, pod: PodView) -> int:
         """Return how many more pods must start together; not positive while the gang has its quorum."""
-        for uid in self._objects.gangs.bound(pod) - gang.started:  # by an earlier scheduler, or created with a node
+        gangs = self._objects.gangs
+        if gang.missing[0] == (basis := (gangs.version, len(gang.started), pod.workload)):
+            return gang.missing[1]
+        for uid in gangs.bound(pod) - gang.started:  # by an earlier scheduler, or created with a node
             gang.started.add(uid)
             gang.pods.pop(uid, None)
             gang.held.discard(uid)
-        return quorum(self._objects, pod) - self._objects.gangs.count_staying(pod, gang.started)
+        gang.missing = basis, quorum(self._objects, pod) - gangs.count_staying(pod, gang.started)
+        return gang.missing[1]
 
     def events_to_register(self) -> Sequence[EventToRegister]:
         """Retry a gang's leading pod when node capacity is freed, and all its pods when their PodGroup changes."""
@@ -149,7 +158,10 @@ class Coscheduling:
         gang = self._gang(pod) if cycle.others is None else self._join(pod)
         if gang is None or pod.uid not in gang.pods:
             return None
-        group, least = coscheduling_group(self._objects, pod), self._missing(gang, pod)
+        least = self._missing(gang, pod)
+        if gang.held and gang.first is None and not gang.backoff_until and len(gang.pods) >= least:
+            return None  # the checks below were made for the first pod
+        group = coscheduling_group(self._objects, pod)
         if group is None and _needs_group(pod):
             text = f"PodGroup {pod.labels[POD_GROUP_LABEL]!r} of {CoschedulingGroup.API_VERSION} was not found"
             return Status.unschedulable(text, resolvable=False)
@@ -221,7 +233,7 @@ class Coscheduling:
         if not is_complete:
             group = coscheduling_group(self._objects, pod)
             timeout_s = max(group.spec.schedule_timeout_seconds or 0, 0) if group is not None else 0
-            return Status.wait(timeout_s or self._args.permit_waiting_time_seconds)
+            return _wait(self.name, timeout_s or self._args.permit_waiting_time_seconds)
         held, gang.held = gang.held, set()
         gang.started |= held
         for uid in held:
@@ -258,6 +270,11 @@ class Coscheduling:
         for waiting in cycle.waiting_pods():
             if waiting.pod.uid in held:
                 waiting.reject(f"pod {pod.name} of its gang found no node")
+
+
+@lru_cache
+def _wait(plugin: str, timeout_s: int) -> Status:
+    return Status.wait(timeout_s).by(plugin)
 
 
 def _needs_group(pod: PodView) -> bool:
