@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from random import random
+from random import Random, random
+from unittest.mock import patch
 
 import numpy as np
 import pytest
 
 import ksched
 from ksched.errors import InputError, PluginError
+from ksched.framework.jobs.planner import Planner
 from ksched.testing import PluginContractError, check_plugin
 from ksched_plugins.job_policies.max_min_fairness import max_min_shares
 from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.queues.fifo import Fifo
 from ksched_plugins.queues.job_order import JobOrder
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
 
@@ -269,3 +272,23 @@ def test_explain_life_and_diff_follow_a_preemption(tmp_path):
     assert [(each.node, each.victims) for each in explained] == [(None, ("default/w0",)), ("n0", ())]
     assert ksched.open_run(results, policy="srtf").step().node == "n0"
     assert "w1" in str(ksched.diff(*(results / "runs" / each.run_id for each in (fifo, srtf))))
+
+
+class AlwaysPlanning(Fifo):
+    name = "Fifo"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("full_model", [False, True])
+def test_arrivals_behind_a_blocked_queue_need_no_plan_and_give_the_same_tables(tmp_path, full_model):
+    rng = Random(1)
+    jobs = [(rng.randrange(150), rng.randint(1, 40), rng.randint(1, 3)) for _ in range(30)]
+    outputs, plans = [], []
+    for name in ("Fifo", f"{__name__}:AlwaysPlanning"):
+        (folder := tmp_path / str(len(outputs))).mkdir()
+        policy = {"plugins": [name], "args": {"Fifo": {"headOfLine": True}}}
+        with patch.object(Planner, "plan", autospec=True, side_effect=Planner.plan) as plan:
+            outputs.append(run(folder, "", jobs, [{}] * 4, policy=policy, cluster={"full_model": full_model}))
+        plans.append(plan.call_count)
+    assert outputs[0].tables == outputs[1].tables
+    assert plans[0] < plans[1] - 15

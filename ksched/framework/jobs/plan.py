@@ -119,7 +119,7 @@ class JobPlan:
         possible = self.may_fit(rows)
         if len(self.capacity.examples) > 1 and len(rows := rows[possible]):
             room = self.capacity.total_room(self._jobs.shape[rows], self.free, self._vacated)
-            possible[possible] = room >= self.missing(rows)
+            possible[possible] = (room >= self.missing(rows)) | self._jobs.running[rows]  # it may stay where it is
         return possible
 
     # -- decisions ------------------------------------------------------------------------------------------

@@ -36,7 +36,10 @@ class MarginalGain:
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         elastic = jobs.elastic & (jobs.max_size > jobs.min_size)
-        resizable = elastic & (~jobs.running | (elastic.any() and plan.new_round(self._round_s)))
+        if not elastic.any():
+            plan.fill(plan.order)
+            return
+        resizable = elastic & (~jobs.running | plan.new_round(self._round_s))
         for row in np.flatnonzero(resizable & (jobs.size > jobs.min_size)).tolist():
             plan.start(row, jobs.min_size[row])
         order = plan.order
