@@ -156,3 +156,13 @@ def test_nodes_of_groups_carry_the_labels_of_a_cloud_provider():
     }
     assert (cheap["karpenter.sh/capacity-type"], cheap["beta.kubernetes.io/arch"]) == ("spot", "arm64")
     assert "karpenter.sh/nodepool" not in Scaled(groups).cloud.node("cheap", "x").metadata.labels
+
+
+def test_requests_that_admission_adds_to_daemon_set_pods_count(tmp_path):
+    limits = {"limits": [{"type": "Container", "defaultRequest": {"cpu": 1}}]}
+    defaults = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}, "spec": limits}
+    agent = workload("agent", 1, **CRITICAL)
+    del agent["spec"]["template"]["spec"]["containers"][0]["resources"]
+    groups = SIZES | {"system": group(1, 9, min=1)}
+    record = scaled(tmp_path, groups, "karpenter", defaults, agent, {"at": "1m"}, workload("app", 3.5, 1))
+    assert bought(record) == {"system": 1, "big": 1}
