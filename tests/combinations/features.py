@@ -14,7 +14,7 @@ from random import Random
 
 from ksched.traces.jobs.placement import required_affinity
 
-from .scenario import QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario
+from .scenario import QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario, merged
 
 RACK = "ksched.dev/rack"
 RETRY_S = 60
@@ -453,6 +453,18 @@ def etcd_latency(s, rng):
 def scheduler_latency(s, rng):
     s.configure(scheduler={"decision": _delay(rng)})
     s.lag += 1
+
+
+@feature(0.12, full_model=True)
+def realistic_preset(s, rng):
+    s.configure(preset="realistic")
+    s.lag += 1
+
+
+@feature(0.5, needs="realistic_preset", full_model=True)
+def tight_rate_limit(s, rng):
+    s.policy = merged(s.policy, {"configuration": {"clientConnection": {"qps": rng.choice([2, 10]), "burst": 2}}})
+    s.lag += 10
 
 
 @feature(0.15, full_model=True)
