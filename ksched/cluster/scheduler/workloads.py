@@ -7,6 +7,7 @@ from collections.abc import Callable, Container
 from typing import Any
 
 from ksched.cluster.scheduler.port import ClusterPort, Handlers
+from ksched.errors import PluginWarning
 from ksched.objects import Job, KubeObject
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.sim.kernel import SECOND, Kernel
@@ -64,7 +65,7 @@ class ClusterWorkloads:
             if error is not None:
                 if failures == 1:  # the first may have been for a Job that was just deleted
                     action = "suspend" if suspended else "resume"
-                    warnings.warn(f"cannot {action} Job {job.key}, trying again: {error}", stacklevel=1)
+                    warnings.warn(f"cannot {action} Job {job.key}, trying again: {error}", PluginWarning, stacklevel=1)
                 self._kernel.call_later(_RETRY, self._write, job, failures + 1)
             elif self._wanted[uid] != suspended:
                 self._write(job, 0)
