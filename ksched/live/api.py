@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, TypeVar, cast
+from weakref import WeakValueDictionary
 
 from ksched.cluster.apiserver.client import Client, Then
 from ksched.cluster.apiserver.config import ApiServerConfig
@@ -51,6 +53,8 @@ class RemoteApi(Watches):
         self._slots = asyncio.Semaphore(_WRITES_AT_ONCE)
         self._condition_slots = asyncio.Semaphore(_WRITES_AT_ONCE)
         """A backlog of pods' conditions must not delay bindings."""
+        self._patch_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        """By path. The patches of one object are applied in the order in which they were made."""
         self._in_flight: set[asyncio.Task[Any]] = set()
         self._is_closed = False
 
@@ -83,8 +87,9 @@ class RemoteApi(Watches):
         then: Then,
     ) -> None:
         """Apply ``change`` to the stored object. Only the difference is sent, with its version as a precondition."""
+        lock = self._patch_locks.setdefault(path_of(cls, namespace, name), asyncio.Lock())
         slots = self._condition_slots if cls is Pod else None
-        self._start(then, self._patch, cls, namespace, name, change, subresource, uid, slots=slots)
+        self._start(then, self._patch, cls, namespace, name, change, subresource, uid, slots=slots, lock=lock)
 
     def delete(
         self, cls: type[KubeObject], namespace: str | None, name: str, options: DeleteOptions, then: Then
@@ -102,11 +107,16 @@ class RemoteApi(Watches):
         self._start(then, self._bind, namespace, name, wanted)
 
     def _start(
-        self, then: Then, call: Callable[..., Awaitable[Any]], *args: Any, slots: asyncio.Semaphore | None = None
+        self,
+        then: Then,
+        call: Callable[..., Awaitable[Any]],
+        *args: Any,
+        slots: asyncio.Semaphore | None = None,
+        lock: asyncio.Lock | None = None,
     ) -> None:
         async def write() -> None:
             result, refused = None, None
-            async with slots or self._slots:
+            async with lock or nullcontext(), slots or self._slots:
                 if self._is_closed:
                     return
                 self._in_flight.add(task)
@@ -114,6 +124,8 @@ class RemoteApi(Watches):
                     result = await call(*args)
                 except ApiError as error:
                     refused = error
+                except Exception as error:  # of a plugin's ``change``, or of an object that cannot be encoded
+                    refused = internal(describe(error))
                 finally:
                     self._in_flight.remove(task)
             self._clock.call(then, result, refused)
@@ -216,10 +228,7 @@ class _Client(Client):
 
 
 def _patch_for(change: Callable[[K], K], current: K) -> dict[str, Any]:
-    try:
-        patch = _merge_patch(current.to_dict(), with_transition_times(change(current), current).to_dict())
-    except Exception as error:  # ``change`` may be a plugin's
-        raise internal(describe(error)) from error
+    patch = _merge_patch(current.to_dict(), with_transition_times(change(current), current).to_dict())
     patch.setdefault("metadata", {})["resourceVersion"] = current.metadata.resource_version
     return patch
 

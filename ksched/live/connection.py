@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import re
 from collections.abc import AsyncGenerator, Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -23,6 +25,8 @@ JSON, MERGE_PATCH = "application/json", "application/merge-patch+json"
 _MAX_RETRIES = 10
 """How often client-go repeats a request that is answered with Retry-After."""
 _SHORTEST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 5.0
+MAX_DEPTH, _MAX_DIGITS = 100, 1000
+_STRING_OR_BRACKET = re.compile(rb'"(?:[^"\\]++|\\.)*+"|[][{}]')
 _TIMEOUT_S = 30
 _WATCH_S = 300
 """The api-server ends a watch after that long, and it begins again: so a dead connection is noticed."""
@@ -115,7 +119,7 @@ class Connection:
                 async for chunk in answer.content.iter_any():
                     *ends, rest = chunk.split(b"\n")
                     for end in ends:
-                        yield json.loads(line + end)
+                        yield decode(line + end)
                         line.clear()
                     line += rest
         except (aiohttp.ClientError, OSError, ValueError) as error:
@@ -192,10 +196,28 @@ class Connection:
         return unreachable
 
 
+def decode(content: bytes | bytearray) -> Any:
+    """Decode JSON. Opaque parts of objects may exceed Python's limits: those values become None."""
+    with suppress(RecursionError, ValueError):
+        return json.loads(content)
+    kept, start, depth = [], 0, 0
+    for token in _STRING_OR_BRACKET.finditer(content):
+        if token[0] in (b"[", b"{"):
+            depth += 1
+            if depth == MAX_DEPTH:
+                kept += [content[start : token.start()], b"null"]
+        elif token[0] in (b"]", b"}"):
+            if depth == MAX_DEPTH:
+                start = token.end()
+            depth -= 1
+    pruned = b"".join([*kept, content[start:]])
+    return json.loads(pruned, parse_int=lambda digits: int(digits) if len(digits) < _MAX_DIGITS else None)
+
+
 def read_answer(status: int, content: bytes) -> Any:
     """Decode a response; raise ApiError if the request was refused."""
     try:
-        document = json.loads(content)
+        document = decode(content)
     except ValueError:
         document = None
     if not isinstance(document, dict):

@@ -11,6 +11,7 @@ import socket
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
@@ -282,7 +283,7 @@ async def serve(
                 configuration = configure(nearest_version(await connection.version()))
                 profile = replace(configuration.profiles[0], scheduler_name=_NOBODY)
                 live = LiveScheduler(connection, replace(configuration, profiles=(profile,)), warn, writes=False)
-                nodes, background = Watched(lambda: live.current and live.current.frameworks[_NOBODY]), live.run
+                nodes, background = Watched(partial(_framework_of, live)), live.run
             task = (await stack.enter_async_context(asyncio.TaskGroup())).create_task(background())
             while kubeconfig is not None and live.current is None:
                 await asyncio.sleep(_MOMENT_S)
@@ -291,6 +292,10 @@ async def serve(
             config = uvicorn.Config(app, log_level="warning", access_log=False, timeout_graceful_shutdown=1)
             await uvicorn.Server(config).serve(sockets=[listening])
             task.cancel()
+
+
+def _framework_of(live: LiveScheduler) -> Framework | None:
+    return None if live.current is None else live.current.frameworks[_NOBODY]
 
 
 async def _clear_caches() -> None:

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from copy import deepcopy
 from typing import Any, TypeVar
 
 from pydantic import ValidationError
 
 from ksched.errors import InputError
+from ksched.live.connection import MAX_DEPTH
 from ksched.live.diagnostics import describe
 from ksched.objects import CPU, PODS, KubeObject, Node, Pod, Quantity, allocatable_amounts, amount
 from ksched.objects.apis.devices import ResourceClaim
@@ -76,7 +76,7 @@ class Parser:
                 return obj
             problem = rejected
         name = "/".join(filter(None, (meta.get("namespace"), meta.get("name"))))
-        for replacement, outcome in _replacements(cls, deepcopy(document), problem, is_rejected=bool(rejected)):
+        for replacement, outcome in _replacements(cls, _copy(document), problem, is_rejected=bool(rejected)):
             with suppress(Exception):
                 obj = _checked(cls, replacement, last)
                 self._warn(f"{cls.KIND} {name} {outcome}: {problem}")
@@ -176,6 +176,15 @@ def _pod_replacements(
     yield {"metadata": identity, "spec": requests, "status": status}, "is counted by its requests alone"
     all_slots = placement | {"overhead": {PODS: str(_MAX_REQUEST)}}
     yield {"metadata": identity, "spec": all_slots, "status": status}, f"is taken to fill node {spec['nodeName']}"
+
+
+def _copy(value: Any, depth: int = 0) -> Any:
+    """Copy a document without what is nested too deeply to be processed."""
+    if isinstance(value, dict):
+        return {key: _copy(item, depth + 1) for key, item in value.items()} if depth < MAX_DEPTH else None
+    if isinstance(value, list):
+        return [_copy(item, depth + 1) for item in value] if depth < MAX_DEPTH else None
+    return value
 
 
 def _only(document: Mapping[str, Any], keys: tuple[str, ...]) -> Document:

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ksched.objects import LabelSelectorMatcher, PodAffinityTerm, PodSpec, WeightedPodAffinityTerm
+from ksched.tables.memo import Memo
 from ksched.tables.namespaces import Namespaces
 from ksched.tables.pod_view import PodView, SpecInfo
-
-_CACHE_SIZE = 1 << 14
 
 
 class AffinityTerm:
@@ -76,7 +74,7 @@ class PodTerms(NamedTuple):
 
 NO_TERMS = PodTerms()
 
-_compiled: OrderedDict[tuple[SpecInfo, str], PodTerms] = OrderedDict()
+_compiled: Memo[tuple[SpecInfo, str], PodTerms] = Memo()
 
 
 def terms_of(pod: PodView) -> PodTerms:
@@ -87,8 +85,6 @@ def terms_of(pod: PodView) -> PodTerms:
     found = _compiled.get(key)
     if found is None:
         found = _compiled[key] = _compile(pod.spec, pod.namespace)
-        if len(_compiled) > _CACHE_SIZE:
-            _compiled.popitem(last=False)
     return found
 
 

@@ -43,7 +43,8 @@ class Reservations:
         self.pending: list[Pending] = []
         self.stored: list[tuple[Pending, ResourceClaim]] = []
         """The allocations that the api-server has accepted, each with its claim as stored."""
-        self._sharing = [c for c in claims if c.status.allocation is not None and not is_reserved_for(c, pod)]
+        self._sharing = [claim for claim in claims if claim.status.allocation is not None]
+        """Including those reserved for the pod: an earlier attempt may be withdrawing that."""
         self._outstanding: int | None = None
         self._error: str | None = None
         self._written: list[ResourceClaim] = []
@@ -88,7 +89,7 @@ class Reservations:
     def _protected(self, api: Api, change: Pending, claim: Any, error: str | None) -> None:
         """Allocate a claim that has the finalizer now."""
         if error is not None:
-            self._answered(api, None, None, error)
+            self._answered(api, change.after, change, None, error)
             return
         if change.before is None:
             assert self._extended is not None
@@ -105,17 +106,18 @@ class Reservations:
 
     def _reserve(self, api: Api, claim: ResourceClaim, change: Pending | None) -> None:
         consumer = ResourceClaimConsumerReference(resource="pods", name=self._pod.name, uid=self._pod.uid)
-        allocation = None if change is None else change.after.status.allocation
-        api.patch_status(claim, partial(_reserved, allocation, consumer), partial(self._answered, api, change))
+        expected = claim if change is None else change.after
+        reserve = partial(_reserved, expected, change is not None, consumer)
+        api.patch_status(claim, reserve, partial(self._answered, api, expected, change))
 
-    def _answered(self, api: Api, change: Pending | None, claim: Any, error: str | None) -> None:
+    def _answered(
+        self, api: Api, expected: ResourceClaim, change: Pending | None, claim: Any, error: str | None
+    ) -> None:
         assert self._outstanding is not None
         self._outstanding -= 1
-        if error is None:
-            is_ours = change is None or _devices(claim) == _devices(change.after)
-            if not (is_ours and is_reserved_for(claim, self._pod)):
-                what = "deallocated" if claim.status.allocation is None else "allocated elsewhere"
-                error = f"claim {claim.key} got {what} in the meantime"
+        if error is None and not (_devices(claim) == _devices(expected) and is_reserved_for(claim, self._pod)):
+            what = "deallocated" if claim.status.allocation is None else "allocated elsewhere"
+            error = f"claim {claim.key} got {what} in the meantime"
         if error is not None:
             self._error = f"add reservation to claim: {error}"
             return
@@ -139,16 +141,18 @@ def _with_finalizer(claim: ResourceClaim) -> ResourceClaim:
 
 
 def _reserved(
-    allocation: AllocationResult | None, consumer: ResourceClaimConsumerReference, claim: ResourceClaim
+    expected: ResourceClaim, allocates: bool, consumer: ResourceClaimConsumerReference, claim: ResourceClaim
 ) -> ResourceClaim:
-    """Return the claim with the pod as a consumer, and with the allocation if that is for this pod."""
+    """Return the claim with the pod as a consumer, if it has the ``expected`` devices or the pod ``allocates`` them."""
     status = claim.status
-    if (status.allocation is None) != (allocation is not None) or consumer in status.reserved_for:
+    if status.allocation is None:
+        # Without the finalizer, which it may just have removed, the controller would never free the devices.
+        if not (allocates and CLAIM_FINALIZER in claim.metadata.finalizers):
+            return claim
+        status = status.replaced(allocation=expected.status.allocation)
+    elif _devices(claim) != _devices(expected) or any(other.uid == consumer.uid for other in status.reserved_for):
         return claim
-    if allocation is not None and CLAIM_FINALIZER not in claim.metadata.finalizers:
-        return claim  # the controller has just removed it, and would never free these devices
-    reserved_for = (*status.reserved_for, consumer)
-    return claim.replaced(status=status.replaced(allocation=allocation or status.allocation, reserved_for=reserved_for))
+    return claim.replaced(status=status.replaced(reserved_for=(*status.reserved_for, consumer)))
 
 
 def _released(uid: str, claim: ResourceClaim) -> ResourceClaim:

@@ -7,10 +7,9 @@ pod; this uses the table's count columns, summed per topology domain.
 from __future__ import annotations
 
 import math
-from collections import OrderedDict
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Literal
 
 import numpy as np
 from pydantic import field_validator, model_validator
@@ -19,7 +18,7 @@ from ksched.framework import Action, ClusterEvent, Cycle, EventToRegister, Rejec
 from ksched.framework.events import NODE, POD
 from ksched.objects import TopologySpreadConstraint, find_untolerated
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.tables import Domains, NodeView, PodSelector, PodView
+from ksched.tables import Domains, Memo, NodeView, PodSelector, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 from ksched_plugins.kubernetes.node_selection import selected_by
 from ksched_plugins.kubernetes.revisions import other_revisions
@@ -42,7 +41,6 @@ REASON_SKEW = "node(s) didn't match pod topology spread constraints"
 REASON_LABEL = f"{REASON_SKEW} (missing required label)"
 
 MAX_SCORE = 100
-_CACHE_SIZE = 1 << 12
 _HARD_EFFECTS = ("NoSchedule", "NoExecute")
 
 
@@ -140,9 +138,9 @@ class PodTopologySpread:
         self._system = args.defaulting_type == "System"
         self._defaults = SYSTEM_DEFAULTS if self._system else args.default_constraints
         self._default_actions = {constraint.when_unsatisfiable for constraint in self._defaults}
-        self._compiled: OrderedDict[Hashable, Constraints | None] = OrderedDict()
-        self._keys: OrderedDict[Hashable, tuple[str, ...]] = OrderedDict()
-        self._layouts: OrderedDict[Constraints, Layout] = OrderedDict()
+        self._compiled: Memo[Hashable, Constraints | None] = Memo()
+        self._keys: Memo[Hashable, tuple[str, ...]] = Memo()
+        self._layouts: Memo[Constraints, Layout] = Memo()
 
     def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
         """Sign by the labels and the owner, from which hard constraints take their selectors."""
@@ -308,14 +306,14 @@ class PodTopologySpread:
             each = compile_constraints(self._defaults, action, pod, selector) if selector else ()
             compiled = Constraints(each, all_keys=not self._system)
         kept = compiled if compiled.each else None
-        _keep(self._compiled, key, kept)
+        self._compiled[key] = kept
         return kept
 
     def _keys_read(self, pod: PodView) -> tuple[str, ...]:
         keys = self._keys.get(pod.info)
         if keys is None:
             keys = keys_read(pod.spec.topology_spread_constraints)
-            _keep(self._keys, pod.info, keys)
+            self._keys[pod.info] = keys
         return keys
 
     # -- nodes ----------------------------------------------------------------------------------------------
@@ -327,7 +325,7 @@ class PodTopologySpread:
         found = self._layouts.get(constraints)
         if found is None or found.token is not token:
             found = _lay_out(constraints, pod, cluster, token)
-            _keep(self._layouts, constraints, found)
+            self._layouts[constraints] = found
         return found
 
 
@@ -449,9 +447,3 @@ def _points(constraint: Constraint, part: Part, weight: float, nodes: NodeView) 
     per_domain += constraint.max_skew - 1
     per_domain[0] = 0.0
     return per_domain[ids]
-
-
-def _keep(cache: OrderedDict[Any, Any], key: Hashable, value: object) -> None:
-    cache[key] = value
-    if len(cache) > _CACHE_SIZE:
-        cache.popitem(last=False)

@@ -69,3 +69,9 @@ async def test_a_watch_line_may_have_any_length(tmp_path) -> None:
 
     async with connected(tmp_path, lambda: web.Response(body=chunks())) as api:
         assert [event async for event in api.watch("/pods", {})] == events
+
+
+def test_opaque_values_beyond_the_limits_of_python_do_not_hide_an_object() -> None:
+    text = f'{{"name": "a\\"[", "deep": {"[" * 5000}{"]" * 5000}, "long": {"9" * 5000}, "count": 3}}'
+    document = connection.decode(text.encode())
+    assert (document["name"], document["long"], document["count"]) == ('a"[', None, 3)

@@ -6,11 +6,14 @@ from typing import Any
 
 import pytest
 
+from ksched.cluster.scheduler.api_port import PluginApi
 from ksched.framework import load_configuration
 from ksched.objects import Pod, parse
-from ksched.objects.apis.devices import CLAIM_FINALIZER, ResourceClaim
+from ksched.objects.apis.devices import CLAIM_FINALIZER, DeviceAllocationResult, ResourceClaim
+from ksched.tables import PodView
 from ksched.testing import Cluster
-from ksched.units import MILLISECOND
+from ksched.units import MILLISECOND, SECOND
+from ksched_plugins.kubernetes.claim_reservations import Reservations
 
 DEVICES = """
 apiVersion: resource.k8s.io/v1
@@ -123,6 +126,20 @@ def test_a_claim_that_gets_its_finalizer_keeps_its_device_from_others(cluster: C
         cluster.apply(pod(f"late-{number}", claim="other"))
     cluster.until("first is Running")
     assert claims(cluster)["default/other"].status.allocation is None
+
+
+def test_a_pod_does_not_join_a_claim_that_was_allocated_again_elsewhere(cluster: Cluster) -> None:
+    cluster.apply(pod("first", claim="shared"))
+    cluster.until("first is Running")
+    stale = claims(cluster)["default/shared"]
+    (result,) = stale.status.allocation.devices.results
+    moved = stale.status.allocation.replaced(devices=DeviceAllocationResult(results=(result.replaced(pool="n0"),)))
+    stale = stale.replaced(status=stale.status.replaced(allocation=moved))
+    reservations, api = Reservations(PodView(pod("second")), [stale], None), PluginApi(cluster.client, None)
+    reservations.write(api)
+    cluster.run(cluster.kernel.now + SECOND)
+    assert "got allocated elsewhere in the meantime" in reservations.write(api).reasons[0]
+    assert [consumer.name for consumer in claims(cluster)["default/shared"].status.reserved_for] == ["first"]
 
 
 def test_an_extended_resource_is_claimed_by_the_scheduler(cluster: Cluster) -> None:
