@@ -20,7 +20,7 @@ _GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys
 
 
 def _read_only(values: AnyArray) -> AnyArray:
-    values.setflags(False)
+    values.setflags(write=False)
     return values
 
 
