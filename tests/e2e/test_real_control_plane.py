@@ -15,7 +15,7 @@ from tests.benchmarks import churn
 from tests.live_cluster import CLAIMS, GPU_INDEX, GPU_MILLI, PODS, pod
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("kubectl")]
-WAIT_S = 60
+WAIT_S = 180
 
 
 class Real:
@@ -99,6 +99,30 @@ def test_invalid_objects_and_missing_kinds_stop_no_other_pod(real: Real) -> None
     assert "rebuilding" not in real.scheduler.log.read_text()
 
 
+def add_pod_group(plane, name: str, least: int) -> None:
+    """Install scheduler-plugins' PodGroup, let the account read it, and create one."""
+    group, rbac = "scheduling.x-k8s.io", "/apis/rbac.authorization.k8s.io/v1"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    version = {"name": "v1alpha1", "served": True, "storage": True, "schema": schema}
+    names = {"plural": "podgroups", "kind": "PodGroup"}
+    spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
+    definition = {"metadata": {"name": f"podgroups.{group}"}, "spec": spec}
+    plane.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+    rule = {"apiGroups": [group], "resources": ["podgroups"], "verbs": ["list", "watch"]}
+    plane.request("POST", f"{rbac}/clusterroles", {"metadata": {"name": "podgroups"}, "rules": [rule]})
+    account = {"kind": "ServiceAccount", "namespace": "kube-system", "name": "ksched"}
+    binding = {"roleRef": {"kind": "ClusterRole", "name": "podgroups"}, "subjects": [account]}
+    plane.request("POST", f"{rbac}/clusterrolebindings", {"metadata": {"name": "podgroups"}, **binding})
+    kubectl = ["kubectl", "--kubeconfig", plane.kubeconfig, "--cache-dir", plane.folder / "cache"]
+    subprocess.run([*kubectl, "wait", "--for=condition=Established", f"crd/podgroups.{group}"], check=True)
+    one = {"apiVersion": f"{group}/v1alpha1", "kind": "PodGroup", "metadata": {"name": name}}
+    plane.request("POST", f"/apis/{group}/v1alpha1/namespaces/default/podgroups", one | {"spec": {"minMember": least}})
+
+
+def member(name: str, group: str) -> dict:
+    return pod(name) | {"metadata": {"name": name, "labels": {"scheduling.x-k8s.io/pod-group": group}}}
+
+
 def test_devices_volumes_and_gangs_outlast_a_takeover(real: Real) -> None:
     plane, gang = real.plane, {"ksched.dev/gang": "train", "ksched.dev/gang-min": "2"}
     plane.start_controller_manager()
@@ -120,17 +144,21 @@ def test_devices_volumes_and_gangs_outlast_a_takeover(real: Real) -> None:
             pod(f"volume-{name}", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": name}}]),
         ]
 
+    add_pod_group(plane, "serve", 2)
     real.start("Coscheduling")
-    real.create(*users("a"), pod("w0", {"cpu": "1"}, gang), pod("w1", {"cpu": "1"}, gang))
-    assert {real.node_of(name) for name in ("device-a", "volume-a", "w0", "w1")} == {"n0"}
+    real.create(member("m0", "serve"))
+    assert "1 of the 2 pods that start together exist" in real.failure("m0")
+    real.create(*users("a"), pod("w0", {"cpu": "1"}, gang), pod("w1", {"cpu": "1"}, gang), member("m1", "serve"))
+    assert {real.node_of(name) for name in ("device-a", "volume-a", "w0", "w1", "m0", "m1")} == {"n0"}
     assert real.until(lambda: real.events("device-a")) == ["Scheduled"]
 
     real.start("Coscheduling")
     real.delete("w0")
-    real.create(*users("b"), pod("w2", {"cpu": "1"}, gang))
+    real.delete("m0")
+    real.create(*users("b"), pod("w2", {"cpu": "1"}, gang), member("m2", "serve"))
     assert "cannot allocate all claims" in real.failure("device-b")
     assert "didn't find available persistent volumes" in real.failure("volume-b")
-    assert real.node_of("w2") == "n0"
+    assert real.node_of("w2") == real.node_of("m2") == "n0"
     real.delete("device-a")
     assert real.node_of("device-b") == "n0"
 

@@ -10,7 +10,7 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.framework import Status, load_configuration
 from ksched.live.events import Events
 from ksched.live.leadership import Leadership
-from ksched.objects import ObjectMeta
+from ksched.objects import ObjectMeta, parse
 from ksched.objects.apis.scheduling import PriorityClass
 from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.objects.gpu import GPU_MILLI
@@ -213,6 +213,17 @@ async def test_running_members_of_a_gang_do_not_count_as_succeeded() -> None:
         await here.says("default/a -> n0")
         await here.says("default/b -> n0")
         assert scheduler.objects.gangs.succeeded(PodView(make_pod("a", annotations=gang))) == 0
+
+
+@in_loop
+async def test_a_pod_group_keeps_its_bound_members_after_a_restart() -> None:
+    group = {"apiVersion": "scheduling.k8s.io/v1alpha2", "kind": "PodGroup", "metadata": {"name": "g"}}
+    async with live() as here:
+        await here.create(parse(group | {"spec": {"schedulingPolicy": {"gang": {"minCount": 2}}}}))
+        await here.create(make_pod("bound", node_name="n0", schedulingGroup={"podGroupName": "g"}))
+        await here.schedule(configuration=with_plugin("GangScheduling"))
+        await here.create(make_pod("replacement", schedulingGroup={"podGroupName": "g"}))
+        await here.says("default/replacement -> n0")
 
 
 @in_loop
