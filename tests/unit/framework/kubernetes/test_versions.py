@@ -29,7 +29,8 @@ def test_an_unknown_version_is_refused_with_those_there_are() -> None:
 
 def test_a_file_holds_changes_and_keeps_the_rest() -> None:
     before, after = kubernetes_version("1.34").features, kubernetes_version("1.35").features
-    assert before.texts.untolerated_taint != after.texts.untolerated_taint
+    assert before.texts != after.texts
+    assert before.texts.untolerated_taint == after.texts.untolerated_taint
     changed = {"texts": after.texts, "nominated_node_name_for_expectation": True}
     assert before.model_copy(update=changed) == after
 
