@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
 import signal
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from ksched.errors import InputError
 
-_PR_SET_PDEATHSIG = 1
+_WATCHDOG = 'read line; kill -s KILL -- "-$0"'
+"""Kills a process group once its standard input closes, which happens however this process ends."""
 _TAIL_BYTES = 1 << 16
 
 
 class Program:
-    """A child process in a process group of its own. On Linux it ends with the thread that started it.
+    """A child process in a process group of its own. It and its children never outlive this process.
 
     Args:
         command: The program and its arguments.
@@ -35,7 +34,6 @@ class Program:
     ) -> None:
         self.command = list(command)
         self.log = log
-        prctl = ctypes.CDLL(None).prctl if sys.platform == "linux" else None
         try:
             with log.open("ab") as output:
                 self.process = subprocess.Popen(
@@ -46,10 +44,16 @@ class Program:
                     stdout=output,
                     stderr=output,
                     process_group=0,
-                    preexec_fn=None if prctl is None else lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGKILL),
                 )
         except OSError as error:
             raise InputError(f"cannot be started: {error.strerror}", where=self.command[0]) from None
+        self._watchdog = subprocess.Popen(
+            ["/bin/sh", "-c", _WATCHDOG, str(self.process.pid)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            process_group=0,
+        )
 
     @property
     def exit_code(self) -> int | None:
@@ -69,6 +73,8 @@ class Program:
             with suppress(subprocess.TimeoutExpired):
                 self.process.wait(grace_s)
         self._signal(signal.SIGKILL)
+        with self._watchdog:
+            self._watchdog.kill()
         self.process.wait()
 
     def _signal(self, number: int) -> None:
