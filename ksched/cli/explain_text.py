@@ -61,7 +61,9 @@ def print_explanation(explanation: Explanation, wanted: frozenset[str], *, limit
 def _print_stored(console: Console, explanation: StoredExplanation, wanted: frozenset[str], limit: int) -> None:
     decision = explanation.decision
     console.print(Text(explanation.answer, style=_TITLE))
-    _title(console, f"{explanation.pod.key}: {_nodes(decision.nodes)}, {decision.feasible} feasible")
+    is_counted = decision.feasible or decision.node is None  # an external scheduler reports no count
+    feasible = f", {decision.feasible} feasible" if is_counted else ""
+    _title(console, f"{explanation.pod.key}: {_nodes(decision.nodes)}{feasible}")
     for note in explanation.notes:
         console.print(Text(note, style="dim"))
     if decision.rejections:

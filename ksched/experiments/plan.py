@@ -195,7 +195,7 @@ class _Resolver:
         )
 
     def _policy(self, fragment: Fragment, kubernetes: str, *, gangs: bool = False) -> _Policy:
-        key = canonical_json([fragment.data, kubernetes, gangs])
+        key = repr([fragment.data, kubernetes, gangs])  # not yet validated, so it may not be JSON
         if key not in self._policies:
             model = validated(PolicyFragment, fragment)
             source = scheduler_source(model, self._experiment.folder, where=fragment.where(), kubernetes=kubernetes)

@@ -235,5 +235,8 @@ def _note(mine: Choice | None, other: Choice | None) -> str:
     if mine.pod != other.pod:
         return f"the queue order differs: the baseline schedules {other.pod}"
     if (mine.t_us, mine.attempt) != (other.t_us, other.attempt):
-        return f"the baseline schedules it at another time, {other.t_us / 1000000.0:,.0f} s (attempt {other.attempt})"
+        digits = 3 if abs(mine.t_us - other.t_us) < 1e6 else 0
+        where = "" if other.node in (None, mine.node) else f", on {other.node}"
+        when = f"{other.t_us / 1e6:,.{digits}f} s (attempt {other.attempt})"
+        return f"the baseline schedules it at another time, {when}{where}"
     return ""

@@ -24,6 +24,9 @@ TableRow = Mapping[str, Any]
 LifeEvent = tuple[int, str, str]
 """Time in us, component and description."""
 
+_HELD = "the points of the best nodes and the number of nodes rejected for each reason"
+_HELD_OF_EXTERNAL = "the chosen node or the reasons in the pod's status, but neither scores nor feasible nodes"
+
 
 def decision_row(run: RecordedRun, number: int) -> TableRow:
     """Read one row of the ``decisions`` table."""
@@ -62,7 +65,7 @@ def stored_explanation(run: RecordedRun, row: TableRow, fit_on: Iterable[str], n
         scores=tuple(_scores(top, run.facts["config"]["policy"]["profiles"])),
         totals=np.array([each.total for each in top], dtype=np.int64),
         decision=decision,
-        notes=(note, "The tables hold the points of the best nodes and the number of nodes rejected for each reason."),
+        notes=(note, f"The tables hold {_HELD if run.facts.get('reproducible', True) else _HELD_OF_EXTERNAL}."),
     )
 
 
@@ -165,7 +168,8 @@ def _attempt_events(row: TableRow) -> Iterator[LifeEvent]:
         result = f"{row['result']}: {reasons}" if reasons else row["result"]
     else:
         points = "" if row["score"] is None else f" with {row['score']} points"
-        result = f"{row['node']}{points}, {row['feasible']} of {row['evaluated']} evaluated nodes feasible"
+        feasible = f", {row['feasible']} of {row['evaluated']} evaluated nodes feasible" if row["feasible"] else ""
+        result = f"{row['node']}{points}{feasible}"
     first, count = row["attempt"], row.get("count", 1)
     attempts = f"attempt {first}" if count == 1 else f"attempts {first} to {first + count - 1}"
     yield row["t_us"], "scheduler", f"{attempts}: {result}"

@@ -40,6 +40,9 @@ def _play(file: Play, cell: Cell) -> Record:
         scaling = options.autoscaling.model_copy(update={"descheduler": file.descheduler})
         options = options.model_copy(update={"autoscaling": scaling})
     policy = validated(PolicyFragment, cell.policy)
+    if policy.command is not None:
+        where = cell.policy.where(("command",))
+        raise InputError("an external scheduler runs only in an experiment", where=where, hint="or use `ksched serve`")
     source = scheduler_source(policy, folder, where=cell.policy.where(), kubernetes=options.kubernetes)
     applied = [obj for step in file.steps for obj in step.apply]
     if file.has_queues:

@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from typer.testing import CliRunner
 
 import ksched
+from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan
 from ksched.report.write import write_report
@@ -82,7 +84,9 @@ def test_idle_time_is_skipped_and_the_run_is_marked():
     assert "not reproducible" in write_report(Path("out")).read_text()
     pod = sweep.table("pods", policy="external")["pod"].iloc[2]
     assert "goes to a" in ksched.explain_run("out", pod, policy="external").answer
-    assert "external scheduler" in ksched.life("out", pod, policy="external").notes[0]
+    life = ksched.life("out", pod, policy="external")
+    assert "external scheduler" in life.notes[0]
+    assert "feasible" not in str(life)
     with pytest.raises(InputError, match="cannot be repeated"):
         ksched.open_run("out", policy="external")
 
@@ -140,6 +144,12 @@ def test_what_cannot_work_is_refused_before_any_run(tmp_path, policy, keys, mess
     with pytest.raises(InputError, match=message):
         run(policy, **keys)
     assert not (tmp_path / "out" / "runs").exists()
+
+
+def test_a_scenario_refuses_a_command(tmp_path):
+    (tmp_path / "play.yaml").write_text("nodes: 1\npolicy: {command: kube-scheduler}\n")
+    result = CliRunner().invoke(app, ["play", "play.yaml"])
+    assert "runs only in an experiment" in str(result.exception)
 
 
 def test_editing_the_program_changes_the_run(tmp_path):
