@@ -104,6 +104,7 @@ class JobPolicy(Protocol):
     ``saves_work = False`` says that stopped jobs keep only their checkpoints. ``named_owners`` lists pairs of a column
     and a value from its arguments, such as ``("user", "ann")``; a run warns of those that no job has.
     A method ``connect_workloads(workloads)`` receives a :class:`ksched.framework.workloads.Workloads`.
+    ``restricts_nodes = True`` lets an "admit" policy call ``plan.require_labels``.
     """
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> IntArray | BoolArray | None: ...

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
 
@@ -413,6 +413,35 @@ def reclaim(s, rng):
         args["fairSharing"] = {}
 
 
+def _kueue_object(kind, name, spec):
+    return {"apiVersion": "kueue.x-k8s.io/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+@feature(0.4, needs="kueue")
+def kueue_flavors(s, rng):
+    """A small quota on copies of the first two nodes is tried before the main one. The third node has no flavor."""
+    for number, node in enumerate(s.nodes[:2]):
+        s.nodes.append(replace(node, name=f"spot{number}", rack="r2", labels=node.labels | {"pool": "spot"}))
+        node.labels["pool"] = "main"
+    args, nominal = s.policy["args"]["Kueue"], rng.choice([2, 3]) + SPARE_CPU
+    spot = {"name": "spot", "resources": [{"name": "cpu", "nominalQuota": nominal, "borrowingLimit": 1}]}
+    for spec in args["clusterQueues"].values():
+        spec["resourceGroups"] = [{"flavors": [spot, spec["resourceGroups"][0]["flavors"][0] | {"name": "main"}]}]
+        spec["flavorFungibility"] = {
+            "whenCanBorrow": rng.choice(["Borrow", "TryNextFlavor"]),
+            "whenCanPreempt": rng.choice(["Preempt", "TryNextFlavor"]),
+        }
+    args["manifests"] = [
+        _kueue_object("ResourceFlavor", name, {"nodeLabels": {"pool": name}}) for name in ("spot", "main")
+    ]
+    s.spot_quotas = {(name,): nominal + 1 for name in QUEUES} | {QUEUES: 2 * nominal}
+    for job in s.jobs:
+        job.forbidden_nodes += ("n2",)
+        if rng.random() < 0.25:
+            job.placement = merged(job.placement, {"nodeSelector": {"pool": "main"}})
+            job.forbidden_nodes += ("spot0", "spot1")
+
+
 @feature(0.4, needs="kueue")
 def kueue_manifests(s, rng):
     """The queues come as Kueue's objects, with LocalQueues that lead to them and a Cohort."""
@@ -420,10 +449,7 @@ def kueue_manifests(s, rng):
     specs = [("Cohort", "all", {})]
     for name, spec in args.pop("clusterQueues").items():
         specs += [("ClusterQueue", f"for-{name}", spec), ("LocalQueue", name, {"clusterQueue": f"for-{name}"})]
-    manifests = [
-        {"apiVersion": "kueue.x-k8s.io/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-        for kind, name, spec in specs
-    ]
+    manifests = [*args.pop("manifests", ()), *(_kueue_object(*entry) for entry in specs)]
     if rng.random() < 0.5:
         args["manifests"] = manifests
     else:
@@ -534,6 +560,8 @@ def _autoscale(s, rng, scaler):
         },
         "small": {"like": "n2", "max": 1, "price": 1, "start_up": "30s"},
     }
+    if s.has("kueue_flavors"):
+        groups["spot"] = {"like": "spot0", "max": 3, "price": 1, "start_up": "30s"}
     # Faults name the trace's nodes.
     trace_nodes = rng.random() < 0.4 or s.has("node_crash", "node_loss", "kubelet_stall", "node_partition")
     s.configure(autoscaling={"groups": groups, "scaler": scaler, "trace_nodes": trace_nodes})

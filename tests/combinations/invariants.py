@@ -70,13 +70,15 @@ def work(run: Observed):
 
 
 def quotas(run: Observed):
-    """No queue or cohort holds more than its quota."""
+    """No queue or cohort holds more than its quota, in any flavor."""
     queue_of = {job.name: job.queue for job in run.scenario.jobs}
-    for queues, limit in run.scenario.quotas.items():
-        for time in run.instants:
-            held = sum(pod["cpu_milli"] for pod in run.holding(time) if queue_of[pod["workload"]] in queues) / 1000
-            if held > limit:
-                yield f"{'+'.join(queues)} holds {held} CPUs of {limit} at {time / US} s"
+    for is_spot, limits in ((False, run.scenario.quotas), (True, run.scenario.spot_quotas)):
+        for queues, limit in limits.items():
+            for time in run.instants:
+                pods = [pod for pod in run.holding(time) if pod["node"].startswith("spot") == is_spot]
+                held = sum(pod["cpu_milli"] for pod in pods if queue_of[pod["workload"]] in queues) / 1000
+                if held > limit:
+                    yield f"{'+'.join(queues)} holds {held} {'spot ' * is_spot}CPUs of {limit} at {time / US} s"
 
 
 def gangs(run: Observed):

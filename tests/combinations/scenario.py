@@ -91,6 +91,8 @@ class Scenario:
     files: dict[str, str] = field(default_factory=dict)
     quotas: dict[tuple[str, ...], float] = field(default_factory=dict)
     """The most CPU that a set of queues may hold together."""
+    spot_quotas: dict[tuple[str, ...], float] = field(default_factory=dict)
+    """The same on the nodes whose names begin with "spot", which ``quotas`` leave out."""
     lag: float = 0
     """Upper bound on the delay between an event and its record in the api-server."""
     speeds: tuple[float, float] = (1, 1)

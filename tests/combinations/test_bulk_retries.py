@@ -22,7 +22,7 @@ from ksched.runs.simulation import Simulation
 from .features import FEATURES, draw_features, draw_scenario, refused_pair
 
 PER_ATTEMPT = {"queue_order", "fairness", "backfill", "batches", "kueue", "reclaim", "scheduler_latency", "topology"}
-PER_ATTEMPT |= {"kueue_manifests", "coscheduling_sort"}
+PER_ATTEMPT |= {"kueue_manifests", "kueue_flavors", "coscheduling_sort"}
 """Features and groups under which every attempt is made individually."""
 
 

@@ -64,6 +64,9 @@ BUGS = {
     "pods run half their time": Bug("work", "", "ksched.cluster.kubelet.execution.progress.Progress.start", run_half),
     "the direct path never syncs Jobs": Bug("paths", "direct", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
+    "a flavor's labels are ignored": Bug(
+        "placement", "kueue_flavors", "ksched.framework.jobs.plan.JobPlan.require_labels", do_nothing
+    ),
     "gangs start pod by pod": Bug("gangs", "gangs", "ksched.traces.pod_metadata.PodMetadata.annotations", ignore_gangs),
     "a broken gang runs on": Bug("gangs", "gangs node_churn", f"{RECOVERY}._restart_gang", do_nothing),
     "dependencies are ignored": Bug(

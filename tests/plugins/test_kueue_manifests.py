@@ -211,17 +211,19 @@ def test_labels_without_effect_are_reported(tmp_path):
     assert "job-min-parallelism is not modelled" in Played(tmp_path, *queues(), partial).warnings
 
 
-TWO_FLAVORS = [{"flavors": quota(1)[0]["flavors"] + quota(1, "g")[0]["flavors"]}]
-OTHER_FLAVOR = kueue("ClusterQueue", "other", {"cohortName": "all", "resourceGroups": quota(1, "g")})
+F, G = quota(1)[0]["flavors"], quota(1, "g")[0]["flavors"]
 REFUSED = [
     (queues(admissionChecksStrategy={"admissionChecks": [{"name": "x"}]}), "admissionChecksStrategy is not modelled"),
     (queues(admissionScope={"admissionMode": "UsageBasedAdmissionFairSharing"}), "admissionScope is not modelled"),
-    (queues(resourceGroups=TWO_FLAVORS), "flavors: one is modelled"),
+    (queues(resourceGroups=[{"flavors": F + F}]), "f is listed twice"),
+    (queues(resourceGroups=[{"flavors": F + quota(1, "g", "memory")[0]["flavors"]}]), "must list the same resources"),
+    (queues(resourceGroups=[{"flavors": F + G}, *quota(1, "h")]), "cpu is listed twice"),
+    (queues(resourceGroups=[{"flavors": F + G}], flavorFungibility={"whenCanBorrow": "Yes"}), "whenCanBorrow"),
+    (queues(resourceGroups=[{"flavors": F + G}]), "'g', which is not defined"),
     (queues(resourceGroups=quota(1, "typo")), "'typo', which is not defined"),
     (queues(queueingStrateg="x"), "queueingStrateg"),
-    ([kueue("ResourceFlavor", "f", {"nodeLabels": {"a": "b"}}), *queues()[1:]], "nodeLabels is not modelled"),
+    ([kueue("ResourceFlavor", "f", {"tolerations": [{"key": "a"}]}), *queues()[1:]], "tolerations is not modelled"),
     ([kueue("Cohort", "all", {"parentName": "root"}), *queues()], "parentName is not modelled"),
-    ([*queues(cohortName="all")[1:], OTHER_FLAVOR], "has the flavors f and g of cpu"),
     ([*queues(), queues()[1]], "ClusterQueue cq is defined twice"),
     ([*queues(), kueue("LocalQeue", "x")], "did you mean LocalQueue"),
 ]

@@ -69,8 +69,9 @@ class JobLevel:
         self._profiles = {framework.profile.scheduler_name: framework for framework in frameworks}
         self._in_batches = frameworks[0].plan is not None
         self._limits: dict[str, NodeLimits] = {}
-        for framework in frameworks if planner.allocates else ():
-            framework.plugins[PlannedNodes.name].limits = self._limits
+        for framework in frameworks:
+            if (planned := framework.plugins.get(PlannedNodes.name)) is not None:
+                planned.limits, planned.labels = self._limits, self._capacity.required_labels
         frameworks[0].pods.not_admitted = self.reports.not_admitted
         self._asks_post_filters = planner.allocates and any(each.preempts_any_priority for each in frameworks)
         self._offered: set[int] = set()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
@@ -14,6 +14,7 @@ from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework import SchedulerConfiguration
+from ksched.framework.jobs.node_limits import Labels
 from ksched.objects.core.node import Node
 from ksched.sim.streams import Streams
 
@@ -22,7 +23,7 @@ class Autoscaling:
     """Node groups, their autoscaler and the descheduler.
 
     ``configuration`` is the scheduler's, whose filters decide whether a pod fits. ``shapes`` are the groups' template
-    nodes, ``strategies`` the descheduler's plugins.
+    nodes, ``strategies`` the descheduler's plugins. For ``required_labels``, see :class:`ClusterSnapshot`.
     """
 
     def __init__(
@@ -34,12 +35,15 @@ class Autoscaling:
         configuration: SchedulerConfiguration,
         shapes: Mapping[str, Node],
         strategies: Sequence[Strategy] = (),
+        required_labels: Callable[[str], Labels] = lambda uid: (),
     ) -> None:
         self.cloud = Cloud(clock.kernel, api.client("cloud-controller-manager"), streams, options.groups, shapes)
         self.scaler: ClusterAutoscaler | Karpenter | None = None
         if options.scaler is not None:
             client = api.client(options.scaler.kind)
-            snapshot = ClusterSnapshot(client, configuration, seed=streams.seed, on_change=self._changed)
+            snapshot = ClusterSnapshot(
+                client, configuration, seed=streams.seed, on_change=self._changed, required_labels=required_labels
+            )
             if isinstance(options.scaler, KarpenterOptions):
                 self.scaler = Karpenter(clock, client, snapshot, self.cloud, options.scaler)
             else:
@@ -48,7 +52,7 @@ class Autoscaling:
         self.descheduler: Descheduler | None = None
         if options.descheduler is not None:
             client = api.client("descheduler")
-            snapshot = ClusterSnapshot(client, configuration, seed=streams.seed)
+            snapshot = ClusterSnapshot(client, configuration, seed=streams.seed, required_labels=required_labels)
             self.descheduler = Descheduler(clock, client, snapshot, options.descheduler, strategies)
 
     def _changed(self) -> None:

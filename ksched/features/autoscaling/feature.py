@@ -20,6 +20,7 @@ from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
+from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.protocols import has_method
 from ksched.framework.requirements import declaring_plugins
 from ksched.objects.core.node import Node
@@ -125,8 +126,20 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         if self.setup.scheduler is None:
             raise InputError("autoscaling needs a scheduler, and this cluster has none", where=self._where())
         strategies = [strategy for _, strategy in self._strategies]
+
+        def required_labels(uid: str) -> Labels:
+            jobs = getattr(cluster.scheduler, "jobs", None)
+            return () if jobs is None else jobs.planner.capacity.required_labels.get(uid, ())
+
         self.components = Autoscaling(
-            cluster.api, cluster.clock, cluster.streams, self.options, self.setup.scheduler, self._shapes, strategies
+            cluster.api,
+            cluster.clock,
+            cluster.streams,
+            self.options,
+            self.setup.scheduler,
+            self._shapes,
+            strategies,
+            required_labels,
         )
 
     def transform(self, source: Source) -> Source:

@@ -10,6 +10,7 @@ from ksched.features.autoscaling.daemons import Daemons
 from ksched.features.autoscaling.trials import Trials, unplaced
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.cache import SchedulerCache, node_table
+from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.node import Node
@@ -55,7 +56,11 @@ def budgets_of(objects: Listers, pod: Pod) -> Iterable[PodDisruptionBudget]:
 
 
 class ClusterSnapshot(Trials):
-    """``on_change`` is called after every change that may matter to an autoscaler."""
+    """``on_change`` is called after every change that may matter to an autoscaler.
+
+    ``required_labels`` returns the node labels that a job policy requires for a pod's uid. They count as part of its
+    node selector, to which Kueue adds those of a flavor.
+    """
 
     def __init__(
         self,
@@ -64,6 +69,7 @@ class ClusterSnapshot(Trials):
         *,
         seed: int,
         on_change: Callable[[], object] = lambda: None,
+        required_labels: Callable[[str], Labels] = lambda uid: (),
     ) -> None:
         self._cache = SchedulerCache(node_table(configuration.kubernetes.features))
         super().__init__(self._cache.table, configuration, Listers(), seed)
@@ -77,6 +83,7 @@ class ClusterSnapshot(Trials):
         self._configuration = configuration
         self._seed = seed
         self._on_change = on_change
+        self._required_labels = required_labels
         self.on_waiting: Callable[[], object] = lambda: None
         """Called after the first failed scheduling attempt of a pod."""
         self.daemons = Daemons(client, on_change)
@@ -171,6 +178,7 @@ class ClusterSnapshot(Trials):
             self._assigned(new)
         elif uid in self.pending:
             self.pending[uid].pod = new
+            self.pending[uid] = self._restricted(self.pending[uid])
             if is_unschedulable(new) and not is_unschedulable(old):
                 self._on_change()
                 self.on_waiting()
@@ -184,10 +192,16 @@ class ClusterSnapshot(Trials):
                 return
             self._cache.remove_pod(uid)
         # Its view is of a pod without a node, so that it can be tried elsewhere.
-        view = known if known is not None else PodView(unplaced(pod))
+        view = self._restricted(known if known is not None else PodView(unplaced(pod)))
         self.table.add_pod(view, node_name, device_indices(pod) or None)
         self._cache.renew_pod(pod)
         self._pod_event(pod)
+
+    def _restricted(self, pod: PodView) -> PodView:
+        labels = dict(self._required_labels(pod.uid))
+        if labels.items() <= pod.spec.node_selector.items():
+            return pod
+        return PodView(pod.pod.replaced(spec=pod.spec.replaced(node_selector={**pod.spec.node_selector, **labels})))
 
     def _counts_differently(self, pod: Pod) -> bool:
         """Test whether a pod's labels changed or its deletion began."""

@@ -62,9 +62,11 @@ class Profile:
     """``points`` plus the plugins that implement a point only in kube-scheduler."""
 
     def __post_init__(self) -> None:
-        """Add the filter that enforces a plan's nodes, if a job policy hands out capacity."""
-        allocates = _check_job_stages(self.points.get("jobs", ()), self.where) - {"admit"}
-        if allocates and all(entry.plugin.reference != _PLANNED_NODES for entry in self.points["filter"]):
+        """Add the filter that enforces a plan's nodes, if a job policy hands out capacity or restricts nodes."""
+        policies = self.points.get("jobs", ())
+        allocates = _check_job_stages(policies, self.where) - {"admit"}
+        is_needed = allocates or any(getattr(entry.plugin.cls, "restricts_nodes", False) for entry in policies)
+        if is_needed and all(entry.plugin.reference != _PLANNED_NODES for entry in self.points["filter"]):
             added = Enabled(registry.find(_PLANNED_NODES))
             extended = {point: (*self.points[point], added) for point in ("preFilter", "filter")}
             object.__setattr__(self, "points", {**self.points, **extended})

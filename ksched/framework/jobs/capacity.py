@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from ksched.framework.admission import selects
+from ksched.framework.jobs.node_limits import Labels, has_labels
 from ksched.objects import PODS, Node, PodSpec, find_untolerated
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.tables import NODE, WHOLE, Memo, NodeTable, NodeView, PodView, SpecInfo
@@ -21,6 +22,8 @@ CLAIMED_GPUS = "claimed GPUs"
 """A pseudo-resource, in thousandths, for GPUs that are claimed instead of requested."""
 _MANY = 1 << 31
 _CORDON = "node.kubernetes.io/unschedulable"
+_Constraints = tuple[str, Labels]
+"""The node constraints of a pod's spec as text, and the node labels that a job policy requires."""
 
 
 def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
@@ -64,16 +67,19 @@ class Capacity:
         self._ignored = {*(fit.get("ignoredResources") or ()), *(fit.get("ignoredResourceGroups") or ())}
         self._by_spec: Memo[SpecInfo, int] = Memo()
         self._numbers: dict[Hashable, int] = {}
-        self._constraints: list[str] = []
-        self._eligible: dict[str, tuple[int, int, BoolArray]] = {}
+        self._constraints: list[_Constraints] = []
+        self._eligible: dict[_Constraints, tuple[int, int, BoolArray]] = {}
         self._kinds = np.zeros(16, dtype=np.intp)
         """By shape: the first shape with the same node constraints and GPU request; -1 for a mean of several."""
         self._first_of_kind: dict[Hashable, int] = {}
         self.shares_gpus = False
+        self.required_labels: dict[str, Labels] = {}
+        """The labels that a job policy requires of a pod's node, by uid."""
 
     def shape_of(self, pod: PodView) -> int:
         """Return a pod's shape."""
-        shape = self._by_spec.get(pod.info)
+        labels = self.required_labels.get(pod.uid, ())
+        shape = None if labels else self._by_spec.get(pod.info)
         if shape is None:
             spec, nodes = pod.spec, NodeView(self.table)
             requests = {PODS: 1} | {
@@ -85,8 +91,10 @@ class Capacity:
                 self.shares_gpus |= pod.gpu.milli < WHOLE
                 if pod.requests.keys().isdisjoint(GPU_RESOURCES):
                     requests[CLAIMED_GPUS] = pod.gpu.total_milli
-            constraints = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
-            shape = self._by_spec[pod.info] = self._number((*requests.items(), constraints), requests, constraints, pod)
+            own = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
+            shape = self._number((*requests.items(), own, labels), requests, (own, labels), pod)
+            if not labels:
+                self._by_spec[pod.info] = shape
         return shape
 
     def mean_shape(self, shapes: list[int]) -> int:
@@ -99,7 +107,7 @@ class Capacity:
         self._kinds[shape] = -1
         return shape
 
-    def _number(self, key: Hashable, requests: Mapping[str, int], constraints: str, pod: PodView) -> int:
+    def _number(self, key: Hashable, requests: Mapping[str, int], constraints: _Constraints, pod: PodView) -> int:
         shape = self._numbers.setdefault(key, len(self._numbers))
         if shape == len(self.examples):
             added = tuple(name for name in requests if name not in self.resources)
@@ -145,7 +153,8 @@ class Capacity:
         else:
             mask, rows = np.zeros(table.n, dtype=np.bool_), None
         for row in range(table.n) if rows is None else rows:
-            mask[row] = self._admits(table.nodes[row], self.examples[shape].spec)
+            node = table.nodes[row]
+            mask[row] = self._admits(node, self.examples[shape].spec) and has_labels(node, key[1])
         self._eligible[key] = (table.structure, log.position, mask)
         return mask
 
@@ -207,6 +216,8 @@ class Capacity:
         shape = shapes[min(placed, len(shapes) - 1)]
         usable = self.eligible(shape) if limits is None else self.eligible(shape) & (limits > 0)
         if not usable.any():
+            if labels := self._constraints[shape][1]:
+                return f"no usable node has the labels {', '.join(map('='.join, labels))} that it was admitted for"
             return "no node matches its node selector and tolerations"
         short = [
             name

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
+from functools import partial
+from operator import ne
 from typing import NamedTuple
 
 import numpy as np
@@ -10,10 +12,18 @@ import numpy as np
 from ksched.framework.cycle import Cycle
 from ksched.framework.protocols import Reject
 from ksched.framework.status import Status
+from ksched.objects import Node
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.tables.arrays import BoolArray
 
 _SKIP = Status.skip()
+Labels = tuple[tuple[str, str], ...]
+"""Node labels as sorted pairs of key and value."""
+
+
+def has_labels(node: Node, labels: Labels) -> bool:
+    """Return whether a node has all of these labels."""
+    return all(node.metadata.labels.get(key) == value for key, value in labels)
 
 
 class NodeLimits(NamedTuple):
@@ -42,13 +52,22 @@ class PlannedNodes:
     def __init__(self) -> None:
         self.limits: dict[str, NodeLimits] = {}
         """By uid."""
+        self.labels: dict[str, Labels] = {}
+        """The labels that a pod's node must have, by uid."""
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        return None if pod.uid in self.limits else _SKIP
+        return None if pod.uid in self.limits or pod.uid in self.labels else _SKIP
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
-        exhausted = nodes.of_rows(self.limits[pod.uid].exhausted())
-        return [Reject(exhausted, "node(s) were excluded by the job policy's plan", resolvable=False)]
+        rejects = []
+        for key, value in self.labels.get(pod.uid, ()):
+            lacking = nodes.per_label(key, partial(ne, value), np.bool_)
+            reason = f"node(s) lacked the label {key}={value} that the pod was admitted for"
+            rejects.append(Reject(lacking, reason, resolvable=False))
+        if pod.uid in self.limits:
+            exhausted = nodes.of_rows(self.limits[pod.uid].exhausted())
+            rejects.append(Reject(exhausted, "node(s) were excluded by the job policy's plan", resolvable=False))
+        return rejects
 
     def sign_pod(self, pod: PodView) -> Hashable | None:
-        return None if pod.uid in self.limits else ()
+        return None if pod.uid in self.limits else self.labels.get(pod.uid, ())

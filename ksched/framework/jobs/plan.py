@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from itertools import chain, islice
 from math import ceil, isfinite
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -253,6 +253,19 @@ class JobPlan:
         allowed = np.where(np.asarray(sizes) < self._jobs.min_size[rows], 0, sizes)
         self.size_limits[rows] = np.minimum(self.size_limits[rows], np.maximum(allowed, self.sizes[rows]))
         self.reasons[rows[allowed == 0]] = self._planner.reasons.id((self.policy.name, reason)) + 1
+
+    def require_labels(self, row: int, labels: Mapping[str, Iterable[tuple[str, str]]]) -> None:
+        """Place pods of a job only on nodes with certain labels, in this and later plans. Running pods stay.
+
+        It needs ``restricts_nodes = True`` in a policy with ``job_stage = "admit"``.
+
+        Args:
+            row: The job.
+            labels: Pairs of key and value by the uid of the pod. They replace earlier ones.
+        """
+        by_pod = {uid: tuple(sorted(set(pairs))) for uid, pairs in labels.items()}
+        self._planner.store.require_labels(self._jobs.record(row), by_pod, self._now)
+        vars(self._jobs).pop("shape", None)  # the column is gathered again on its next use
 
     # -- time and state -------------------------------------------------------------------------------------
 

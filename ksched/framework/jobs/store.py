@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from math import inf
 from typing import Any, NamedTuple
@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
 from ksched.framework.quorum import quorum
 from ksched.objects import CPU, Node, Pod
@@ -83,6 +84,8 @@ class Job:
     min_size: int = 1
     is_listed: bool = False
     was_interrupted: bool = False
+    required_labels: Labels = ()
+    """The node labels last required of its pods. They also apply to new pods, such as those of a migration."""
 
     def shapes_at(self, size: int) -> list[int]:
         """Return the shapes of its pods at a size."""
@@ -138,6 +141,8 @@ class JobStore:
             job.workers.add(pod.uid)
         job.pods[pod.uid] = pod
         self.by_pod[pod.uid] = job
+        if job.required_labels:
+            self.capacity.required_labels[pod.uid] = job.required_labels
         self.dirty[job] = None
         return job
 
@@ -147,11 +152,23 @@ class JobStore:
         del job.pods[uid]
         job.nodes.pop(uid, None)
         job.queued.pop(uid, None)
+        self.capacity.required_labels.pop(uid, None)
         if uid in job.workers:
             job.workers.remove(uid)
         else:
             job.was_interrupted = interrupted
         self.dirty[job] = None
+
+    def require_labels(self, job: Job, by_pod: Mapping[str, Labels], now: int) -> None:
+        """Set the node labels that some pods of a job need, by uid, and update its shapes at once."""
+        required = self.capacity.required_labels
+        changed = {uid: labels for uid, labels in by_pod.items() if required.get(uid, ()) != labels}
+        for uid, labels in changed.items():
+            job.required_labels = required[uid] = labels
+            if not labels:
+                del required[uid]
+        if changed:
+            self._write(job, now)
 
     def add_successor(self, predecessors: list[str], job: Successor) -> None:
         """Record a job that waits for others. Its pods may be submitted separately."""

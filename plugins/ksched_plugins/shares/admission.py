@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from ksched_plugins.shares.fair_reclaim import Strategy, fair_targets
+from ksched_plugins.shares.flavors import assign_flavors
 from ksched_plugins.shares.quota import Amounts, ClusterQueue, Workload
 from ksched_plugins.shares.reclaim import Target, short_of, targets
 
@@ -25,8 +26,8 @@ class _Waiting(NamedTuple):
     """A pending workload, ordered by priority and then by age."""
 
     order: tuple[int, int, str]
-    shape: tuple[int, tuple[tuple[str, int], ...]]
-    """Priority and requests. If one does not fit, later ones of the same shape do not either."""
+    shape: Hashable
+    """Priority, requests and usable flavors. If one does not fit, later ones of the same shape do not either."""
     workload: Workload
 
 
@@ -125,9 +126,8 @@ class Admission:
     def charge(self, queue: ClusterQueue, workload: Workload) -> None:
         """Admit a pending workload whether or not it fits, because it runs already."""
         self.remove(queue, workload)
-        self._admitted += 1
-        workload.admitted = self._admitted
-        queue.admit(workload)
+        assign_flavors(queue, workload, lambda queue, workload: None)
+        self.admit(queue, workload)
 
     def released(self, queue: ClusterQueue) -> None:
         """Retry all workloads that could use the released quota."""
@@ -184,21 +184,27 @@ class Admission:
 
     def _evaluate(self, line: _Line, workload: Workload) -> _Head:
         queue = line.queue
+        assign_flavors(queue, workload, self._targets)
         if queue.fits(workload.requests):
             return _Head(line, workload, True)
+        found = self._targets(queue, workload)
+        return _Head(line, workload, False, found or (), found is not None)
+
+    def _targets(self, queue: ClusterQueue, workload: Workload) -> list[Target] | None:
+        """Return the workloads to preempt for one that does not fit, or None if it may not preempt."""
         needed = short_of(queue, workload)
         while_borrowing = queue.borrows_while_reclaiming or (self._strategies is not None and queue.reclaim != "Never")
         for resource in needed:
             amount = workload.requests[resource]
             if amount > queue.most(resource) or not (while_borrowing or amount <= queue.quota(resource).nominal):
-                return _Head(line, workload, False)
+                return None
         if self._strategies is not None:
             found = fair_targets(queue, workload, needed, self._strategies)
         else:
             found = targets(queue, workload, needed)
         if self._preemptions[workload.created] >= _MAX_PREEMPTIONS and not all(one.workload.evicted for one in found):
-            return _Head(line, workload, False)
-        return _Head(line, workload, False, found, True)
+            return None
+        return found
 
     def _in_order(self, heads: list[_Head]) -> Iterator[_Head]:
         """Yield preemptors, then those that need not borrow; under fair sharing, by the share their queue will have."""
@@ -225,7 +231,9 @@ def _order(workload: Workload) -> tuple[int, int, str]:
 
 
 def _waiting(workload: Workload) -> _Waiting:
-    return _Waiting(_order(workload), (workload.priority, tuple(sorted(workload.requests.items()))), workload)
+    has_choice = any(len(flavors) > 1 for pod_set in workload.pod_sets for flavors in pod_set.flavors)
+    demand = tuple(workload.pod_sets.items()) if has_choice else frozenset(workload.requests.items())
+    return _Waiting(_order(workload), (workload.priority, demand), workload)
 
 
 def _reserved(queue: ClusterQueue, head: _Head) -> Amounts:

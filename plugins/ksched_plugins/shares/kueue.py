@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import chain
 
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.workloads import Workloads
-from ksched.objects import PODS, Job, StatefulSet
+from ksched.objects import Job, StatefulSet
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
-from ksched.tables import NodeView, PodView
+from ksched.tables import NodeTable, NodeView, PodView
 from ksched_plugins.compat.pod_hooks import QuotaHooks
 from ksched_plugins.shares.admission import Admission
+from ksched_plugins.shares.flavors import on_node, pod_set_of
 from ksched_plugins.shares.kueue_manifests import KueueObjects
-from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues, requests_of
+from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.kueue_submissions import Key, Submission, Submissions, resource_names, size_of
-from ksched_plugins.shares.quota import Amounts, ClusterQueue, Workload
+from ksched_plugins.shares.quota import ClusterQueue, PodSet, Workload
 
 _OWNER_PATIENCE_S = 5
 """How long a pod waits for its owner to be seen, which may name a queue."""
+_NO_REQUESTS = PodSet((), ())
 
 
 @dataclass(eq=False)
@@ -34,15 +37,17 @@ class _Job:
     min_pods: int = 1
     """It is not considered for admission with fewer pods."""
     owner: Job | StatefulSet | None = None
-    """If set, the workload holds quota for ``size`` pods with the requests ``per_pod``, however many exist."""
+    """If set, the workload holds quota for ``size`` pods of the set ``owned``, however many exist."""
     size: int = 0
-    per_pod: Amounts = field(default_factory=dict)
+    owned: PodSet = _NO_REQUESTS
+    pod_sets: dict[str, PodSet] = field(default_factory=dict)
+    """By uid, unless it has an owner."""
 
 
 class Kueue(QuotaHooks):
     """Workloads start when their queue has quota for all of their pods; idle quota is lent, and reclaimed.
 
-    Source: Kueue (kubernetes-sigs/kueue): ClusterQueues, cohorts, preemption, fair sharing
+    Source: Kueue (kubernetes-sigs/kueue): ClusterQueues, flavors, cohorts, preemption, fair sharing
     Claimed: tenants get what they are entitled to, and what others leave idle
     Use: filter: [Kueue], args: {Kueue: {quotaCheckStrategy: IgnoreUndeclared, localQueues: {"*": all}, clusterQueues:
         {all: {resourceGroups: [{flavors: [{resources: [{name: cpu, nominalQuota: 64}]}]}]}}}}
@@ -53,12 +58,16 @@ class Kueue(QuotaHooks):
     job_stage = "admit"
     saves_work = False
     has_quotas = True  # which count only the submitted pods, so elastic jobs get no others
+    restricts_nodes = True
 
     def __init__(self, args: KueueArgs) -> None:
         self._args = args
         objects = KueueObjects(args)
         shared = {name: spec.resource_groups for name, spec in objects.cohorts.items()}
-        self._queues = cluster_queues(objects.cluster_queues, shared)
+        from_manifests = objects.cluster_queues.keys() - args.cluster_queues.keys()
+        self._queues = cluster_queues(objects.cluster_queues, shared, objects.flavors, from_manifests)
+        self._has_node_labels = any(flavor.labels for flavor in objects.flavors.values())
+        self._nodes: NodeTable | None = None
         self._submissions = Submissions(args, objects, self._queues)
         strategies = args.fair_sharing.preemption_strategies if args.fair_sharing is not None else None
         self._admission = Admission(self._queues.values(), strategies)
@@ -89,7 +98,7 @@ class Kueue(QuotaHooks):
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         """Hold each job at the number of its pods that have quota, and suspend those whose quota is reclaimed."""
-        self._now_s = plan.now_s
+        self._now_s, self._nodes = plan.now_s, plan.capacity.table
         granted, reasons = plan.memory("pods with quota"), plan.memory("reason", -1)
         rows = jobs.changed.tolist() + self._follow_owners(plan, jobs)
         if self._undecided:
@@ -104,6 +113,8 @@ class Kueue(QuotaHooks):
         for row in dict.fromkeys(rows):
             problems = [self._problem(plan, jobs, row, pod) for pod in jobs.members(row)]
             granted[row] = problems.count(None)
+            if self._has_node_labels:
+                self._restrict(plan, jobs, row)
             reason = next(filter(None, problems), "waiting for more of its pods")
             reasons[row] = self._reasons.setdefault(reason, len(self._reasons))
         while self._submissions.warnings:
@@ -138,7 +149,7 @@ class Kueue(QuotaHooks):
                 job.workload.evicted = True
                 self._stop(plan, jobs, job, "it needs quota for more pods")
             else:
-                self._resize(job, job.per_pod, size - job.size)
+                self._resize(job, job.owned, size - job.size)
         return rows
 
     def _charge_running(self, jobs: JobTable, rows: list[int]) -> None:
@@ -187,7 +198,8 @@ class Kueue(QuotaHooks):
         job.pods[pod.uid] = row_id
         self._job_of[pod.uid] = job
         if job.owner is None:
-            self._resize(job, self._requests(pod, job.queue), 1)
+            job.pod_sets[pod.uid] = self._pod_set(pod, job)
+            self._resize(job, job.pod_sets[pod.uid], 1)
         return job
 
     def _create(self, pod: PodView, submission: Submission) -> _Job:
@@ -203,15 +215,16 @@ class Kueue(QuotaHooks):
         workload = Workload(name, {}, priority, self._created[key])
         job = self._open[key] = self._jobs[name] = _Job(key, queue, workload, min_pods=min_pods)
         if owner is not None:
-            job.owner, job.per_pod, job.min_pods = owner, self._requests(pod, queue), 0
+            job.owner, job.min_pods = owner, 0
+            job.owned = self._pod_set(pod, job)
             self._of_owner[owner.metadata.uid] = job
-            self._resize(job, job.per_pod, size_of(owner))
+            self._resize(job, job.owned, size_of(owner))
         return job
 
     def _leave(self, job: _Job, pod: PodView) -> None:
         del job.pods[pod.uid], self._job_of[pod.uid]
         if job.owner is None:
-            self._resize(job, self._requests(pod, job.queue), -1)
+            self._resize(job, job.pod_sets.pop(pod.uid), -1)
         if not job.pods and (job.owner is None or job.workload.evicted):
             self._drop(job)
 
@@ -231,11 +244,11 @@ class Kueue(QuotaHooks):
             self._admission.remove(job.queue, job.workload)
             del self._open[job.key]
 
-    def _resize(self, job: _Job, requests: Amounts, pods: int) -> None:
+    def _resize(self, job: _Job, pod_set: PodSet, pods: int) -> None:
         """Add the requests of some pods to a workload, or subtract them if ``pods`` is negative."""
         self._changed = True
         job.size += pods
-        job.workload.requests = _sum(job.workload.requests, requests, pods)
+        requests = job.workload.resize(pod_set, pods)
         if job.is_admitted:
             job.queue.add(requests, pods)
             self._admission.released(job.queue)
@@ -278,9 +291,26 @@ class Kueue(QuotaHooks):
 
     # -- quotas ---------------------------------------------------------------------------------------------
 
-    def _requests(self, pod: PodView, queue: ClusterQueue) -> dict[str, int]:
-        requests = requests_of(pod) | {PODS: 1}
-        return {resource: amount for resource, amount in requests.items() if resource in queue.quotas}
+    def _pod_set(self, pod: PodView, job: _Job) -> PodSet:
+        """Return a pod's requests and usable flavors. A pod that has a node can use only the flavors of that node."""
+        pod_set, nodes = self._submissions.pod_set(pod, job.queue), self._nodes
+        if not all(pod_set.flavors):  # it runs already, although no flavor suits it
+            pod_set = pod_set_of(job.queue, dict(chain.from_iterable(pod_set.requests)), None)
+        if nodes is None or not self._has_node_labels:
+            return pod_set
+        name = pod.spec.node_name or (nodes.node_of(pod.uid) if job.owner is None else None)
+        row = nodes.index.get(name or "")
+        return pod_set if row is None else on_node(pod_set, nodes.nodes[row].metadata.labels)
+
+    def _restrict(self, plan: JobPlan, jobs: JobTable, row: int) -> None:
+        """Keep the admitted pods of a row on the nodes of their flavors."""
+        labels = {}
+        for pod in jobs.members(row):
+            job = self._job_of.get(pod.uid)
+            if job is not None and job.is_admitted:
+                flavors = job.workload.flavors[job.pod_sets.get(pod.uid, job.owned)]
+                labels[pod.uid] = [label for flavor in flavors for label in flavor.labels.items()]
+        plan.require_labels(row, labels)
 
     def _obstacle(self, plan: JobPlan, jobs: JobTable, row: int, pod: PodView) -> str | None:
         """Return why a pod without a workload cannot get quota; None if it needs none."""
@@ -326,7 +356,3 @@ def _rows(jobs: JobTable, job: _Job) -> list[int]:
 
 def _end_of_patience(jobs: JobTable, row: int) -> float:
     return float(jobs.submit_s[row]) + _OWNER_PATIENCE_S
-
-
-def _sum(requests: Amounts, more: Amounts, sign: int) -> dict[str, int]:
-    return {resource: requests.get(resource, 0) + sign * more.get(resource, 0) for resource in {**requests, **more}}

@@ -23,6 +23,7 @@ from ksched_plugins.shares.kueue_spec import (
     ResourceGroup,
     StopPolicy,
 )
+from ksched_plugins.shares.quota import Flavor
 
 _Spec = TypeVar("_Spec", bound=PluginArgs)
 
@@ -40,10 +41,10 @@ class FlavorSpec(KueueSpec):
 
     unsupported: ClassVar = {
         "topologyName": "remove it; to keep a gang in one rack or zone, use the plugin TopologyPlacementGenerator",
-        "nodeLabels": "move them to the nodeSelector of the pods",
         "tolerations": "move them to the pods",
     }
 
+    node_labels: dict[str, str] = Field(default_factory=dict)
     node_taints: tuple[dict[str, Any], ...] = ()
 
 
@@ -102,9 +103,11 @@ class KueueObjects:
             if name not in self.cluster_queues:
                 problem = f"localQueues: {local!r} belongs to {name!r}, which is no ClusterQueue"
                 raise InputError(problem, hint=f"known: {', '.join(self.cluster_queues)}")
-        self.taints = {name: self._taints(name, spec) for name, spec in self.cluster_queues.items()}
-        """What the pods of each ClusterQueue have to tolerate."""
-        self._check_cohorts(args)
+        self.flavors: dict[str, Flavor] = {}
+        """The ResourceFlavors that are defined and used."""
+        for name, spec in self.cluster_queues.items():
+            self._read_flavors(name, spec)
+        self._check_cohorts()
 
     def _add(self, document: Document, path: KeyPath, data: Mapping[str, Any]) -> None:
         kind = str(data.get("kind"))
@@ -130,35 +133,22 @@ class KueueObjects:
         else:
             self._flavors[name] = (document, path, data)  # checked if a queue uses it
 
-    def _taints(self, queue: str, spec: ClusterQueueSpec) -> list[Taint]:
-        taints: list[Taint] = []
-        for name in (group.flavors[0].name for group in spec.resource_groups):
+    def _read_flavors(self, queue: str, spec: ClusterQueueSpec) -> None:
+        for name in (flavor.name for group in spec.resource_groups for flavor in group.flavors):
             if name in self._flavors:
-                taints += map(Taint.model_validate, _spec(FlavorSpec, *self._flavors[name]).node_taints)
+                given = _spec(FlavorSpec, *self._flavors[name])
+                self.flavors[name] = Flavor(name, given.node_labels, list(map(Taint.model_validate, given.node_taints)))
             elif self._flavors:
                 problem = f"ClusterQueue {queue} uses the ResourceFlavor {name!r}, which is not defined"
                 where = self._places["ClusterQueue", queue]
                 raise InputError(problem, where=where, hint=f"defined: {', '.join(self._flavors)}")
-        return taints
 
-    def _check_cohorts(self, args: KueueArgs) -> None:
-        """Refuse a cohort with two flavors of a resource, between which Kueue lends nothing."""
-        members = [("Cohort", name, name, spec.resource_groups) for name, spec in self.cohorts.items()]
-        members += [
-            ("ClusterQueue", name, cohort, spec.resource_groups)
-            for name, spec in self.cluster_queues.items()
-            if (cohort := spec.cohort_name or spec.cohort) and name not in args.cluster_queues
-        ]
-        seen: dict[tuple[str, str], str] = {}
-        for kind, name, cohort, groups in members:
-            for flavor, quota in ((g.flavors[0].name, quota) for g in groups for quota in g.flavors[0].resources):
-                where = self._places[kind, name]
-                if (other := seen.setdefault((cohort, quota.name), flavor)) != flavor:
-                    problem = f"cohort {cohort} has the flavors {other} and {flavor} of {quota.name}; one is modelled"
-                    raise InputError(problem, where=where, hint="use one flavor, or one cohort for each")
-                if kind == "Cohort" and (quota.borrowing_limit, quota.lending_limit) != (None, None):
-                    problem = f"Cohort {name} has no parent, so it cannot have a borrowingLimit or lendingLimit"
-                    raise InputError(problem, where=where, hint="remove it")
+    def _check_cohorts(self) -> None:
+        for name, spec in self.cohorts.items():
+            quotas = (one for group in spec.resource_groups for flavor in group.flavors for one in flavor.resources)
+            if any((quota.borrowing_limit, quota.lending_limit) != (None, None) for quota in quotas):
+                problem = f"Cohort {name} has no parent, so it cannot have a borrowingLimit or lendingLimit"
+                raise InputError(problem, where=self._places["Cohort", name], hint="remove it")
 
 
 def _documents(args: KueueArgs) -> Iterator[Document]:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
+from dataclasses import replace
+from functools import cache
 from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_serializer, model_validator
@@ -12,13 +14,13 @@ from ksched.errors import InputError
 from ksched.framework import InputFile
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
-from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.meta import LabelSelector
+from ksched.objects.machinery.quantity import Quantity
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.fair_reclaim import Strategy
 from ksched_plugins.shares.owners import By
-from ksched_plugins.shares.quota import ClusterQueue, Cohort, Policy, Quota
+from ksched_plugins.shares.quota import ClusterQueue, Cohort, Flavor, FlavorGroup, Fungibility, Policy, Quota
 
 
 def _checked(amount: str | int | float) -> str | int | float:
@@ -68,13 +70,18 @@ class ResourceGroup(PluginArgs):
     """Resources that come from the same flavors."""
 
     covered_resources: tuple[str, ...] = Field((), description="their names; the quotas say so, too")
-    flavors: tuple[FlavorQuotas, ...] = Field(min_length=1, description="exactly one")
+    flavors: tuple[FlavorQuotas, ...] = Field(min_length=1, description="tried in this order")
 
     @model_validator(mode="after")
-    def _one_flavor(self) -> ResourceGroup:
-        if len(self.flavors) > 1:
-            names = ", ".join(flavor.name for flavor in self.flavors)
-            raise ValueError(f"flavors: one is modelled, these are {len(self.flavors)} ({names}); add their quotas up")
+    def _flavors_agree(self) -> ResourceGroup:
+        first, names = self.flavors[0], [flavor.name for flavor in self.flavors]
+        for flavor in self.flavors[1:]:
+            if names.count(flavor.name) > 1:
+                raise ValueError(f"flavors: {flavor.name} is listed twice; give each flavor its own name")
+            if {one.name for one in flavor.resources} != {one.name for one in first.resources}:
+                raise ValueError(
+                    f"flavors: {first.name} and {flavor.name} must list the same resources; add nominalQuota: 0"
+                )
         return self
 
 
@@ -99,6 +106,26 @@ class Preemption(PluginArgs):
     )
 
 
+class _FlavorFungibility(PluginArgs):
+    """``Borrow`` and ``Preempt`` are the names of ``MayStopSearch`` in v1beta1."""
+
+    when_can_borrow: Literal["MayStopSearch", "Borrow", "TryNextFlavor"] = "MayStopSearch"
+    when_can_preempt: Literal["MayStopSearch", "Preempt", "TryNextFlavor"] = "TryNextFlavor"
+    preference: Literal["BorrowingOverPreemption", "PreemptionOverBorrowing"] | None = None
+
+
+def _fungibility(given: dict[str, Any] | None) -> Fungibility:
+    try:
+        spec = validated(_FlavorFungibility, Document(given or {}), strict=True)
+    except InputError as error:
+        raise ValueError(error.message + (f" ({error.hint})" if error.hint else "")) from None
+    return Fungibility(
+        stops_to_borrow=spec.when_can_borrow != "TryNextFlavor",
+        stops_to_preempt=spec.when_can_preempt != "TryNextFlavor",
+        prefers_preemption=spec.preference == "PreemptionOverBorrowing",
+    )
+
+
 class QueueWeight(PluginArgs):
     """A queue's weight under fair sharing."""
 
@@ -106,13 +133,13 @@ class QueueWeight(PluginArgs):
 
 
 class ClusterQueueSpec(KueueSpec):
-    """The ``spec`` of a ClusterQueue (v1beta1 or v1beta2) with one flavor for each resource."""
+    """The ``spec`` of a ClusterQueue (v1beta1 or v1beta2)."""
 
     unsupported: ClassVar = {
         "admissionChecks": "remove it to admit by quota alone",
         "admissionChecksStrategy": "remove it to admit by quota alone",
         "admissionScope": "remove it, and add the plugin FairShare to order jobs by past usage",
-        "concurrentAdmissionPolicy": "remove it, and add up the quotas of the flavors",
+        "concurrentAdmissionPolicy": "remove it to keep a workload in the flavor that admitted it",
     }
 
     resource_groups: tuple[ResourceGroup, ...] = Field(min_length=1, description="its quotas")
@@ -126,7 +153,9 @@ class ClusterQueueSpec(KueueSpec):
     namespace_selector: dict[str, Any] | None = Field(
         None, description="the namespaces that may use it; not for traces"
     )
-    flavor_fungibility: dict[str, Any] | None = Field(None, description="changes nothing here")
+    flavor_fungibility: dict[str, Any] | None = Field(
+        None, description="whenCanBorrow, whenCanPreempt and preference: when the next flavor is tried"
+    )
     stop_policy: StopPolicy = Field("None", description="a stopped queue admits nothing")
 
     @field_validator("namespace_selector")
@@ -135,6 +164,15 @@ class ClusterQueueSpec(KueueSpec):
         if selector and LabelSelector.model_validate(selector).model_extra:
             raise ValueError("a selector has matchLabels and matchExpressions")
         return selector
+
+    @model_validator(mode="after")
+    def _choice_of_flavors_is_defined(self) -> ClusterQueueSpec:
+        if any(len(group.flavors) > 1 for group in self.resource_groups):
+            _fungibility(self.flavor_fungibility)
+            names = [one.name for group in self.resource_groups for one in group.flavors[0].resources]
+            if repeated := [name for name in names if names.count(name) > 1]:
+                raise ValueError(f"resourceGroups: {repeated[0]} is listed twice; put all its flavors into one group")
+        return self
 
 
 class FairSharing(PluginArgs):
@@ -228,19 +266,51 @@ def _amount(resource: str, amount: str | int | float) -> int:
 
 
 def cluster_queues(
-    specs: Mapping[str, ClusterQueueSpec], shared: Mapping[str, Sequence[ResourceGroup]] | None = None
+    specs: Mapping[str, ClusterQueueSpec],
+    shared: Mapping[str, Sequence[ResourceGroup]] | None = None,
+    flavors: Mapping[str, Flavor] | None = None,
+    from_manifests: Container[str] = (),
 ) -> dict[str, ClusterQueue]:
-    """Build the queues from their specs and join them into cohorts. ``shared`` is the cohorts' own quota."""
-    cohorts = {name: Cohort(name, own=_quotas(groups)) for name, groups in (shared or {}).items()}
+    """Build the queues from their specs and join them into cohorts.
+
+    Args:
+        specs: The queues by name.
+        shared: The cohorts' own quota.
+        flavors: The ResourceFlavors that are defined. Others have no labels or taints.
+        from_manifests: The queues whose flavor names always count. Those of others are ignored in a cohort without
+            labelled or alternative flavors.
+    """
+    shared, defined = shared or {}, flavors or {}
+
+    def flavors_of(cohort: str | None, alone: Sequence[str] = ()) -> dict[str, Flavor]:
+        names = (
+            [name for name, spec in specs.items() if (spec.cohort_name or spec.cohort) == cohort] if cohort else alone
+        )
+        own = list(shared.get(cohort or "", ()))
+        groups = own + [group for name in names for group in specs[name].resource_groups]
+        named = own + [group for name in names if name in from_manifests for group in specs[name].resource_groups]
+        used = {one.name: defined.get(one.name, Flavor(one.name)) for group in groups for one in group.flavors}
+        pairs = {(one.name, group.flavors[0].name) for group in named for one in group.flavors[0].resources}
+        is_distinct = (
+            any(len(group.flavors) > 1 for group in groups)
+            or any(flavor.labels for flavor in used.values())
+            or len(pairs) > len(dict(pairs))
+        )
+        return {name: replace(flavor, is_distinct=is_distinct) for name, flavor in used.items()}
+
+    of_cohort = cache(flavors_of)
+    cohorts = {name: Cohort(name, own=_quotas(groups, of_cohort(name))) for name, groups in shared.items()}
     found = {}
     for name, spec in specs.items():
         cohort = spec.cohort_name or spec.cohort
+        used = of_cohort(cohort) if cohort else flavors_of(None, [name])
+        has_choice = any(len(group.flavors) > 1 for group in spec.resource_groups)
         borrowing = spec.preemption.borrow_within_cohort
         within: Policy = spec.preemption.within_cluster_queue
         reclaim: Policy = spec.preemption.reclaim_within_cohort
         found[name] = ClusterQueue(
             name,
-            _quotas(spec.resource_groups),
+            _quotas(spec.resource_groups, used),
             cohorts.setdefault(cohort, Cohort(cohort)) if cohort else None,
             within_queue=within,
             reclaim=reclaim,
@@ -248,12 +318,27 @@ def cluster_queues(
             priority_threshold=borrowing.max_priority_threshold,
             weight=Quantity.parse(spec.fair_sharing.weight).milli_value() / 1000,
             strict=spec.queueing_strategy == "StrictFIFO",
+            groups=_groups(spec.resource_groups, used),
+            fungibility=_fungibility(spec.flavor_fungibility if has_choice else None),
         )
     return found
 
 
-def _quotas(groups: Sequence[ResourceGroup]) -> dict[str, Quota]:
-    return {_key(one.name): _quota(one) for group in groups for one in group.flavors[0].resources}
+def _groups(groups: Sequence[ResourceGroup], flavors: Mapping[str, Flavor]) -> list[FlavorGroup]:
+    """Convert resource groups. A resource that several list, such as GPUs under two names, belongs to the last."""
+    last = {_key(one.name): group for group in groups for one in group.flavors[0].resources}
+    return [
+        FlavorGroup(
+            frozenset(resource for resource, owner in last.items() if owner is group),
+            tuple(flavors[one.name] for one in group.flavors),
+        )
+        for group in groups
+    ]
+
+
+def _quotas(groups: Sequence[ResourceGroup], flavors: Mapping[str, Flavor]) -> dict[str, Quota]:
+    listed = (flavor for group in groups for flavor in group.flavors)
+    return {flavors[flavor.name].key(_key(one.name)): _quota(one) for flavor in listed for one in flavor.resources}
 
 
 def _quota(given: ResourceQuota) -> Quota:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ksched.framework.workloads import Workloads
-from ksched.objects import Deployment, Job, KubeObject, Namespace, ReplicaSet, StatefulSet, find_untolerated
+from ksched.objects import PODS, Deployment, Job, KubeObject, Namespace, ReplicaSet, StatefulSet
 from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.kueue_labels import (
     MANAGED,
@@ -21,11 +21,12 @@ from ksched.objects.kueue_labels import (
 from ksched.objects.machinery.meta import LabelSelector, condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
-from ksched.tables import PodView
+from ksched.tables import Memo, PodView, SpecInfo
+from ksched_plugins.shares.flavors import mismatch, pod_set_of, unusable_group
 from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, requests_of
 from ksched_plugins.shares.owners import owner_of
-from ksched_plugins.shares.quota import ClusterQueue
+from ksched_plugins.shares.quota import ClusterQueue, PodSet
 
 Key = tuple[str, str]
 """The namespace and name of a workload."""
@@ -62,6 +63,7 @@ class Submissions:
         self._owners: dict[tuple[str, str, str], KubeObject] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._workloads: Workloads | None = None
+        self._pod_sets: dict[str, Memo[SpecInfo, PodSet]] = {name: Memo() for name in queues}
         self._selectors = {
             name: LabelSelectorMatcher(LabelSelector.model_validate(spec.namespace_selector))
             for name, spec in objects.cluster_queues.items()
@@ -127,6 +129,14 @@ class Submissions:
         namespace = pod.labels.get(SOURCE_NAMESPACE, pod.namespace)
         local = self._queue_name(namespace, source.metadata.labels)
         return None if local is None else self._of_label(pod, source, namespace, local)
+
+    def pod_set(self, pod: PodView, queue: ClusterQueue) -> PodSet:
+        """Return what a pod requests of a queue, and the flavors that it can use."""
+        known = self._pod_sets[queue.name]
+        found = known.get(pod.info)
+        if found is None:
+            found = known[pod.info] = pod_set_of(queue, requests_of(pod) | {PODS: 1}, pod.spec)
+        return found
 
     def _queue_name(self, namespace: str, labels: Mapping[str, str]) -> str | None:
         has_default = (namespace, _DEFAULT_QUEUE) in self._objects.local_queues
@@ -201,11 +211,11 @@ class Submissions:
     def _queue_problems(self, pod: PodView, queue: ClusterQueue) -> Iterator[str]:
         if self._objects.cluster_queues[queue.name].stop_policy != "None":
             yield f"ClusterQueue {queue.name} is stopped (stopPolicy)"
-        taint = find_untolerated(self._objects.taints[queue.name], pod.tolerations, ("NoSchedule", "NoExecute"))
-        if taint is not None:
-            yield f"the pod does not tolerate the taint {taint.key} of the ResourceFlavor of ClusterQueue {queue.name}"
+        if (group := unusable_group(queue, self.pod_set(pod, queue))) is not None:
+            reasons = "; ".join(str(mismatch(flavor, pod.spec)) for flavor in group.flavors)
+            yield f"no flavor of ClusterQueue {queue.name} suits the pod: {reasons}"
         if self._args.quota_check_strategy == "BlockUndeclared":
-            undeclared = [resource for resource in requests_of(pod) if resource not in queue.quotas]
+            undeclared = [name for name in requests_of(pod) if all(name not in one.resources for one in queue.groups)]
             if undeclared:
                 add = "add it, or set quotaCheckStrategy: IgnoreUndeclared"
                 yield f"ClusterQueue {queue.name} has no quota for {resource_names(undeclared)}: {add}"
@@ -219,7 +229,7 @@ class Submissions:
 
 def resource_names(resources: list[str]) -> str:
     """Format resource names for a message."""
-    return ", ".join("GPU" if resource == GPU_MILLI else resource for resource in resources)
+    return ", ".join(resource.replace(GPU_MILLI, "GPU") for resource in resources)
 
 
 def size_of(owner: Job | StatefulSet | None) -> int:

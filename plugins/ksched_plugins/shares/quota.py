@@ -1,7 +1,8 @@
 """Quotas of queues that lend to each other in cohorts, as Kueue counts them.
 
 Upstream: pkg/cache/scheduler/resource_node.go and fair_sharing.go of kubernetes-sigs/kueue, for cohorts without a
-parent. Amounts are integers in the units of pod requests, by resource.
+parent. Amounts are integers in the units of pod requests, by resource. Where a cohort has several flavors, "resource"
+means a resource in one flavor: see :meth:`Flavor.key`.
 """
 
 from __future__ import annotations
@@ -10,10 +11,13 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, NamedTuple
+
+from ksched.objects import Taint
 
 Amounts = Mapping[str, int]
 Policy = Literal["Never", "LowerPriority", "LowerOrNewerEqualPriority", "Any"]
+_IN_FLAVOR = " in flavor "
 
 
 @dataclass(frozen=True)
@@ -30,6 +34,50 @@ class Quota:
         return 0 if self.lending_limit is None else max(0, self.nominal - self.lending_limit)
 
 
+@dataclass(frozen=True, eq=False)
+class Flavor:
+    """A ResourceFlavor: the labels of its nodes, and the taints that its pods have to tolerate."""
+
+    name: str
+    labels: Mapping[str, str] = field(default_factory=dict)
+    taints: Sequence[Taint] = ()
+    is_distinct: bool = True
+    """Whether its quota is counted apart from that of other flavors."""
+
+    def key(self, resource: str) -> str:
+        """Return the name under which a resource of this flavor is counted."""
+        return f"{resource}{_IN_FLAVOR}{self.name}" if self.is_distinct else resource
+
+
+def resource_of(key: str) -> str:
+    """Return the resource of a :meth:`Flavor.key`."""
+    return key.partition(_IN_FLAVOR)[0]
+
+
+class FlavorGroup(NamedTuple):
+    """Resources that a pod gets from one flavor, and the flavors in the order in which they are tried."""
+
+    resources: frozenset[str]
+    flavors: tuple[Flavor, ...]
+
+
+class Fungibility(NamedTuple):
+    """A queue's ``flavorFungibility``: when the search for a flavor stops, and what is preferred if it does not."""
+
+    stops_to_borrow: bool = True
+    stops_to_preempt: bool = False
+    prefers_preemption: bool = False
+
+
+class PodSet(NamedTuple):
+    """Pods that get the same flavors. Both fields have an entry for each resource group that the pods use."""
+
+    requests: tuple[tuple[tuple[str, int], ...], ...]
+    """The requests of one pod."""
+    flavors: tuple[tuple[Flavor, ...], ...]
+    """The flavors that the pods can use."""
+
+
 @dataclass(eq=False)
 class Workload:
     """Pods that are admitted together. ``created`` orders those of one priority, ``admitted`` is when it got its quota.
@@ -43,6 +91,21 @@ class Workload:
     created: int = 0
     admitted: int = 0
     evicted: bool = False
+    pod_sets: dict[PodSet, int] = field(default_factory=dict)
+    """The number of pods of each set."""
+    flavors: dict[PodSet, tuple[Flavor, ...]] = field(default_factory=dict)
+    """The flavors that ``requests`` are counted in; provisional until it is admitted."""
+
+    def resize(self, pod_set: PodSet, pods: int) -> Amounts:
+        """Add pods, or remove them if ``pods`` is negative, and return the requests of one of them."""
+        chosen = self.flavors.setdefault(pod_set, tuple(flavors[0] for flavors in pod_set.flavors))
+        groups = zip(chosen, pod_set.requests, strict=True)
+        each = {flavor.key(name): amount for flavor, requests in groups for name, amount in requests}
+        self.requests = {key: self.requests.get(key, 0) + pods * each.get(key, 0) for key in {**self.requests, **each}}
+        self.pod_sets[pod_set] = self.pod_sets.get(pod_set, 0) + pods
+        if not self.pod_sets[pod_set]:
+            del self.pod_sets[pod_set], self.flavors[pod_set]
+        return each
 
 
 @dataclass(eq=False)
@@ -63,6 +126,8 @@ class ClusterQueue:
     """queueingStrategy StrictFIFO."""
     workloads: dict[str, Workload] = field(default_factory=dict)
     usage: Counter[str] = field(default_factory=Counter)
+    groups: Sequence[FlavorGroup] = ()
+    fungibility: Fungibility = field(default_factory=Fungibility)
 
     def __post_init__(self) -> None:
         if self.cohort is not None:
@@ -141,17 +206,20 @@ class ClusterQueue:
     def share(self) -> tuple[bool, float]:
         """Return the share that orders a cohort's queues under fair sharing, lowest first.
 
-        It is the largest borrowed fraction of any lendable resource, in thousandths, divided by the weight. A borrowing
-        queue of weight 0 ranks last.
+        It is the largest borrowed fraction of any lendable resource, in thousandths, divided by the weight. The
+        flavors of a resource are added up. A borrowing queue of weight 0 ranks last.
         """
         cohort = self.cohort
         if cohort is None:
             return (False, 0.0)
+        borrowed: dict[str, int] = {}
+        for key, quota in self.quotas.items():
+            if (amount := self.used(key) - quota.nominal) > 0:
+                borrowed[resource_of(key)] = borrowed.get(resource_of(key), 0) + amount
         most = 0.0
-        for resource in self.quotas:
-            borrowed, lent = self.used(resource) - self.quota(resource).nominal, cohort.lent(resource)
-            if borrowed > 0 and lent > 0:
-                most = max(most, borrowed * 1000 / lent)
+        for resource, amount in borrowed.items():
+            if (lent := cohort.lent_in_all_flavors(resource)) > 0:
+                most = max(most, amount * 1000 / lent)
         if not most:
             return (False, 0.0)
         return (False, most / self.weight) if self.weight else (True, most)
@@ -170,6 +238,11 @@ class Cohort:
         """Return the quota of the cohort, including what the queues lend to it."""
         lent = sum(queue.quota(resource).nominal - queue.quota(resource).kept for queue in self.queues)
         return lent + self.own.get(resource, _NOTHING).nominal
+
+    def lent_in_all_flavors(self, resource: str) -> int:
+        """Return the sum of :meth:`lent` over the flavors of a resource."""
+        keys = {*self.own, *(key for queue in self.queues for key in queue.quotas)}
+        return sum(self.lent(key) for key in keys if resource_of(key) == resource)
 
     def free(self, resource: str) -> int:
         """Return the unused lent quota; negative when overcommitted."""
