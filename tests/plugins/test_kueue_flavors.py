@@ -11,7 +11,6 @@ from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.flavors import mismatch, pod_set_of
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.quota import Flavor, Workload
-
 from tests.plugins.test_kueue_manifests import QUEUE, job, kueue, pod, profile, template
 
 
