@@ -67,6 +67,7 @@ class JobRows:
         self._refuse(self.limit > MAX_US / US_PER_S, "time_limit", "is more than 290 years")
         self.gpus, self.gpu_milli = self._gpus()
         self._numbering()
+        self.gang_min = self._gang_min()
 
     # ------------------------------------------------------------------------------------------------- cells
 
@@ -79,7 +80,7 @@ class JobRows:
             return np.zeros(len(self.rows), dtype=np.int64), np.zeros(len(self.rows), dtype=bool)
         return self.clock.read(self.rows, self.taken[name])
 
-    def _number(self, name: str, default: int) -> Array:
+    def _number(self, name: str, default: int | Array) -> Array:
         if name not in self.taken:
             return np.full(len(self.rows), default)
         values, present = self.rows.integers(self.taken[name].column)
@@ -116,6 +117,13 @@ class JobRows:
         share = (wanted > 0) & (wanted < 1)
         milli = np.where(share, np.maximum(np.rint(wanted * 1000), 1), 1000 * (wanted > 0))
         return np.ceil(wanted).astype(np.int64), milli.astype(np.int64)
+
+    def _gang_min(self) -> Array:
+        """Return the quorum of each job: that in its first row, else all its pods with ``gangs``, else 1."""
+        size = self.n_pods[self.job]
+        least = self._number("gang_min", size if self.gangs else 1)
+        self._refuse((least < 1) | (least > size), "gang_min", "is not between 1 and the job's number of pods")
+        return np.asarray(least[self.first])
 
     def _refuse(self, wrong: Array, name: str, text: str, hint: str | None = None) -> None:
         if wrong.any():

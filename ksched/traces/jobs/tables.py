@@ -89,7 +89,7 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
         "kind": np.full(len(jobs.first), WorkloadKind.JOB.value, dtype=np.uint8),
         "t_submit": submit,
         "final_state": states.take(pa.array(jobs.last_row)),
-        "gang_min": jobs.n_pods if jobs.gangs else np.ones(len(jobs.first), dtype=np.int32),
+        "gang_min": jobs.gang_min,
         "n_pods": jobs.n_pods,
     }
     texts = {"name": "job", "user": "user", "tenant": "tenant", "queue": "queue", "app": "app", "model": "model"}

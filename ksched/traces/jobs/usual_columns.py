@@ -73,6 +73,7 @@ JOB_COLUMNS = (
     _meaning("pods", "number", "how many equal pods the row stands for; requests are those of one", "num_pods replicas "
              "instances num_instances instance_num inst_num worker_num num_workers workers num_tasks tasks node_num "
              "num_nodes nodes"),
+    _meaning("gang_min", "number", "the fewest pods of the job that run together; makes it a gang", "min_member"),
     _meaning("cpu", "cpu", "CPU a pod asks for", CPU),
     _meaning("memory", "memory", "memory a pod asks for", MEMORY),
     _meaning("cpu_used", "cpu", "CPU a pod used on average", "used_cpu"),

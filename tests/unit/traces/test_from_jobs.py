@@ -90,6 +90,14 @@ def test_what_cannot_be_is_refused_with_its_line(fault: str, tmp_path: Path) -> 
     assert message in str(error.value)
 
 
+@pytest.mark.parametrize(("gangs", "expected"), [(False, [2, 1]), (True, [2, 3])])
+def test_a_column_gives_the_quorum_of_a_gang(tmp_path: Path, gangs: bool, expected: list[int]) -> None:
+    made = read(tmp_path, "job,submit,run,pods,gang_min,cpu\na,0,9,4,2,1\nb,1,9,3,,1\n", gangs=gangs)
+    assert made.workloads["gang_min"].to_pylist() == expected
+    with pytest.raises(InputError, match=r":2: column gang_min: .*5.* is not between 1 and"):
+        read(tmp_path, "job,submit,run,pods,gang_min,cpu\na,0,9,4,5,1\n")
+
+
 def test_rows_of_one_job_are_its_pods_and_a_count_stands_for_equal_ones(tmp_path: Path) -> None:
     made = read(tmp_path, "job,task,submit,run,pods,cpu\na,x,0,9,2,1\nb,x,1,9,1,1\na,y,2,9,3,4\n", gangs=True)
     assert pods(made, "workload_id", "index", "cpu_milli") == [
