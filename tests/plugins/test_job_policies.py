@@ -56,6 +56,13 @@ def test_a_suspended_job_keeps_its_work_and_pays_the_overheads(tmp_path, expand)
     assert columns(output, "jobs", "wait_s", "useful_cpu_s", "wasted_cpu_s") == [(3, 100, 6), (0, 2, 1)]
 
 
+def test_the_remaining_time_includes_overheads_but_not_as_progress(tmp_path):
+    """At 105 s the first job has 5 s of its restart and 80 s of work left, so the one of 20 s preempts it."""
+    jobs = [(0, 100, 1), (20, 10, 1), (105, 20, 1)]
+    output = run(tmp_path, "ShortestRemainingTime", jobs, job_overheads={"suspend": "80s"})
+    assert ends(output) == [125 + 80 + 80, 30, 125]
+
+
 def test_waiting_jobs_cost_no_attempts_and_keep_their_order(tmp_path):
     output = run(tmp_path, "ShortestJobFirst", [(0, 100, 1), (1, 0.5, 1), (2, 50, 1), (100.2, 1000, 1)])
     assert ends(output) == [100, 100.5, 150.5, 1150.5]
@@ -81,6 +88,19 @@ def test_a_policy_may_name_nodes(tmp_path):
 def test_an_impossible_plan_names_the_job_and_the_reason(tmp_path, nodes, size, words):
     with pytest.raises(PluginError, match=words):
         run(tmp_path, Pinned, [(0, 9, size), (1, 9, size)], [{}] * nodes)
+
+
+class TooFewNodes:
+    name = "TooFewNodes"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        for row in np.flatnonzero(jobs.pods == 3):
+            plan.run(row, 3, nodes=[0, 1])
+
+
+def test_a_plan_needs_a_node_for_each_pod(tmp_path):
+    with pytest.raises(PluginError, match="2 nodes are given for 3 pods"):
+        run(tmp_path, TooFewNodes, [(0, 9, 3)], [{}] * 3)
 
 
 @pytest.mark.parametrize(("score", "used"), [("BestFit", 1), ("WorstFit", 2)])
@@ -152,6 +172,7 @@ def test_an_elastic_job_runs_at_any_size_in_its_range(tmp_path, sizes, end, pod_
     assert columns(output, "jobs", "useful_cpu_s", "wasted_cpu_s") == [(pytest.approx(480), 0)]
     held = [stop - start for start, stop in columns(output, "pods", "t_scheduled_us", "t_end_us") if start is not None]
     assert sum(held) / S == pytest.approx(pod_seconds)
+    assert any("take turns" in text for text in output.warnings) == (min(sizes) < 4)
 
 
 @pytest.mark.slow

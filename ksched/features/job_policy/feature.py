@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, cast
 
 import pyarrow as pa
@@ -15,7 +15,7 @@ from ksched.cluster.scheduler.job_level import JobLevel
 from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.common.options import Options
 from ksched.errors import InputError, nearest
-from ksched.framework.jobs.store import Job, Successor
+from ksched.framework.jobs.store import Job, JobStore, Successor
 from ksched.objects import ObjectMeta, Pod
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF
 from ksched.objects.wellknown import ESTIMATED_RUN, JOB_ANNOTATION, MODEL, REQUESTED_RUN, WORKLOAD_ANNOTATION
@@ -28,6 +28,7 @@ from ksched.traces.pod_metadata import LABELS
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
 from ksched.traces.specs import object_name
+from ksched.units import SECOND
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
@@ -75,6 +76,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
         self._recorder, self._ledger = recorder, recorder.ledger
+        self._kernel, self._has_shrunk = cluster.kernel, False
         self._rows: list[tuple[Any, ...]] = []
         self._batches: list[pa.RecordBatch] = []
         self._policies = {policy.name: policy for level in self._levels for policy in level.planner.policies}
@@ -83,19 +85,26 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
         workers = _Workers(cast("AssembledCluster", cluster).workload_client(cluster.api.client("trace")))
         for level in self._levels:
             level.reports.as_attempts = False
-            level.reports.on_event.append(self._decided)
+            level.reports.on_event.append(partial(self._decided, level.planner.store))
+            level.planner.store.start_overhead_s = self._ledger.progress.start_overhead / SECOND
             level.workers, level.planner.store.can_grow = workers, True
 
-    def _decided(self, event: JobEvent) -> None:
+    def _decided(self, store: JobStore, event: JobEvent) -> None:
         job, action, size, plugin, reason, pods = event
         self._rows.append((self._recorder.now_us, job, pods[0].key, action, size, plugin, reason or None))
         if len(self._rows) == _BATCH_ROWS:
             self._flush()
         if action == "wait":
             self._recorder.pods.held_back(pods, f"{plugin}: {reason}")
-        elif action != "start" and (self.options or getattr(self._policies[plugin], "saves_work", True)):
+            return
+        record = store.by_pod[pods[0].uid]
+        self._has_shrunk |= 0 < size < record.submitted
+        if action != "start" and (self.options or getattr(self._policies[plugin], "saves_work", True)):
+            overhead = getattr(self.options, action, None)
             for pod in pods:
-                self._ledger.suspend(pod.uid, getattr(self.options, action, None))
+                self._ledger.suspend(pod.uid, overhead)
+            if overhead is not None:
+                store.charge_restart(record, self._kernel.now, overhead / SECOND)
 
     def _flush(self) -> None:
         if self._rows:
@@ -117,6 +126,11 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
 
     def warnings(self, end_ns: int) -> Sequence[str]:
         found = [text for level in self._levels for text in level.planner.warnings]
+        if self._has_shrunk:
+            found.append(
+                "elastic jobs ran below their submitted size, and their wait includes the time that their pods take "
+                "turns; compare JCT instead"
+            )
         for policy in self._policies.values():
             for column, name in getattr(policy, "named_owners", ()):
                 known = {text for level in self._levels for text in level.planner.store.texts[column]} - {""}

@@ -230,6 +230,8 @@ class JobPlan:
             rows = [table.index.get(node, node) for node in named]
             if unknown := [node for node in rows if type(node) is not int or not 0 <= node < table.n]:
                 raise self._impossible(row, f"there is no node {unknown[0]!r}")
+            if size is not None and size > len(rows):
+                raise self._impossible(row, f"{len(rows)} nodes are given for {size} pods", "name a node for each pod")
             limits, size = np.bincount(rows, minlength=table.n), len(rows) if size is None else size
         problem = self._start(row, size, limits, _NO_ROWS)
         if problem is not None:

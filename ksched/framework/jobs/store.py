@@ -82,6 +82,8 @@ class Job:
     """The nodes on which pods of such a job have done their work, and others are to take over."""
     start: Start | None = None
     min_size: int = 1
+    saved_s: float = 0
+    """Its ``done_s`` when a job policy last stopped it."""
     is_listed: bool = False
     was_interrupted: bool = False
     required_labels: Labels = ()
@@ -121,6 +123,7 @@ class JobStore:
         """Whether something creates the additional pods of elastic jobs."""
         self.can_shrink = False
         """Whether elastic jobs keep their size as pods finish, which lets them run below the submitted one."""
+        self.start_overhead_s = 0.0
         self._objects = objects
         self._by_key: dict[Hashable, Job] = {}
         self._absent: dict[Job, None] = {}
@@ -209,7 +212,15 @@ class JobStore:
             *[inf if time is None else time for time in times],
         )
         self.state[slot] = 0
+        self.columns["done_s"][slot] = -self.start_overhead_s
         return job
+
+    def charge_restart(self, job: Job, now: int, overhead_s: float) -> None:
+        """Set back the ``done_s`` of a job that stops now, by the overhead with which it will resume."""
+        state = self.state[job.slot]
+        done = state["done_s"] + state["done_s_rate"] * (now - state["since"]) / SECOND
+        job.saved_s = max(job.saved_s, done)
+        state["done_s"] += job.saved_s - (overhead_s if job.saved_s else self.start_overhead_s) - done
 
     def sync(self, now: int) -> None:
         """Write the ``dirty`` jobs to the columns."""

@@ -61,7 +61,7 @@ class JobTable:
     stalled = _Column("Whether admitted pods of it found no node and wait in the scheduling queue.")
     ran_s = _Column("Its time on nodes, over all attempts.")
     service = _Column("Its attained service in GPU-seconds, or in core-seconds if it requests no GPU.")
-    done_s = _Column("``ran_s`` weighted by the speedup of the sizes at which it ran.")
+    done_s = _Column("``ran_s`` weighted by the speedup of the sizes at which it ran, less its job overheads.")
     user = _Column('Its user; "" if unknown.')
     tenant = _Column('Its tenant; "" if unknown.')
     queue = _Column('Its queue; "" if unknown.')
@@ -113,7 +113,7 @@ class JobTable:
 
     @cached_property
     def left_s(self) -> FloatArray:
-        """Its estimated remaining run time at the submitted size; 0 once it overruns."""
+        """Its estimated remaining run time at the submitted size, with any overhead that is due; 0 once it overruns."""
         return _read_only(np.maximum(self.estimate_s - self.done_s, 0))
 
     @cached_property

@@ -72,19 +72,25 @@ class JobOrder(OrderHooks):
             waiting = np.unique(ranks[plan.waiting])
             for row in np.flatnonzero(plan.sizes).tolist():
                 for rank in waiting[waiting.searchsorted(ranks[row]) :][:1].tolist():
-                    if (wait_s := self.falls_behind_in(jobs.pod(row), jobs.ran_s.item(row), rank)) is not None:
+                    if (
+                        wait_s := self.falls_behind_in(jobs.pod(row), self._run_times(jobs).item(row), rank)
+                    ) is not None:
                         plan.wake_at(plan.now_s + max(wait_s, 1e-6))
+
+    def _run_times(self, jobs: JobTable) -> FloatArray:
+        """Return the ``ran_s`` that jobs are ranked with."""
+        return jobs.ran_s
 
     def _job_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
         """Return all ranks, asking again for those whose run time has changed."""
         ranks, ranked_at = plan.memory("rank"), plan.memory("ranked at", np.nan)
-        stale = ((ranked_at != jobs.ran_s) | self.order_changes) & (plan.waiting | self._args.preempt)
+        stale = ((ranked_at != self._run_times(jobs)) | self.order_changes) & (plan.waiting | self._args.preempt)
         for row in stale.nonzero()[0].tolist():
-            rank: Any = self.rank(jobs.pod(row), jobs.ran_s.item(row))
+            rank: Any = self.rank(jobs.pod(row), self._run_times(jobs).item(row))
             if isinstance(rank, tuple | list | str):  # sortable, but does not fit in a column
-                keys = [self.rank(jobs.pod(each), ran_s) for each, ran_s in enumerate(jobs.ran_s.tolist())]
+                keys = [self.rank(jobs.pod(each), ran_s) for each, ran_s in enumerate(self._run_times(jobs).tolist())]
                 return np.unique(np.fromiter(keys, dtype=object), return_inverse=True)[1]
-            ranks[row], ranked_at[row] = float(rank), jobs.ran_s[row]
+            ranks[row], ranked_at[row] = float(rank), self._run_times(jobs)[row]
         return ranks
 
     def _fill(self, plan: JobPlan, order: IntArray) -> None:
@@ -102,7 +108,9 @@ class JobOrder(OrderHooks):
         return (-pod.priority, rank, created or "", pod.gang or "", queued_at)
 
     def _order_by_key(self, plan: JobPlan, jobs: JobTable) -> IntArray:
-        self._ran_s = {jobs.pod(row).uid: jobs.ran_s.item(row) for row in np.flatnonzero(jobs.ran_s).tolist()}
+        self._ran_s = {
+            jobs.pod(row).uid: self._run_times(jobs).item(row) for row in np.flatnonzero(self._run_times(jobs)).tolist()
+        }
         return order_by_key(self, plan, jobs)
 
     def _preempt_by_rank(self, plan: JobPlan, jobs: JobTable, ranks: FloatArray) -> None:

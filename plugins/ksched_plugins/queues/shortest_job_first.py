@@ -7,7 +7,9 @@ from typing import Literal
 
 from pydantic import Field
 
+from ksched.framework import JobTable
 from ksched.tables import PodView
+from ksched.tables.arrays import FloatArray
 from ksched_plugins.queues.job_order import JobOrder, OrderArgs
 from ksched_plugins.queues.job_size import job_size
 
@@ -35,6 +37,10 @@ class ShortestJobFirst(JobOrder):
     def __init__(self, args: ShortestJobFirstArgs) -> None:
         super().__init__(args)
         self._by_service = args.by == "service"
+
+    def _run_times(self, jobs: JobTable) -> FloatArray:
+        """Count only the time in which a job made progress."""
+        return jobs.done_s
 
     def rank(self, pod: PodView, ran_s: float) -> float:
         """Rank by the estimate less the time already run."""
