@@ -68,6 +68,8 @@ class Program:
 
     def stop(self, grace_s: float = 0) -> None:
         """End the program and its children: with SIGTERM if there is a grace period, then with SIGKILL."""
+        if self._watchdog.returncode is not None:  # stopped before; its process id may be another's by now
+            return
         if grace_s and self.exit_code is None:
             self._signal(signal.SIGTERM)
             with suppress(subprocess.TimeoutExpired):

@@ -88,8 +88,7 @@ class RealCluster:
 
     def stop(self):
         if self.scheduler is not None:
-            self.scheduler.process.terminate()  # releases the Lease
-            self.scheduler.process.wait(30)
+            self.scheduler.stop(30)  # releases the Lease
 
     def states(self, prefix):
         """The node of each pod, or why it has none."""
