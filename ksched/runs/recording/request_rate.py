@@ -29,6 +29,6 @@ class RequestRate:
             return ()
         return (
             f"pods were scheduled faster than kube-scheduler's rate limit allows ({self._limit.qps:g} requests a "
-            f"second, {self._limit.burst} at once), so real waits can be longer; `cluster: {{preset: realistic}}` "
+            f"second, {self._limit.burst} at once), so real waits can differ; `cluster: {{preset: realistic}}` "
             "applies the limit",
         )
