@@ -13,11 +13,13 @@ from unittest.mock import patch
 import pytest
 
 import ksched
+from ksched import Framework
 from ksched.cluster.scheduler import bulk_retries
 from ksched.runs import drivers
 from ksched.runs.recording import decision_log
 from ksched.runs.recording.failure_log import FailureLog
 from ksched.runs.simulation import Simulation
+from tests.unit.experiments.small import S, make_trace, run_one
 
 from .features import FEATURES, draw_features, draw_scenario, refused_pair
 
@@ -80,6 +82,18 @@ def list_nothing(simulation):
 def test_most_kinds_of_failure_are_made_in_bulk(features, tmp_path):
     in_bulk, run = compare(backlogged(5, features), tmp_path)
     assert in_bulk > run.table("events")["count"].sum() / 3
+
+
+@pytest.mark.slow
+def test_waiting_gangs_are_retried_in_bulk(tmp_path):
+    """Each of 100 completions retries 60 gangs that never fit."""
+    gangs = [{"workload_id": number, "index": index} for number in range(60) for index in range(2)]
+    singles = [{"workload_id": 60 + number, "t_submit": 20 * S * (number + 1), "run_us": S} for number in range(100)]
+    make_trace(tmp_path, gangs + singles, [{}], gangs=True)
+    with patch.object(Framework, "schedule", autospec=True, side_effect=Framework.schedule) as schedule:
+        output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods"})
+    assert output.tables["decisions"].num_rows > 6000
+    assert schedule.call_count < 1500
 
 
 @pytest.mark.slow

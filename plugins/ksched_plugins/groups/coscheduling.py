@@ -170,7 +170,8 @@ class Coscheduling:
             return Status.unschedulable(text, resolvable=False)
         if least > 1 and gang.first not in (None, pod.uid):
             return _NOT_FIRST
-        if least > 1 and cycle.now < gang.backoff_until:
+        # Reading the clock rules out bulk retries, so only a gang with a back-off does it.
+        if least > 1 and gang.backoff_until and cycle.now < gang.backoff_until:
             cycle.retry_after((gang.backoff_until - cycle.now) / SECOND)
             return Status.unschedulable("the gang failed recently (podGroupBackoffSeconds)", resolvable=False)
         if group is not None and not (gang.held or gang.started) and (short := _resource_gap(group, cycle.cluster)):
