@@ -10,7 +10,7 @@ axes:
     kube-scheduler: {command: kube-scheduler}
     modelled: {}
     best-fit: {score: {BestFit: 1}}
-  seed: [1, 2, 3]
+  seed: [1, 2]
 
 trace:
   path: traces/surge
