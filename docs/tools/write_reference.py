@@ -29,6 +29,7 @@ from ksched.framework import (
     JobPlan,
     JobTable,
     MinMaxNormalizer,
+    NodeRequest,
     Status,
     descheduling,
     protocols,
@@ -280,7 +281,7 @@ def plugin_contract() -> str:
             *(documented(value, value.__name__, level=3) for value in (NodeView, DeviceView, PodView, Cycle, Status)),
             *(
                 documented(value, value.__name__, level=3)
-                for value in (PodColumns, QueuedPods, RunningPods, Batch, JobTable, JobPlan)
+                for value in (PodColumns, QueuedPods, RunningPods, Batch, JobTable, JobPlan, NodeRequest)
             ),
             *(documented(value, value.__name__, level=3) for value in _OF_GROUPS),
             "## Extension points and attributes",

@@ -105,6 +105,10 @@ class JobPolicy(Protocol):
     and a value from its arguments, such as ``("user", "ann")``; a run warns of those that no job has.
     A method ``connect_workloads(workloads)`` receives a :class:`ksched.framework.workloads.Workloads`.
     ``restricts_nodes = True`` lets an "admit" policy call ``plan.require_labels``.
+
+    One "topology" policy chooses the nodes of the jobs that the others start; alone, jobs start by priority and age.
+    Its ``node_chooser(pods)`` receives a job's pods. It returns None to leave the job to the scores, or a function from
+    a :class:`ksched.framework.NodeRequest` to the result of its ``fit``, which is empty if the job has to wait.
     """
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> IntArray | BoolArray | None: ...
@@ -572,7 +576,7 @@ _LATER: dict[str, tuple[str, ...]] = {
 """ksched 0.1.0 left these names to authors. A method is meant for ksched only if its parameters have these names."""
 
 
-JOB_STAGES = ("admit", "allocate", "backfill")
+JOB_STAGES = ("admit", "topology", "allocate", "backfill")
 _Method = TypeVar("_Method", bound=Callable[..., Any])
 
 

@@ -12,6 +12,7 @@ import numpy.typing as npt
 
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import Placement
+from ksched.framework.jobs.node_request import Fit
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import line_of
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
@@ -97,6 +98,10 @@ class JobPlan:
     def domains(self, row: int) -> Sequence[BoolArray | None]:
         """Return the sets of nodes within one of which a pod group has to run; None stands for all nodes."""
         return self._planner.domains(self._jobs.record(row))
+
+    def chosen_fit(self, row: int) -> Fit | None:
+        """Return the function that fits a job's missing pods, if a topology policy chooses their nodes."""
+        return self._planner.chosen_fit(self._jobs.record(row), int(self.missing(row)), self.placement(row).rows)
 
     def room(self, row: int, *, empty: bool = False) -> Int64Array:
         """Count how many more pods of a job fit on each node, or would in an ``empty`` cluster, int64[nodes]."""
@@ -341,6 +346,7 @@ class JobPlan:
         if kept is not present:
             vacated[[node for node in present.rows if node >= 0]] = True
         stopped = (other for other, change in self.changes.items() if change.stops and other != row)
+        chosen_fit = self._planner.chosen_fit(job, least - len(kept.rows), kept.rows)
         found = self._planner.place(
             job,
             job.shapes_at(most)[len(kept.rows) :],
@@ -350,6 +356,7 @@ class JobPlan:
             None if limits is None else limits - np.bincount(np.array(kept.rows, dtype=int), minlength=len(limits)),
             chain(map(self._jobs.record, stopped), [] if kept is present else [job]),
             ((other, self._jobs.record(other), self.placement(other)) for other in victims.tolist()),
+            chosen_fit,
         )
         if isinstance(found, str):
             return found
@@ -357,6 +364,8 @@ class JobPlan:
         for other in evicted:
             self._set(other, Change(_NOWHERE, True, self.policy, None, f"preempted for {job.template.job}", row))
         rows = kept.rows + nodes
+        if chosen_fit:
+            limits = np.bincount(np.array([node for node in rows if node >= 0], dtype=int), minlength=len(vacated))
         self._set(row, Change(Placement(rows, job.shapes_at(len(rows))), kept is not present, self.policy, limits))
         if not nodes:
             del self.changes[row]

@@ -11,6 +11,7 @@ import numpy as np
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.jobs.node_request import Fit, NodeRequest
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
@@ -62,7 +63,8 @@ class Planner:
         self.warnings: dict[str, None] = {}
         self._framework = framework
         self._placements = Placements(framework.profile, framework.plugins) if points["placementGenerate"] else None
-        self.has_domains = self._placements is not None
+        self._topology = next((policy for policy in policies if job_stage(policy) == "topology"), None)
+        self.has_domains = self._placements is not None or self._topology is not None
         self._now = 0
 
     @property
@@ -89,6 +91,8 @@ class Planner:
                 sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
                 if sizes is not None:
                     _apply_sizes(plan, jobs, sizes)
+        if plan.policy is self._topology is self.policies[-1]:
+            plan.fill(plan.order)
         for key, values in plan.memories.items():
             self.store.memory[key][0][jobs.slots] = values
         return plan, jobs
@@ -122,6 +126,13 @@ class Planner:
             return (None,)
         return [None if nodes is None else np.isin(cycle.cluster.names, list(nodes)) for nodes in found.values()]
 
+    def chosen_fit(self, job: Job, least: int, placed: Sequence[int]) -> Fit | None:
+        """Return the topology policy's replacement for ``capacity.fit``, if it chooses the nodes of this job."""
+        choose = self._topology and call_plugin(self._topology, "node_chooser", job.pods.values())
+        if choose is None:
+            return None
+        return lambda shapes, *rest: choose(NodeRequest(self.capacity, least, placed, shapes, *rest)) if shapes else []
+
     def place(
         self,
         job: Job,
@@ -132,6 +143,7 @@ class Planner:
         limits: Int64Array | None,
         stopped: Iterable[Job],
         victims: Iterable[_Victim],
+        chosen_fit: Fit | None = None,
     ) -> tuple[list[int], list[int]] | str:
         """Find nodes for at ``least`` some of a job's pods, and the victims that this takes.
 
@@ -140,14 +152,14 @@ class Planner:
         Returns:
             Node rows and the victims' rows; otherwise a filter's reason, or "" for lack of capacity.
         """
-        problem, domains = "", self.domains(job)
+        problem, domains, fit = "", self.domains(job), chosen_fit or self.capacity.fit
         while True:
             victims, offered = tee(victims)
-            rows, evicted = self._search(shapes, least, free, vacated, limits, domains, offered)
+            rows, evicted = self._search(shapes, least, free, vacated, limits, domains, offered, fit)
             if len(rows) < least:
                 return problem
             rejected = {}
-            if rows and (evicted or limits is not None):
+            if rows and (evicted or limits is not None or chosen_fit):
                 stopped = list(stopped)
                 own = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
                 rejected = self._rejections(job, shapes[0], own, [*stopped, *(victim for _, victim, _ in evicted)])
@@ -166,6 +178,7 @@ class Planner:
         limits: Int64Array | None,
         domains: Sequence[BoolArray | None],
         victims: Iterable[_Victim],
+        fit_pods: Fit,
     ) -> tuple[list[int], list[_Victim]]:
         """Take victims in order until the pods fit, then reprieve those that are not needed."""
         capacity, left, evicted = self.capacity, free.copy(), list[_Victim]()
@@ -175,7 +188,7 @@ class Planner:
 
         def fit() -> list[int]:
             changed = vacated | (left[0] > free[0]) if evicted else vacated
-            return max([capacity.fit(shapes, left, option, changed) for option in options], key=len, default=[])
+            return max([fit_pods(shapes, left, option, changed) for option in options], key=len, default=[])
 
         rows = fit()
         for victim in victims if len(rows) < least else ():

@@ -115,6 +115,8 @@ class CapacityForecast:
 
     def _fits_on_nodes(self, row: int, time: float) -> bool:
         key = (self._jobs.shape.item(row), self._missing.item(row), int(self._releases[0].searchsorted(time, "right")))
+        if fit := self._plan.has_domains and self._plan.chosen_fit(row):
+            return len(fit(self._shapes(row), self._nodes_at(time), None, True)) == self._missing[row]
         if key not in self._fits:
             shapes, free = self._shapes(row), self._nodes_at(time)
             limits = [None if nodes is None else nodes * len(shapes) for nodes in self._plan.domains(row)]
@@ -133,12 +135,14 @@ class CapacityForecast:
             free, shapes = self._nodes_at(self.starts[other]), self._shapes(other)
             room, request = capacity.room(shapes[0], free, True), capacity.requests[shapes[0]]
             displaced = np.ceil(capacity.requests[shape][request > 0] / request[request > 0]).max()
-            if len(set(shapes)) == 1 and room.sum() - displaced * self._missing[row] >= len(shapes):
+            fit = self._plan.has_domains and self._plan.chosen_fit(other)
+            if not fit and len(set(shapes)) == 1 and room.sum() - displaced * self._missing[row] >= len(shapes):
                 continue
             # Set nodes aside for it, preferring those that are of no use to this job.
-            rows = capacity.fit(shapes, free, (self._plan.room(row) == 0) * len(shapes), True)
+            useless = (self._plan.room(row) == 0) * len(shapes)
+            rows = (fit or capacity.fit)(shapes, free, useless, True)
             capacity.add(free, Placement(rows, shapes[: len(rows)]), -1)
-            rest = capacity.fit(shapes[len(rows) :], free, None, True)
+            rest = (fit or capacity.fit)(shapes[len(rows) :], free, None, True)
             capacity.add(free, Placement(rest, shapes[len(rows) :][: len(rest)]), -1)
             spare = capacity.room(shape, free, True)
             limits = spare if limits is None else np.minimum(limits, spare)
