@@ -34,7 +34,7 @@ from ksched.framework.status import Code, Status
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.parsing import UNUSABLE, Parser
-from ksched.live.scheduler import CLEAR_CACHES_S, Configure, LiveScheduler, clear_caches, first_error, nearest_version
+from ksched.live.scheduler import Configure, LiveScheduler, first_error, free_memory, nearest_version
 from ksched.objects import Node, Pod
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.tables import PodView
@@ -277,7 +277,7 @@ async def serve(
         async with AsyncExitStack() as stack:
             nodes: Nodes
             if kubeconfig is None:
-                nodes, background = Sent(configure(None).profiles[0]), _clear_caches
+                nodes, background = Sent(configure(None).profiles[0]), free_memory
             else:
                 connection = await stack.enter_async_context(Connection(kubeconfig, warn))
                 configuration = configure(nearest_version(await connection.version()))
@@ -296,9 +296,3 @@ async def serve(
 
 def _framework_of(live: LiveScheduler) -> Framework | None:
     return None if live.current is None else live.current.frameworks[_NOBODY]
-
-
-async def _clear_caches() -> None:
-    while True:
-        await asyncio.sleep(CLEAR_CACHES_S)
-        clear_caches()

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import signal
+import sys
 import time
 import traceback
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
@@ -18,6 +20,7 @@ from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
 from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
+from ksched.common.randomness import text_key
 from ksched.common.times import format_timestamp
 from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration
@@ -40,6 +43,7 @@ from ksched.tables.memo import clear_memos
 
 CLEAR_CACHES_S = 20
 """Every real pod has a spec object of its own, which the caches that are keyed by it keep alive."""
+_COLLECT_AT_GROWTH = 1.02
 _SHORTEST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 30.0
 
 
@@ -192,7 +196,7 @@ class LiveScheduler:
         clock = RealClock(kernel)
         api = self._api_type(self._connection, clock, kernel, tasks, self._parser, self._warn)
         self._scheduler = scheduler = self._build(kernel, api)
-        tasks.create_task(_clear_caches(scheduler))
+        tasks.create_task(free_memory(_frameworks(scheduler)))
         try:
             await clock.run()
         except Exception as error:
@@ -235,18 +239,28 @@ def _frameworks(scheduler: Scheduler) -> list[RecoveringFramework]:
     return cast("list[RecoveringFramework]", list(scheduler.frameworks.values()))
 
 
-async def _clear_caches(scheduler: Scheduler) -> None:
+async def free_memory(frameworks: Sequence[RecoveringFramework] = ()) -> None:
+    """Clear the caches periodically, and collect garbage once the heap has grown.
+
+    Cleared caches leave reference cycles of old objects. Python's collector counts net allocations, so at a steady
+    load it reaches the oldest generation only after hours.
+    """
+    blocks = 0
     while True:
         await asyncio.sleep(CLEAR_CACHES_S)
         clear_caches()
-        for framework in _frameworks(scheduler):
+        for framework in frameworks:
             framework.clear_cache()
+        if sys.getallocatedblocks() >= _COLLECT_AT_GROWTH * blocks:
+            gc.collect()
+            blocks = sys.getallocatedblocks()
 
 
 def clear_caches() -> None:
-    """Clear the process's caches of results by object."""
+    """Clear the process's caches of results by object or by name."""
     forget_results()
     clear_memos()
+    text_key.cache_clear()
 
 
 def _without_pre_bind(configuration: SchedulerConfiguration) -> SchedulerConfiguration:

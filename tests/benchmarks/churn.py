@@ -145,10 +145,10 @@ class Workload:
 
     # -- arrivals -------------------------------------------------------------------------------------------
 
-    async def arrive(self, seconds: float) -> None:
+    async def arrive(self, seconds: float, rate: float) -> None:
         began = time.monotonic()
         for number in count():
-            await asyncio.sleep(max(0, began + number / ARRIVALS_PER_S - time.monotonic()))
+            await asyncio.sleep(max(0, began + number / rate - time.monotonic()))
             if time.monotonic() - began > seconds:
                 return
             if self.pods.is_current and len(self.pods.objects) < MAX_PODS:
@@ -360,7 +360,9 @@ def _check_memory(result: Result) -> None:
             result.violations.append(f"the leader grew from {middle:.0f} to {last:.0f} MiB")
 
 
-async def run(plane: ControlPlane, seconds: float, seed: int = 0) -> Result:
+async def run(
+    plane: ControlPlane, seconds: float, seed: int = 0, *, rate: float = ARRIVALS_PER_S, faults: bool = True
+) -> Result:
     """Let pods arrive for ``seconds``, wait until all have run, and return what was found."""
     result = Result()
     _set_up(plane)
@@ -372,8 +374,8 @@ async def run(plane: ControlPlane, seconds: float, seed: int = 0) -> Result:
                 background = [*map(tasks.create_task, endless)]
                 await schedulers.leader()
                 background.append(tasks.create_task(_sample_memory(schedulers, result)))
-                faults = _inject_faults(plane, schedulers, result, seconds * SHARE_WITH_FAULTS)
-                await asyncio.gather(faults, workload.arrive(seconds))
+                injected = [_inject_faults(plane, schedulers, result, seconds * SHARE_WITH_FAULTS)] if faults else []
+                await asyncio.gather(*injected, workload.arrive(seconds, rate))
                 deadline = time.monotonic() + DRAIN_S
                 while workload.leftovers() and time.monotonic() < deadline:
                     await asyncio.sleep(0.5)
@@ -390,10 +392,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=600, help="for how long pods arrive")
     parser.add_argument("--seed", type=int, default=0)
+    parser.add_argument("--rate", type=float, default=ARRIVALS_PER_S, help="arrivals per second")
+    parser.add_argument("--no-faults", action="store_true", help="leave one leader undisturbed throughout")
     parser.add_argument("--logs", type=Path, help="keep the logs in this new directory")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, ControlPlane(options.logs or Path(folder)) as plane:
-        result = asyncio.run(run(plane, options.seconds, options.seed))
+        result = asyncio.run(run(plane, options.seconds, options.seed, rate=options.rate, faults=not options.no_faults))
     print("seconds  leader  resident MiB")
     for at, pid, size in result.memory[:: max(1, len(result.memory) // 20)]:
         print(f"{at:7.0f} {pid:7} {size:13.1f}")
