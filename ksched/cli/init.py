@@ -53,7 +53,6 @@ class MyPolicy:
     """Keeps 10% of each node's memory free and prefers nodes with an SSD."""
 
     name = "MyPolicy"
-    node_local = True  # results depend only on the node and the pod's spec, so they can be cached
 
     def filter(self, cycle, pod, nodes):
         """Return {reason: boolean mask of the rejected nodes}."""
@@ -90,6 +89,9 @@ trace:
   # Every policy runs on the same eight workloads.
   replicates: {draws: 8}
   replay: {mode: timestamp, decisions: counted}
+
+# Under every policy, a preempted job starts again from the beginning. With `resume`, it keeps its work.
+on_preemption: restart
 """
 
 FILES = {"my_policy.py": POLICY, "my_experiment.yaml": EXPERIMENT}

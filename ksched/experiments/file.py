@@ -49,6 +49,8 @@ Target = str
 LATER_TARGETS = tuple(FEATURE_KEYS)
 """An axis with one of these names is still the user's own if it has plain values or a target, as in 0.1.0."""
 TARGETS = ("policy", "trace", "cluster", "replay", "kubernetes", *LATER_TARGETS)
+_WORD_TARGETS = ("on_preemption",)
+"""Targets whose value is a word instead of a mapping."""
 SEED = "seed"
 DEFAULT_SEED = 42
 _Model = TypeVar("_Model", bound=BaseModel)
@@ -308,6 +310,8 @@ def _single(document: Document, name: str, raw: Any) -> Axis:
     if name == "kubernetes":
         return Axis(name, "kubernetes", (_version(document, raw, at),))
     fragment = _fragment(document, name, raw, at)
+    if name in _WORD_TARGETS:
+        return Axis(name, name, (AxisValue(name, fragment, at),))
     written = fragment.get("name") or fragment.get("path") or fragment.get("profile")
     if "generate" in fragment:
         written = "generated"
@@ -434,8 +438,10 @@ def _short_value(document: Document, name: str, item: Any, at: KeyPath) -> AxisV
     return AxisValue(Path(item).stem, _fragment(document, name, item, at), at)
 
 
-def _fragment(document: Document, target: str, raw: Any, at: KeyPath) -> dict[str, Any]:
+def _fragment(document: Document, target: str, raw: Any, at: KeyPath) -> Any:
     """Read a fragment as a mapping; a bare string is a trace's path or name, or a policy's profile file."""
+    if target in _WORD_TARGETS:
+        return raw
     if raw is None:
         return {}
     if isinstance(raw, str) and target == "trace":

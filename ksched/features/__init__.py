@@ -15,7 +15,7 @@ from __future__ import annotations
 from importlib import import_module
 from types import ModuleType
 
-NAMES = ("faults", "traffic", "autoscaling", "run_time", "usage", "gangs", "job_policy", "control_plane")
+NAMES = ("faults", "traffic", "autoscaling", "run_time", "usage", "gangs", "job_policy", "preemption", "control_plane")
 """The features, in the order in which they attach to a cluster."""
 
 

@@ -101,8 +101,9 @@ class JobPolicy(Protocol):
 
     A profile's job policies share one plan and run by ``job_stage``: any number that only hold or suspend jobs
     ("admit"), one that starts them ("allocate", the default), and one that uses what is left ("backfill").
-    ``saves_work = False`` says that stopped jobs keep only their checkpoints. ``named_owners`` lists pairs of a column
-    and a value from its arguments, such as ``("user", "ann")``; a run warns of those that no job has.
+    In an experiment without ``on_preemption``, ``saves_work = False`` says that stopped jobs keep only their
+    checkpoints. ``named_owners`` lists pairs of a column and a value from its arguments, such as ``("user", "ann")``;
+    a run warns of those that no job has.
     A method ``connect_workloads(workloads)`` receives a :class:`ksched.framework.workloads.Workloads`.
     ``restricts_nodes = True`` lets an "admit" policy call ``plan.require_labels``.
 

@@ -85,6 +85,7 @@ class AssembledCluster(Cluster):
     """A cluster with its scheduler and features. Connect any observers, then call :meth:`populate` once."""
 
     def __init__(self, setup: Setup, kernel: Kernel | None = None) -> None:
+        self.setup = setup
         self.features = setup.features()
         scheduler = None if setup.scheduler is None else kube_scheduler(setup.scheduler, setup.options.scheduler)
         counts_load = any(feature.counts_load for feature in self.features)

@@ -19,6 +19,7 @@ from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.objects import KubeObject, Pod
 from ksched.runs.builder import AssembledCluster
+from ksched.runs.estimates import learned_estimates
 from ksched.runs.jobs.dependencies import Dependencies
 from ksched.runs.jobs.recovery import Recovery
 from ksched.runs.jobs.run_end import RunEnd
@@ -131,6 +132,9 @@ class Timestamp(Driver):
             resubmit_preempted=bool(ledger.progress.rules),
             resubmit_rejected=nodes_change or len(cluster.schedulers) > 1,
         )
+        self._estimates = learned_estimates(cluster.setup.trace(), self.options, cluster.seed)
+        if self._estimates is not None:
+            ledger.on_completed.append(self._estimates.completed)
         if self.node_changes:
             NodeChanges(cluster, ledger, self.node_changes)
         self._dependencies = Dependencies(
@@ -162,12 +166,14 @@ class Timestamp(Driver):
             self._release(arrival)
         else:
             for listener in self._ledger.on_held:
-                listener(arrival)
+                listener(arrival if self._estimates is None else self._estimates.annotated(arrival))
         self._end.expected -= 1
         self._wait_for_next()
 
     def _release(self, arrival: Arrival) -> None:
         """Submit an arrival. If it had to wait for others, its deletion is postponed by as much."""
+        if self._estimates is not None:
+            arrival = self._estimates.annotated(arrival)
         if arrival.censored:
             self.recorder.pods.cut_off.update((arrival.workload, index) for index in arrival.indexes)
         self._ledger.submit(arrival)

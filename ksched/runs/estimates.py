@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Mapping
 from dataclasses import replace
 from statistics import NormalDist
 from typing import Any, Literal
@@ -15,7 +15,7 @@ from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.traces.pod_metadata import seconds_text
 from ksched.traces.pod_templates import with_pods
 from ksched.traces.replay import Arrival, Replay
-from ksched.traces.run_time_history import predicted_run_times
+from ksched.traces.run_time_history import RunTimeHistory
 from ksched.traces.trace import Trace, column, valid
 from ksched.units import SECOND
 
@@ -26,14 +26,14 @@ class Estimates(Options):
     """Source and error of run time estimates. A plain string sets ``source``.
 
     An estimate is the source's value times ``factor`` times two random draws, for ``error`` and ``spread``. The
-    draws depend only on the seed and the workload, so all policies see the same estimates. Pods that are submitted
+    draws depend only on the seed and the workload, so all policies see the same errors. Pods that are submitted
     together share the estimate of the longest.
     """
 
     source: Literal["run-time", "requested", "history"] = Field(
         "run-time",
-        description="the true run time (run-time), the user's request (requested), or the mean of finished workloads "
-        "with the same user, app and GPUs, as in Helios QSSF (history)",
+        description="the true run time (run-time), the user's request (requested), or the mean of the most similar "
+        "workloads that have completed in this run, by user, app and GPUs, as in Helios QSSF (history)",
     )
     error: float = Field(0.0, ge=0, lt=1, description="relative error: 0.2 is up to 20 % too low or too high")
     spread: float = Field(
@@ -59,43 +59,57 @@ class Estimates(Options):
 
 
 def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int) -> Replay:
-    """Annotate pods that have a finite run time with an estimate, where the source provides one."""
-    estimator = _SOURCES[estimates.source](trace)
+    """Annotate pods with the estimates that are known before the run. :class:`LearnedEstimates` adds the others."""
+    if estimates.source == "history":
+        return replay
+    requested = _requested(trace) if estimates.source == "requested" else None
 
     def estimated(arrival: Arrival) -> Arrival:
-        run_ns = [ns for ns in arrival.run_ns if ns is not None]
-        seconds = estimator(arrival.workload_id, max(run_ns) / SECOND) if run_ns else None
-        if seconds is None:
-            return arrival
-        text = seconds_text(round(estimates.of(seconds, arrival.workload_id, seed) * 1e6))
-        objects = tuple(with_pods(obj, lambda pod: _annotated(pod, text)) for obj in arrival.objects)
-        return replace(arrival, objects=objects)
+        if requested is not None:
+            return _estimated(arrival, requested.get(arrival.workload_id), estimates, seed)
+        return _estimated(arrival, max(ns or 0 for ns in arrival.run_ns) / SECOND, estimates, seed)
 
     return replay.changed(estimated)
 
 
-_Estimator = Callable[[int, float], float | None]
-"""(workload id, true run time in seconds) -> the source's estimate in seconds, or None."""
+class LearnedEstimates:
+    """Estimates from the jobs that have completed so far in one run."""
+
+    def __init__(self, trace: Trace, estimates: Estimates, seed: int) -> None:
+        self._history = RunTimeHistory(trace)
+        self._estimates = estimates
+        self._seed = seed
+
+    def completed(self, arrival: Arrival, number: int) -> None:
+        """Learn from the completed replica ``number`` of an arrival."""
+        run_ns = arrival.run_ns[arrival.indexes.index(number)]
+        if run_ns is not None:
+            self._history.completed(arrival.workload_id, run_ns)
+
+    def annotated(self, arrival: Arrival) -> Arrival:
+        """Return an arrival with the estimate that the history gives now."""
+        return _estimated(arrival, self._history.estimate(arrival.workload_id), self._estimates, self._seed)
 
 
-def _requested(trace: Trace) -> _Estimator:
+def learned_estimates(trace: Trace, options: Mapping[str, Any], seed: int) -> LearnedEstimates | None:
+    """Start an empty history if the resolved replay options ask for one."""
+    estimates = Estimates.model_validate(options.get("estimates", {}))
+    return LearnedEstimates(trace, estimates, seed) if estimates.source == "history" else None
+
+
+def _requested(trace: Trace) -> dict[int, float]:
     workloads = trace.workloads
     known = valid(workloads, "requested_runtime_us")
     ids, requested = column(workloads, "workload_id")[known], column(workloads, "requested_runtime_us")[known] / 1e6
-    by_id = dict(zip(ids.tolist(), requested.tolist(), strict=True))
-    return lambda workload, true: by_id.get(workload)
+    return dict(zip(ids.tolist(), requested.tolist(), strict=True))
 
 
-def _predicted(trace: Trace) -> _Estimator:
-    by_id = predicted_run_times(trace)
-    return lambda workload, true: by_id.get(workload)
-
-
-_SOURCES: dict[str, Callable[[Trace], _Estimator]] = {
-    "run-time": lambda trace: lambda workload, true: true,
-    "requested": _requested,
-    "history": _predicted,
-}
+def _estimated(arrival: Arrival, seconds: float | None, estimates: Estimates, seed: int) -> Arrival:
+    """Annotate the pods with the source's value and its error, unless there is none or they run until deleted."""
+    if seconds is None or arrival.run_ns.count(None) == len(arrival.run_ns):
+        return arrival
+    text = seconds_text(round(estimates.of(seconds, arrival.workload_id, seed) * 1e6))
+    return replace(arrival, objects=tuple(with_pods(obj, lambda pod: _annotated(pod, text)) for obj in arrival.objects))
 
 
 def _annotated(pod: Any, text: str) -> dict[str, Any]:

@@ -1,61 +1,56 @@
-"""Run times predicted from what the same user ran before, as the QSSF scheduler of Hu et al. (SC 2021) does."""
+"""Run times predicted from the jobs that have completed in a run, as in QSSF (Hu et al., SC 2021)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from heapq import heappop, heappush
 
 import numpy as np
 
 from ksched.traces.specs import workload_rows
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.trace import Trace, column
+from ksched.units import SECOND
 
 _Key = tuple[object, ...]
 
 
-def predicted_run_times(trace: Trace) -> dict[int, float]:
-    """By workload id, the mean run time in seconds of the workloads most like it that had ended when it was submitted.
+class RunTimeHistory:
+    """The run times of completed workloads. It reads no times from the trace, only who submits what."""
 
-    Most alike are those of one user, app and number of GPUs, then of user and app, of the app, of the user; then all.
-    What had ended is a matter of the trace's own times, so that every policy is told the same. Workloads that come
-    before any has ended are left out.
-    """
-    rows, pods = workload_rows(trace), trace.pods
-    n = trace.workloads.num_rows
-    run = column(pods, "run_us", -1)
-    began = np.where(valid(pods, "t_start"), column(pods, "t_start"), column(pods, "t_submit"))
-    longest, ended, gpus = (np.full(n, least, dtype=np.int64) for least in (-1, 0, 0))
-    np.maximum.at(longest, rows, run)
-    np.maximum.at(ended, rows, np.where(valid(pods, "t_end"), column(pods, "t_end"), began + run))
-    np.add.at(gpus, rows, column(pods, "gpu_count") * column(pods, "gpu_milli"))
-    users, apps = (trace.workloads.column(name).cast("string").to_pylist() for name in ("user", "app"))
-    ids, submitted = column(trace.workloads, "workload_id"), column(trace.workloads, "t_submit")
+    def __init__(self, trace: Trace) -> None:
+        pods, workloads, rows = trace.pods, trace.workloads, workload_rows(trace)
+        replicas = np.unique(np.stack([rows, column(pods, "index")]), axis=1, return_index=True)[1]
+        milli_gpus = (column(pods, "gpu_count").astype(np.int64) * column(pods, "gpu_milli"))[replicas]
+        self._open = np.bincount(rows[replicas], minlength=len(workloads))
+        self._gpus = np.bincount(rows[replicas], milli_gpus, minlength=len(workloads))
+        self._longest_ns = np.zeros(len(workloads), dtype=np.int64)
+        self._rows = {number: row for row, number in enumerate(column(workloads, "workload_id").tolist())}
+        self._users, self._apps = (workloads.column(name).cast("string").to_pylist() for name in ("user", "app"))
+        self._totals: dict[_Key, tuple[int, int]] = {}
+        """Sum (ns) and number of the run times that belong to a key."""
 
-    seen: dict[_Key, tuple[int, int]] = {}
-    """Sum (us) and number of the run times that belong to a key."""
-    running: list[tuple[int, int]] = []
-    predicted = {}
-    for row in np.argsort(submitted, kind="stable").tolist():
-        while running and running[0][0] <= submitted[row]:
-            done = heappop(running)[1]
-            for key in _keys(users[done], apps[done], gpus.item(done)):
-                total, count = seen.get(key, (0, 0))
-                seen[key] = (total + longest.item(done), count + 1)
-        known = next((seen[key] for key in _keys(users[row], apps[row], gpus.item(row)) if key in seen), None)
-        if known is not None:
-            predicted[ids.item(row)] = known[0] / known[1] / 1e6
-        if longest[row] >= 0:
-            heappush(running, (ended.item(row), row))
-    return predicted
+    def completed(self, workload: int, run_ns: int) -> None:
+        """Count a completed replica. Once all of a workload's are, the longest gives its run time."""
+        row = self._rows[workload]
+        self._longest_ns[row] = max(self._longest_ns.item(row), run_ns)
+        self._open[row] -= 1
+        if not self._open[row]:
+            for key in self._keys(row):
+                total, count = self._totals.get(key, (0, 0))
+                self._totals[key] = (total + self._longest_ns.item(row), count + 1)
 
+    def estimate(self, workload: int) -> float | None:
+        """Return the mean run time in seconds of the most similar completed workloads; None before the first."""
+        known = next(filter(None, map(self._totals.get, self._keys(self._rows[workload]))), None)
+        return None if known is None else known[0] / known[1] / SECOND
 
-def _keys(user: str | None, app: str | None, gpus: int) -> Iterator[_Key]:
-    """What a workload has in common with others, the most telling first."""
-    if app is not None:
+    def _keys(self, row: int) -> Iterator[_Key]:
+        """Yield the groups that a workload belongs to, the most specific first."""
+        user, app = self._users[row], self._apps[row]
+        if app is not None:
+            if user is not None:
+                yield "user, app, GPUs", user, app, self._gpus.item(row)
+                yield "user, app", user, app
+            yield "app", app
         if user is not None:
-            yield "user, app, GPUs", user, app, gpus
-            yield "user, app", user, app
-        yield "app", app
-    if user is not None:
-        yield "user", user
-    yield ("all",)
+            yield "user", user
+        yield ("all",)

@@ -373,6 +373,11 @@ def job_overheads(s, rng):
     s.configure(job_overheads={key: rng.choice(["0s", "3s"]) for key in ("start", "suspend", "migrate", "resize")})
 
 
+@feature(0.2)
+def on_preemption(s, rng):
+    s.configure(on_preemption=rng.choice(["resume", "restart"]))
+
+
 @feature(0.1, group="placement")
 def backfill(s, rng):
     s.policy["place"] = "Backfill"
@@ -742,6 +747,12 @@ def old_kubernetes(s, rng):
     """Preempt synchronously, and requeue without hints."""
     if not s.has("gang_scheduling"):
         s.configure(kubernetes="1.30")
+
+
+@feature(0.3)
+def history(s, rng):
+    if "estimates" in s.replay:
+        s.replay["estimates"] = "history"
 
 
 @feature(0.06, needs="direct")

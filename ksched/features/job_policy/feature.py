@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property, partial
+from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
 import pyarrow as pa
@@ -41,11 +42,11 @@ _BATCH_ROWS = 4096
 
 
 class JobOverheads(Options):
-    """Run time that pods spend on their nodes without progress. With this key, a job that a job policy stops keeps all
-    its work."""
+    """Run time that pods spend on their nodes without progress. Unless ``on_preemption`` is set, this key also lets a
+    job that a job policy stops keep all its work."""
 
     start: Duration = Field(0, description="when a job starts without saved work, under any policy")
-    suspend: Duration = Field(0, description="when a suspended job resumes")
+    suspend: Duration = Field(0, description="when a suspended or preempted job resumes")
     migrate: Duration = Field(0, description="when a job moves to other nodes")
     resize: Duration = Field(0, description="when a job restarts at another size")
 
@@ -99,12 +100,22 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             return
         record = store.by_pod[pods[0].uid]
         self._has_shrunk |= 0 < size < record.submitted
-        if action != "start" and (self.options or getattr(self._policies[plugin], "saves_work", True)):
-            overhead = getattr(self.options, action, None)
-            for pod in pods:
+        if action != "start":
+            self._stopped(store, record, event)
+
+    def _stopped(self, store: JobStore, job: Job, event: JobEvent) -> None:
+        """Settle what a job keeps that a job policy stops, and show that in its row."""
+        rule, now = self.setup.options.on_preemption, self._kernel.now
+        if rule == "restart":
+            checkpoints = self._ledger.progress.rule_of(event.pods[0].pod)
+            restart, every = (0, inf) if checkpoints is None else (checkpoints.restart, checkpoints.every)
+            store.charge_restart(job, now, restart / SECOND, every / SECOND)
+        elif rule or self.options or getattr(self._policies[event.plugin], "saves_work", True):
+            overhead = getattr(self.options, event.action, 0 if rule else None)
+            for pod in event.pods:
                 self._ledger.suspend(pod.uid, overhead)
             if overhead is not None:
-                store.charge_restart(record, self._kernel.now, overhead / SECOND)
+                store.charge_restart(job, now, overhead / SECOND)
 
     def _flush(self) -> None:
         if self._rows:

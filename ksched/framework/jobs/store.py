@@ -215,11 +215,12 @@ class JobStore:
         self.columns["done_s"][slot] = -self.start_overhead_s
         return job
 
-    def charge_restart(self, job: Job, now: int, overhead_s: float) -> None:
-        """Set back the ``done_s`` of a job that stops now, by the overhead with which it will resume."""
+    def charge_restart(self, job: Job, now: int, overhead_s: float, saves_every_s: float = 0) -> None:
+        """Set back the ``done_s`` of a job that stops now, by its unsaved work and the overhead of resuming."""
         state = self.state[job.slot]
         done = state["done_s"] + state["done_s_rate"] * (now - state["since"]) / SECOND
-        job.saved_s = max(job.saved_s, done)
+        unsaved = max(done - job.saved_s + 1e-9, 0) % saves_every_s if saves_every_s else 0  # despite rounding
+        job.saved_s = max(job.saved_s, done - unsaved)
         state["done_s"] += job.saved_s - (overhead_s if job.saved_s else self.start_overhead_s) - done
 
     def sync(self, now: int) -> None:

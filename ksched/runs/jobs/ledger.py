@@ -104,6 +104,8 @@ class JobLedger:
         self.on_bound: list[Callable[[Attempt], object]] = []
         self.on_interrupted: list[Callable[[Replica, Attempt, Interruption], object]] = []
         self.on_closed: list[Callable[[Replica], object]] = []
+        self.on_completed: list[Callable[[Arrival, int], object]] = []
+        """Called with the arrival and the number of a replica that has received all its work."""
         self.on_held: list[Callable[[Arrival], object]] = []
         """Called with arrivals that have to wait for their dependencies."""
         self.on_change: list[Callable[[], object]] = []
@@ -195,6 +197,8 @@ class JobLedger:
             del replica.gang.members[replica.row]
             replica.gang.quorum -= state not in states.LOST
         self.futile_restarts.clear()
+        for notify in self.on_completed if state == states.COMPLETED else ():
+            notify(replica.arrival, replica.number)
         for listener in self.on_closed:
             listener(replica)
 

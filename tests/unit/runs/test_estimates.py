@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from math import inf
+from random import Random
 from typing import Any
 
 import numpy as np
@@ -12,8 +14,14 @@ from ksched.framework.cycle import NodeLocalPod
 from ksched.objects import Deployment, Job, Pod
 from ksched.runs.replay_options import ReplayOptions, make_replay
 from ksched.tables import PodView
+from ksched.traces import write_trace
+from ksched.traces.run_time_history import RunTimeHistory
 from ksched.traces.schema import WorkloadKind
-from tests.unit.experiments.small import make_trace, run_one
+from ksched.units import SECOND
+from ksched_plugins.backfilling.backfill import Backfill
+from ksched_plugins.queues.fifo import Fifo
+from ksched_plugins.queues.shortest_remaining_time import ShortestRemainingTime
+from tests.unit.experiments.small import columns, make_trace, run_one
 from tests.unit.messages import Mentions
 from tests.unit.traces.factories import S, trace
 
@@ -60,19 +68,95 @@ def test_what_users_asked_for_may_be_the_estimate() -> None:
     assert _estimated(made, "requested") == [3600, None]
 
 
-def test_a_prediction_is_the_mean_of_the_most_similar_workloads_that_had_ended() -> None:
-    jobs = [  # user, app, submitted, runs
+def _seen(folder, jobs, cpus, expand="pods", base=Fifo, **keys):
+    """Replay jobs of one CPU (user, app, submission, run time); return all that the policy saw, and the jobs' ends."""
+    folder.mkdir()
+    pods = [{"t_submit": at * S, "run_us": run * S, "cpu_milli": 1000.0} for _, _, at, run in jobs]
+    told = [{"user": user, "app": app, "t_submit": at * S} for user, app, at, _ in jobs]
+    write_trace(trace([{"cpu_milli": 1000.0 * cpus}], pods, told), folder / "trace")
+    SEEN.clear()
+    replay = {"mode": "timestamp", "expand": expand, "estimates": keys.pop("estimates", "history")}
+    output = run_one(folder, replay, policy={"plugins": [f"{__name__}:Observer", base.name]}, **keys)
+    return list(SEEN), [end / S for (end,) in columns(output, "jobs", "t_end_us")]
+
+
+SEEN = []
+
+
+class Observer:
+    """Notes every column of the job table and every pod, whenever the policies are called."""
+
+    name = "Observer"
+    job_stage = "admit"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        values = {name: getattr(jobs, name) for name in dir(jobs) if not name.startswith("_")}
+        seen = {name: value.tolist() for name, value in values.items() if isinstance(value, np.ndarray)}
+        pods = [repr(jobs.pod(row).pod) for row in range(len(jobs))]
+        SEEN.append({"now_s": plan.now_s, "objects": pods, "free": nodes.free("cpu").tolist(), **seen})
+
+
+def _first_estimates(seen):
+    found = {}
+    for call in seen:
+        found = dict(zip(call["id"], call["estimate_s"], strict=True)) | found
+    return [found[number] for number in sorted(found)]
+
+
+@pytest.mark.parametrize("full_model", [False, True])
+@pytest.mark.parametrize("expand", ["workloads", "pods"])
+def test_history_is_the_mean_of_the_most_similar_completed_jobs(tmp_path, expand, full_model) -> None:
+    jobs = [
         ("ann", "a", 0, 100),
         ("ann", "a", 10, 300),  # nothing has ended
         ("ann", "a", 150, 50),  # the first has
-        ("ann", "a", 310, 50),  # the first three have
+        ("ann", "a", 310, 50),  # the first three have, one at this instant
         ("bob", "a", 310, 50),  # so they have for another user of the app
         ("ann", "b", 310, 50),  # and for another app of the user
         ("cat", "c", 1000, 50),  # nothing alike: all six
     ]
-    pods = [{"t_submit": at * S, "run_us": run * S} for _, _, at, run in jobs]
-    told = [{"user": user, "app": app, "t_submit": at * S} for user, app, at, _ in jobs]
-    assert _estimated(trace([{}], pods, told), "history") == [None, None, 100, 150, 150, 150, 100]
+    seen, _ = _seen(tmp_path / "run", jobs, 8, expand, cluster={"full_model": full_model})
+    assert _first_estimates(seen) == [inf, inf, 100, 150, 150, 150, 100]
+
+
+def test_history_follows_the_simulated_queue(tmp_path) -> None:
+    jobs = [("zoe", "z", 0, 1000), ("ann", "a", 1, 50), ("ann", "a", 100, 70), ("ann", "a", 1060, 9)]
+    assert _first_estimates(_seen(tmp_path / "run", jobs, 1)[0]) == [inf, inf, inf, 50]
+
+
+def test_history_learns_from_a_job_once_all_its_replicas_have_completed() -> None:
+    made = trace([{}], [{"workload_id": 0, "index": 0}, {"workload_id": 0, "index": 1}], [{}])
+    history = RunTimeHistory(made)
+    history.completed(0, 30 * SECOND)
+    assert history.estimate(0) is None
+    history.completed(0, 20 * SECOND)
+    assert history.estimate(0) == 30
+
+
+def _sees_the_future(folder, seed, estimates):
+    """Prolong a random job, and tell whether the policy saw a difference before that job's former end."""
+    rng = Random(seed)
+    jobs = [(rng.choice("uv"), rng.choice("ab"), at, rng.randint(5, 90)) for at in sorted(rng.sample(range(300), 16))]
+    keys = {"expand": rng.choice(["pods", "workloads"]), "base": rng.choice([Fifo, Backfill, ShortestRemainingTime])}
+    keys |= {"estimates": estimates, "on_preemption": "resume", "cluster": {"full_model": rng.random() < 0.3}}
+    before, ends = _seen(folder / "before", jobs, 2, **keys)
+    changed = rng.randrange(len(jobs))
+    jobs[changed] = (*jobs[changed][:3], jobs[changed][3] + rng.randint(1, 5000))
+    after, _ = _seen(folder / "after", jobs, 2, **keys)
+    so_far = [[call for call in seen if call["now_s"] < ends[changed]] for seen in (before, after)]
+    assert so_far[0]
+    return so_far[0] != so_far[1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("estimates", [None, "history", {"source": "history", "spread": 2}], ids=str)
+@pytest.mark.parametrize("seed", range(3))
+def test_the_run_time_of_an_unfinished_job_changes_nothing_that_a_policy_sees(tmp_path, seed, estimates) -> None:
+    assert not _sees_the_future(tmp_path, seed, estimates)
+
+
+def test_estimates_from_the_run_time_reveal_it(tmp_path) -> None:
+    assert _sees_the_future(tmp_path, 0, {"spread": 2})
 
 
 def test_a_service_has_no_estimate() -> None:

@@ -143,7 +143,7 @@ class Progress:
         Without an overhead its checkpoint rule applies instead, if it has one.
         """
         run = self._runs.get(uid)
-        if run is not None and (overhead is not None or self._rule(run.pod) is None):
+        if run is not None and (overhead is not None or self.rule_of(run.pod) is None):
             run.suspension = Checkpoints.model_construct(every=0, restart=overhead or 0)
 
     def freeze(self, uid: str) -> None:
@@ -185,7 +185,7 @@ class Progress:
         self.on_settled(uid, useful, elapsed - useful, run.stopped_ns)
 
     def _freeze(self, run: _Run) -> None:
-        rule = None if run.frozen else run.suspension or self._rule(run.pod)
+        rule = None if run.frozen else run.suspension or self.rule_of(run.pod)
         run.frozen = True
         if rule is not None and (run.was_current or self.is_current(run.pod.metadata.uid or "")):
             worked = self._worked(run)
@@ -207,8 +207,9 @@ class Progress:
         return max(self._elapsed(run) - run.restart, 0)
 
     def _restart(self, pod: Pod) -> int:
-        rule = self._rule(pod)
+        rule = self.rule_of(pod)
         return 0 if rule is None else rule.restart
 
-    def _rule(self, pod: Pod) -> Checkpoints | None:
+    def rule_of(self, pod: Pod) -> Checkpoints | None:
+        """Find the checkpoint rule that applies to a pod."""
         return next((rule for rule in self.rules if rule.apply_to(pod, self._seed)), None)

@@ -1,0 +1,58 @@
+"""Apply ``on_preemption`` to every preempted pod, whichever plugin chose it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal
+
+from ksched.errors import InputError
+from ksched.runs.feature import Feature
+from ksched.runs.jobs import interruptions
+
+if TYPE_CHECKING:
+    from ksched.cluster.cluster import Cluster
+    from ksched.runs.jobs.ledger import Attempt, Gang, Replica
+    from ksched.runs.recording.recorder import Recorder
+
+Rule = Literal["resume", "restart"]
+
+
+class PreemptionFeature(Feature[Rule | None]):
+    """Brings every preempted job back, with all its work or with its last checkpoint."""
+
+    key, options_type = "on_preemption", Rule | None
+    description = (
+        "whether a job that any policy preempts or stops keeps all its work (resume) or only its last checkpoint "
+        "(restart); if unset, that depends on the policy"
+    )
+
+    def needs_full_model(self) -> str | None:
+        return None
+
+    def attach(self, cluster: Cluster) -> None:
+        if self.setup.replay is None:
+            where = self.setup.where((self.key,))
+            raise InputError("this key applies only to the jobs of a trace", where=where, hint="remove it")
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        if recorder.ledger is None:
+            return  # pods do no work in a replay without times
+        self._ledger, self._kernel = recorder.ledger, cluster.kernel
+        overheads = self.setup.options.job_overheads
+        self._overhead: int = 0 if overheads is None else overheads.suspend
+        self._preempted_at = -1
+        self._preempted_gangs: set[Gang | None] = set()
+        self._ledger.on_interrupted.append(self._interrupted)
+
+    def _interrupted(self, replica: Replica, attempt: Attempt, cause: interruptions.Interruption) -> None:
+        if self._preempted_at != self._kernel.now:
+            self._preempted_at, self._preempted_gangs = self._kernel.now, set()
+        if cause is interruptions.PREEMPTION:
+            self._preempted_gangs.add(replica.gang)
+        elif cause is not interruptions.GANG_RESTART or replica.gang not in self._preempted_gangs:
+            return  # the rest of a gang is stopped at the instant of the preemption, and shares its rule
+        if self.options == "resume" and not attempt.is_suspended:  # a job policy has set the overhead of its action
+            self._ledger.suspend(attempt.uid, self._overhead)
+        attempt.is_suspended = True
+
+
+FEATURE = PreemptionFeature

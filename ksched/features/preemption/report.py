@@ -1,0 +1,12 @@
+"""The rule adds nothing to a report; :mod:`ksched.report.analysis.work` detects runs under different rules."""
+
+from __future__ import annotations
+
+from ksched.report.analysis.comparison import Comparison
+
+METRICS = ()
+TABLES = ()
+
+
+def section(comparison: Comparison, workload: str) -> None:
+    """Return no section."""
