@@ -89,6 +89,7 @@ nav:
   - Reference:
       - reference/commands.md
       - reference/python.md
+      - reference/public-api.md
       - reference/plugin-contract.md
       - reference/plugin-errors.md
       - reference/gallery.md

@@ -17,6 +17,7 @@ from gallery import gallery
 from markup import markdown_table, plain_docstring
 from model_keys import key_tables, keys_page
 from plugin_errors import plugin_errors
+from public_names import by_module, public_names, released_names
 from pydantic import BaseModel
 
 import ksched
@@ -73,6 +74,38 @@ def write() -> None:
             path.unlink()
     for name, text in written.items():
         (FOLDER / name).write_text(text, encoding="utf-8")
+
+
+_PUBLIC_API = """\
+# Public API
+
+A program written against a release keeps working in every later one, as far as it uses what this page lists.
+Results and traces that a release stored keep opening. Correcting a wrong result is not a break; the changelog says
+what to run again.
+
+Everything else is internal, and may change or move without notice.
+
+## Commands and files
+
+- [Commands and their flags](commands.md), and the routes of [`ksched serve`](../guides/serve.md) and `ksched extender`
+- The keys of [experiment files](experiment-file.md), [scenario files](play-file.md) and the pages that they link to
+- The names and arguments of [plugins](plugins.md), and the [extension points](plugin-contract.md)
+- The columns of [job tables](job-tables.md), [traces](trace-format.md) and [results](result-tables.md), and the keys of
+  [metrics](metrics.md)
+
+## Python
+
+A name is public if the manual names it, a package that the manual names exports it, or a shipped plugin or experiment
+imports it. So are its parameters, and those members of a class that the manual or that code uses.
+[Python](python.md) documents the main ones. The table includes the import paths of earlier releases.
+"""
+
+
+def public_api() -> str:
+    root = FOLDER.parents[1]
+    modules = by_module(public_names(root) | released_names(root))
+    rows = [(f"`{module}`", ", ".join(f"`{name}`" for name in names)) for module, names in modules]
+    return f"{_PUBLIC_API}\n{markdown_table(('module', 'names'), rows)}"
 
 
 def experiment_file() -> str:
@@ -312,6 +345,7 @@ MODELS = (
 PAGES: dict[str, Callable[[], str]] = {
     "commands": command_line,
     "python": python_api,
+    "public-api": public_api,
     "plugin-contract": plugin_contract,
     "plugins": plugin_list,
     "gallery": lambda: gallery(shipped_plugins(), shipped_plugins(STRATEGIES)),

@@ -13,6 +13,7 @@ import typer
 import yaml
 from markup import markdown_table, plain_docstring
 from model_keys import said, sections
+from public_names import public_names
 from pydantic import BaseModel, Field
 from write_reference import COMMAND, FOLDER, MODELS, pages, shipped_plugins
 
@@ -203,3 +204,12 @@ def test_every_page_is_in_the_navigation() -> None:
     written = {str(path.relative_to(docs)) for kind in ("md", "ipynb") for path in docs.rglob(f"*.{kind}")}
     assert set(nav) == written
     assert len(nav) == len(set(nav))
+
+
+def test_the_public_api_lists_what_is_offered_and_nothing_internal() -> None:
+    names = public_names(ROOT)
+    documented, exported = ("ksched.benchmark", "run_benchmark"), ("ksched.sim", "Timer")
+    imported_by_a_plugin, by_an_experiment = ("ksched.errors", "nearest"), ("ksched.report.export.published", "same")
+    assert {documented, exported, imported_by_a_plugin, by_an_experiment} <= names
+    assert [module for module, _ in names if module.startswith(("ksched.runs", "ksched.cluster.scheduler"))] == []
+    assert [name for module, name in names if not hasattr(__import__(module, fromlist=[name]), name)] == []

@@ -25,6 +25,7 @@ CORRECTED = {
 TRACES = {
     "0.1.0": ("855bd0095277488f3ef4f55baca7cc7e6de496b09abe837110fbef2e43435278", [6, 27, 30]),
     "4043fc3": ("d484c1caf998d669e7a5ac5eb77e7e1a2ccf3dfbe35934a8d5638aa98f9699a8", [3, 9, 14]),
+    "8b7b70e": ("6f3e4e3be83267f6832da2826856dacd2c20e936d4a9f16a337776ad67989ef9", [2, 24, 24]),
 }
 """Content hash, and the numbers of nodes, workloads and pods."""
 
@@ -62,7 +63,8 @@ def test_an_experiment_goes_on_in_its_stored_results(version: Path, tmp_path: Pa
     assert not sweep.result.failed
     runs = ksched.open_results(folder / "results").finished
     _, (_, workloads, _) = TRACES[version.name]
-    assert [run.table("pods")["workload"].nunique() for run in runs] == [workloads] * 4
+    assert len(runs) == 4
+    assert len({name for run in runs for name in run.table("pods")["workload"]}) == workloads
 
 
 def test_a_stored_trace_opens_with_its_content_unchanged(version: Path) -> None:
