@@ -41,7 +41,8 @@ def explain(
         str,
         typer.Option(
             metavar="NS/NAME",
-            help="The pod, as [NAMESPACE/]NAME. With -f, a workload such as deployment/web selects its next pod.",
+            help="The pod, as [NAMESPACE/]NAME, or a job. With -f, a workload such as deployment/web selects its "
+            "next pod.",
         ),
     ] = "",
     profile: Annotated[

@@ -14,7 +14,7 @@ from ksched.errors import InputError
 
 def life(
     results: Annotated[Path, typer.Argument(help="A result directory, or the folder of one run in it.")],
-    pod: Annotated[str, typer.Option(metavar="NS/NAME", help="The pod, as [NAMESPACE/]NAME.")] = "",
+    pod: Annotated[str, typer.Option(metavar="NS/NAME", help="The pod, as [NAMESPACE/]NAME, or a job.")] = "",
     run: RunId = None,
     only: RunAxes = None,
     experiment: ExperimentFile = None,

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.framework.explain.explanation import Explanation
+from ksched.inspection.pod_names import find_pod
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import RecordedRun, equals, find_run
 from ksched.inspection.session import RunSession
@@ -136,18 +137,19 @@ def explain_run(
 ) -> Explanation:
     """Explain where a pod of a stored run was placed, in its last ``attempt`` or the given one.
 
+    ``pod`` may be the name of a job, which selects its pod that was placed last; ``notes`` list the others.
     The run is selected as in :func:`open_run`, and ``fit_on`` is as in :func:`ksched.explain`. If re-simulation does
     not reproduce the decision, the answer comes from the stored tables, which hold the points of the best nodes and
     counts of rejections. The explanation's ``notes`` say so. Raises InputError for an unknown run, pod or node.
     """
     found = find_run(results, run, only=only, axes=axes)
     choices = RecordedChoices.read(found.folder)
-    key = pod if "/" in pod else f"default/{pod}"
+    key, others = find_pod(found, pod)
     pods = found.rows("pods", equals("pod", key)) if "job_events" in found.facts["counts"] else []
     history = [f"at {t_us / 1e6:g} s {text}" for t_us, _, text in job_events(found, pods)[-_JOB_EVENTS:]]
     if history and not any(row["attempts"] for row in pods):
         note = f"{found.label}: its job was never admitted, so no node was tried (run {found.run_id})"
-        return replace(unadmitted_explanation(found, pods[-1], fit_on), notes=(note, *history))
+        return replace(unadmitted_explanation(found, pods[-1], fit_on), notes=(note, *others, *history))
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
     explanation = RunExplainer(found, choices, experiment, data).explain(number, tuple(fit_on)).explanation
     streak, *following = (each for each in choices.about(key) if each.number >= number)
@@ -162,4 +164,4 @@ def explain_run(
     )
     if streak.length > 1:
         note += f"; the attempts up to {streak.attempts[-1]} failed for the same reasons"
-    return replace(explanation, notes=(note, *history, *explanation.notes))
+    return replace(explanation, notes=(note, *others, *history, *explanation.notes))

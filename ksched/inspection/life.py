@@ -18,11 +18,12 @@ from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.kubelet import StartUp
 from ksched.cluster.scheduler.job_reports import JobEvent
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
+from ksched.inspection.pod_names import find_pod
 from ksched.inspection.recorded_choices import RecordedChoices
-from ksched.inspection.reopen import RecordedRun, equals, find_run, pods_table
+from ksched.inspection.reopen import RecordedRun, equals, find_run
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
 from ksched.inspection.stored import LifeEvent, TableRow, describe_decision, job_events, outcome_event, stored_life
 from ksched.objects import KubeObject, Pod
@@ -89,13 +90,14 @@ def life(
 
     It shows writes at the api-server, moves in the scheduling queue with the event that caused them, every attempt of
     the scheduler, and the kubelet's work. The run is chosen as by :func:`open_run`; ``pod`` without a namespace is in
-    "default". If re-simulation does not reproduce the run, the stored tables give a shorter timeline, and ``notes``
-    say so. Raises InputError if there is no such pod.
+    "default". A job's name selects its pod that was placed last, and ``notes`` list the others. If re-simulation does
+    not reproduce the run, the stored tables give a shorter timeline, and ``notes`` say so. Raises InputError if there
+    is no such pod or job.
     """
     found = find_run(results, run, only=only, axes=axes)
-    key = pod if "/" in pod else f"default/{pod}"
     check_experiment_exists(experiment)
-    pods = _pods_named(found, key)
+    key, others = find_pod(found, pod)
+    pods = found.rows("pods", equals("pod", key))
     try:
         spec = spec_of(found, experiment=experiment, data=data)
         events, notes = _simulated_life(found, spec, pods), change_notes(found, spec)
@@ -104,19 +106,7 @@ def life(
             sorted([*stored_life(found, pods), *job_events(found, pods)], key=itemgetter(0)),
             (fallback_note(error),),
         )
-    return Life(key, f"{found.label} (run {found.run_id})", events, notes)
-
-
-def _pods_named(run: RecordedRun, key: str) -> Sequence[TableRow]:
-    pods = run.rows("pods", equals("pod", key))
-    if not pods:
-        guess = nearest(key, set(pods_table(run, ["pod"])["pod"]))
-        raise InputError(
-            f"there is no pod {key!r} in the run {run.label}",
-            where=str(run.folder),
-            hint=f"did you mean {guess!r}?" if guess else "the column `pod` of the table `pods` lists them",
-        )
-    return pods
+    return Life(key, f"{found.label} (run {found.run_id})", events, (*others, *notes))
 
 
 def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -> list[LifeEvent]:

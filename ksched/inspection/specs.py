@@ -6,16 +6,18 @@ has no paths: the copy of the experiment file in the result directory locates th
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import replace
+from functools import reduce
+from operator import getitem
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from ksched.documents import Document
 from ksched.errors import InputError
-from ksched.experiments.expand import expand
+from ksched.experiments.expand import Cell, Fragment, expand
 from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.experiments.store import ORIGIN
@@ -44,11 +46,35 @@ def _used_parameters(axes: Mapping[str, Axis]) -> set[str]:
     return {name for name, axis in axes.items() if axis.target is None and name != SEED and f"${{{name}}}" in text}
 
 
+class _Fragments(Document):
+    """Fragments with the text of their values, which a key needs that reads ``8`` or ``1.10`` as a string."""
+
+    def __init__(self, fragments: Mapping[str, Any], file: Path, cell: Cell | None) -> None:
+        super().__init__(dict(fragments), str(file))
+        self._cell = cell
+
+    def written(self, path: Sequence[str | int]) -> str | None:
+        if self._cell is not None:
+            return cast(Fragment, getattr(self._cell, str(path[0]))).written(path[1:])
+        with suppress(LookupError, TypeError):
+            if isinstance(value := reduce(getitem, path, self.data), int | float):
+                return str(value)
+        return None
+
+
 def spec_of_fragments(
-    fragments: Mapping[str, Any], seed: int, file: Path, data: Path | str | None, probes: Iterable[str] = ()
+    fragments: Mapping[str, Any],
+    seed: int,
+    file: Path,
+    data: Path | str | None,
+    probes: Iterable[str] = (),
+    cell: Cell | None = None,
 ) -> RunSpec:
-    """Plan one run from its ``policy``, ``trace`` and ``cluster`` fragments, whose paths are relative to ``file``."""
-    axes = {kind: Axis(kind, kind, (AxisValue(kind, fragment, ()),)) for kind, fragment in fragments.items()}
+    """Plan one run from its ``policy``, ``trace`` and ``cluster`` fragments, whose paths are relative to ``file``.
+
+    ``cell`` is the experiment's cell that they were taken from, if any.
+    """
+    axes = {kind: Axis(kind, kind, (AxisValue(kind, fragment, (kind,)),)) for kind, fragment in fragments.items()}
     axes[SEED] = Axis(SEED, None, (AxisValue(str(seed), seed, ()),))
     experiment = Experiment(
         name="trace",
@@ -58,7 +84,7 @@ def spec_of_fragments(
         probes=tuple(probes),
         exports=(),
         path=file,
-        document=Document({}, str(file)),
+        document=_Fragments(fragments, file, cell),
     )
     return make_plan(experiment, data=None if data is None else Path(data)).selected[0]
 
@@ -123,7 +149,7 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
         fragments = {"policy": policy, "trace": cell.trace.data, "cluster": cluster}
-        return spec_of_fragments(fragments, facts["seed"], file, data, facts["config"]["probes"])
+        return spec_of_fragments(fragments, facts["seed"], file, data, facts["config"]["probes"], cell)
 
     with suppress(InputError):
         return plan(cell.policy.data)

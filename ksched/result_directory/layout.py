@@ -34,6 +34,7 @@ TABLES = (
     "fragmentation",
     "submitters",
     "recorded",
+    "never_ran",
     *(table for feature in features.modules() for table in feature.TABLES),
 )
 """From ``fragmentation`` on they are there only where the experiment uses what they tell of."""

@@ -35,7 +35,7 @@ from ksched.tables import UnknownName, noting_unknown_names
 from ksched.traces import Trace
 from ksched.traces.load import missing_requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
-from ksched.traces.recorded_schedule import recorded_schedule
+from ksched.traces.recorded_schedule import never_ran, recorded_schedule
 from ksched.traces.remarks import remarks
 
 _MANY_PODS = 200_000
@@ -193,6 +193,8 @@ class Simulation:
             optional["submitters"] = submitters
         if self._mode == "timestamp" and (recorded := recorded_schedule(self._trace)) is not None:
             optional["recorded"] = recorded
+        if self._mode == "timestamp" and (unstarted := never_ran(self._trace)) is not None:
+            optional["never_ran"] = unstarted
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
         is_long = close and self._mode == "timestamp" and len(self.recorder.pods) > _MANY_PODS
         if close:

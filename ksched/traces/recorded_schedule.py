@@ -6,8 +6,9 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.build import US_PER_S
-from ksched.traces.schema import PROPOSED_NODES, Quality
+from ksched.traces.schema import PROPOSED_NODES, EndState, Quality
 from ksched.traces.specs import object_name, workload_rows
+from ksched.traces.times import SERVICE_KINDS
 from ksched.traces.trace import Trace, column, valid
 
 _WINDOW_EDIT = "from "
@@ -48,3 +49,20 @@ def recorded_schedule(trace: Trace) -> pa.Table | None:
             "jct_s": pa.array(jct[rows], mask=np.isnan(jct[rows])),
         }
     )
+
+
+def never_ran(trace: Trace) -> pa.Table | None:
+    """Build the result table ``never_ran``: jobs that were deleted while they waited. Return None if there are none.
+
+    A missing start time shows this only if the source marks the pod as pending, or gives other pods one.
+    """
+    pods, workloads = trace.pods, trace.workloads
+    if not pods["run_us"].null_count:
+        return None
+    job, started = workload_rows(trace), valid(pods, "t_start") | valid(pods, "t_sched")
+    is_service = np.isin(column(workloads, "kind"), [kind.value for kind in SERVICE_KINDS])[job]
+    is_pending = valid(pods, "end_state") & (column(pods, "end_state") == EndState.PENDING.value)
+    deleted = ~started & ~valid(pods, "run_us") & valid(pods, "t_end") & (is_pending | (started.any() & ~is_service))
+    rows = np.setdiff1d(job[deleted], job[~deleted])
+    names = map(object_name, workloads["name"].take(rows).to_pylist(), column(workloads, "workload_id")[rows].tolist())
+    return pa.table({"job": pa.array(names, pa.string())}) if len(rows) else None

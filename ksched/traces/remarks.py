@@ -10,6 +10,9 @@ from ksched.traces.schema import ReplayMode
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Trace, column, valid
 
+KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
+"""Part of the record of an edit of the nodes."""
+
 
 def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
     """What a replay in this mode does not act on, with the number of rows that say it."""
@@ -34,7 +37,7 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
 
 def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
     """A sentence for each thing that makes a replay in this mode another than the trace describes."""
-    told = []
+    told = [f"the edit {edit}" for edit in trace.manifest.edits if KINDS_REMOVED in edit]
     if not there_at_start(trace).any():
         text = "no node is there when the first pod comes"
         joining = [change for change in node_changes(trace) if change.action == "join"] if mode == "timestamp" else []

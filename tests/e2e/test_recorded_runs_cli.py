@@ -94,7 +94,7 @@ WRONG = {
     "a profile for recorded results": (("explain", "OUT", "--pod", "a", "--profile", "p"), "its own profile"),
     "no results": (("explain", ".", "--pod", "a"), "not a result directory"),
     "a policy left open": (("explain", "OUT", "--pod", "a"), "ambiguous policy"),
-    "an unknown pod": (("explain", "OUT", "--only", "policy=random", "--pod", "a"), "no decision was made about"),
+    "an unknown pod": (("explain", "OUT", "--only", "policy=random", "--pod", "a"), "there is no pod"),
     "an unknown axis": (("explain", "OUT", "--only", "polcy=random", "--pod", "a"), "did you mean 'policy'"),
     "no axis": (("explain", "OUT", "--only", "random", "--pod", "a"), "axis=value"),
     "one side of a diff": (("diff", "OUT", "--a", "policy=random"), "--a and --b"),
@@ -118,7 +118,7 @@ def test_a_changed_trace_is_answered_from_the_stored_tables(cli: Cli, recorded: 
     )
     words = ("--only", "policy=random", "--pod", "a-0", "--experiment", str(tmp_path / "copy"))
     rejected = cli("explain", str(tmp_path / "copy" / "out"), *words)
-    assert rejected.complains("no decision was made about")
+    assert rejected.complains("there is no pod")
     pod = next(iter(json.loads((tmp_path / "copy" / "out" / "divergence.json").read_text())["entries"]))["pod"]
     done = cli("explain", str(tmp_path / "copy" / "out"), "--only", "policy=random", "--pod", pod, *words[4:])
     assert done.code == 0 and done.out.startswith(pod) and "stored tables" in done.out, done

@@ -104,6 +104,7 @@ def fault_table(records: Sequence[FaultRecord]) -> pa.Table:
             "t_end_us": pa.array(ends, pa.int64()),
             "kind": pa.array([record.kind for record in records], pa.string()),
             "target": pa.array([record.target for record in records], pa.string()),
+            "nodes": pa.array([record.nodes for record in records], pa.list_(pa.string())),
         }
     )
 

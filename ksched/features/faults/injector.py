@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -102,6 +102,7 @@ class FaultRecord:
     end_ns: int | None
     kind: str
     target: str
+    nodes: Sequence[str] = ()
 
 
 class Faults:
@@ -130,7 +131,8 @@ class Faults:
 
     def _begin(self, spec: FaultSpec, parts: list[str], lasts: int | None, target: str) -> None:
         kernel, fault = self._cluster.kernel, spec.fault
-        record = FaultRecord(kernel.now, None, spec.kind, target)
+        is_of_nodes = isinstance(fault, OfNodes) and getattr(fault, "component", None) is None
+        record = FaultRecord(kernel.now, None, spec.kind, target, parts if is_of_nodes else ())
         self.records.append(record)
         for part in parts:
             self._failed[spec.kind, part] += 1

@@ -53,6 +53,7 @@ FAULTS = Table(
         time_column("t_end_us", "When it ended; null: still active at the end of the run."),
         Column("kind", "text", "Fault type: node_crash, etcd_crash, ..."),
         Column("target", "text", "What failed."),
+        Column("nodes", "list", "The names of the nodes that failed, if any."),
     ),
 )
 

@@ -22,7 +22,8 @@ from ksched.report import statistics
 from ksched.report.analysis.collection import Collected, Grid, baseline_of, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals
 from ksched.report.analysis.primary import Key, asked_about, by_pressure, default_primary, find_name, named_primary
-from ksched.report.analysis.work import Shortfall, WorkBySeed, shortfall
+from ksched.report.analysis.rules import DIFFERENT_RULES, preempt_differently
+from ksched.report.analysis.work import Shortfall, WorkBySeed, rules_by_seed, shortfall
 from ksched.report.analysis.workload import WorkloadProfile
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
@@ -72,7 +73,8 @@ class Comparison:
     corrected over the primary metrics of that policy on that workload, NaN for others; ``verdict`` one of better, worse
     (significant), higher, lower (significant, of a metric that is no merit), undecided, equal (in every pair),
     untested (too few replicates), exploratory (a secondary metric: its interval is shown, nothing is claimed),
-    incomparable (significant, but it favours the side that did less work; ``comparable`` is then false).
+    incomparable (significant, but it favours the side that did less work; or the sides preempted under different
+    rules; ``comparable`` is then false).
     ``pairs``: the pairs behind it, one row each. ``per_run``: policy, workload, seed, run_id, metric, part, value of
     every run. ``overlap``: per pair, how many pods landed on another node than under the baseline, and how many were
     scheduled or finished under one of the two only (``here`` the policy, ``there`` the baseline). ``censoring``: per
@@ -385,11 +387,16 @@ def _frame(
 
 
 def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, baseline: str) -> None:
-    """Withdraw the verdict from differences that favour the side that did less work."""
+    """Withdraw the verdict from differences that favour the side that did less work, or arose under unequal rules."""
     policy, workload = family[0]["policy"], family[0]["workload"]
     own, base = (collected.work.get((name, workload), {}) for name in (policy, baseline))
     gaps = {policy: shortfall(own, base), baseline: shortfall(base, own)}
+    rules_differ = preempt_differently(rules_by_seed(own), rules_by_seed(base))
     for row in family:
+        if rules_differ and row["diff"] != 0:
+            row["comparable"], row["note"] = False, "; ".join(filter(None, [row["note"], DIFFERENT_RULES]))
+            row["verdict"] = INCOMPARABLE if row["family"] == PRIMARY else row["verdict"]
+            continue
         favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
         row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gaps[favoured] is None
         if not row["comparable"]:

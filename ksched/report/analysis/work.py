@@ -13,6 +13,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.accounting import states
+from ksched.report.analysis.rules import Rules, combined, rules_of
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity
 from ksched.report.data.results import REPLICA_KEY, RunTables, last_attempts
@@ -34,6 +35,8 @@ class Work(NamedTuple):
         cut_off: Whether the run ended while a job with a known run time was running.
         resource: The scarce resource of a replay without times; otherwise empty.
         unstarted: Jobs of which a replica never started.
+        never_ran: Resource-seconds for jobs that never ran in the trace, which no other measure counts.
+        rules: The rules under which it was done.
     """
 
     jobs: float
@@ -42,6 +45,8 @@ class Work(NamedTuple):
     cut_off: bool = False
     resource: str = ""
     unstarted: float = 0.0
+    never_ran: float = 0.0
+    rules: Rules = Rules()
 
 
 WorkBySeed = Mapping[str, Work]
@@ -74,6 +79,11 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
     return None
 
 
+def rules_by_seed(work: WorkBySeed) -> Rules:
+    """Return the rules under which a policy ran, over all its seeds."""
+    return combined(run.rules for run in work.values())
+
+
 def _mean(runs: list[Work]) -> Work:
     jobs, volume, lost = (sum(values) / len(runs) for values in zip(*(run[:3] for run in runs), strict=True))
     unstarted = sum(run.unstarted for run in runs) / len(runs)
@@ -86,6 +96,7 @@ class WorkMeter:
     def __init__(self) -> None:
         self._replicas: dict[str, pd.DataFrame] = {}
         self._timed: dict[str, bool] = {}
+        self._rules: dict[str, Rules] = {}
         self._capacity: dict[str, float] = {}
 
     def add(self, policy: str, run: RunTables) -> None:
@@ -94,6 +105,7 @@ class WorkMeter:
         lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
         running = replicas["state"] == states.STILL_RUNNING
         deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
+        never_ran = run.optional("never_ran")
         columns = {
             **{name: replicas[name] for name in ("nominal_s", "useful_s", *REQUEST.values())},
             "job": pd.factorize(replicas["job"])[0],
@@ -103,10 +115,12 @@ class WorkMeter:
             "running": running,
             "unstarted": replicas["state"] == states.NEVER_STARTED,
             "served": (running | deleted_in_service) & last_attempts(run, run.held_node, False),
+            "never_ran": replicas["job"].isin(() if never_ran is None else never_ran["job"]),
         }
         keys = pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy()
         self._replicas[policy] = pd.DataFrame({name: np.asarray(values) for name, values in columns.items()}, keys)
         self._timed[policy] = timed
+        self._rules[policy] = rules_of(run)
         self._capacity = mean_capacity(run) | self._capacity
 
     def measure(self) -> dict[str, Work]:
@@ -114,10 +128,11 @@ class WorkMeter:
         # Results of earlier versions record a run time only under the policies that completed the replica.
         durations = pd.concat(one[["nominal_s", "lifetime"]] for one in self._replicas.values()).groupby(level=0).max()
         scarce = self._scarce_resource()
-        return {
+        work = {
             policy: self._delivered(one, durations.loc[one.index]) if self._timed[policy] else _placed(one, scarce)
             for policy, one in self._replicas.items()
         }
+        return {policy: one._replace(rules=self._rules[policy]) for policy, one in work.items()}
 
     def _delivered(self, replicas: pd.DataFrame, durations: pd.DataFrame) -> Work:
         nominal = replicas["nominal_s"].fillna(durations["nominal_s"])
@@ -126,14 +141,17 @@ class WorkMeter:
         progress = (replicas["useful_s"] / nominal).fillna(0.0).clip(upper=1.0).mask(replicas["lost"], 0.0)
         shares = [replicas[REQUEST[resource]] / amount for resource, amount in self._capacity.items()]
         size = nominal.fillna(durations["lifetime"]) * np.max(shares, axis=0, initial=0.0)
+        delivered, counts = size * progress.mask(done, 1.0), ~replicas["never_ran"]
         flags = (done, is_batch & ~done, replicas["lost"], replicas["unstarted"])
-        some_done, unfinished, lost, unstarted = (np.bincount(replicas["job"], flag) > 0 for flag in flags)
+        jobs = np.bincount(replicas["job"], counts) > 0
+        some_done, unfinished, lost, unstarted = (np.bincount(replicas["job"], flag)[jobs] > 0 for flag in flags)
         return Work(
             jobs=_share((some_done & ~unfinished & ~lost).sum(), len(lost)),
-            volume=_share((size * progress.mask(done, 1.0)).sum(), size.sum()),
+            volume=_share(delivered[counts].sum(), size[counts].sum()),
             lost=_share(lost.sum(), len(lost)),
             unstarted=_share(unstarted.sum(), len(lost)),
             cut_off=bool((is_batch & replicas["running"]).any()),
+            never_ran=_share(delivered[~counts].sum(), size.sum()),
         )
 
     def _scarce_resource(self) -> str:

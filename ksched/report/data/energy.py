@@ -33,7 +33,7 @@ def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequenc
     """Integrate the power of all nodes over the run, weighting each hour of the day by its ``rate``."""
     edges, paid = _paid_hours(run.run.t_end_us, rate)
     found = _intervals(run.with_warm_up)
-    watts = _watts(found, options)
+    watts = np.where(found["down"], 0.0, _watts(found, options))
     hours = np.interp(found["end"], edges, paid) - np.interp(found["begin"], edges, paid)
     return float((watts * hours).sum()) * options.overhead / 1000
 

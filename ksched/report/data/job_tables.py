@@ -83,6 +83,13 @@ RECORDED_SCHEDULE = Table(
     ),
 )
 
+NEVER_RAN = Table(
+    "never_ran",
+    "One row per job that the trace deleted before it had started, if there are any. Timed replays submit and delete "
+    "it likewise, but it does not count as work.",
+    (Column("job", "text", "As in `jobs`."),),
+)
+
 SUBMITTERS = Table(
     "submitters",
     "One row per workload in a timed replay, if the trace has submitters or deadlines.",

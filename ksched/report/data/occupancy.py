@@ -50,11 +50,14 @@ def node_intervals(run: RunTables) -> pd.DataFrame:
     """Split each node's lifetime into intervals of constant allocation.
 
     Returns:
-        The columns ``row`` (of ``nodes``), ``begin`` and ``end`` in us, and the ``cpu``, ``memory``, ``gpu`` and
-        ``pods`` held. The final state lasts until 1 us after the run, so that it always has an interval.
+        The columns ``row`` (of ``nodes``), ``begin`` and ``end`` in us, the ``cpu``, ``memory``, ``gpu`` and
+        ``pods`` held, and ``down``: the node has crashed, and holds nothing even if pods are still bound to it.
+        The final state lasts until 1 us after the run, so that it always has an interval.
     """
     added, removed = _lifetimes(run)
-    pods = run.pods.loc[run.held_node, ["node", "t_scheduled_us", "t_end_us", *REQUEST.values()]]
+    pods = run.pods.loc[run.held_node, ["node", "t_scheduled_us", "t_end_us", *REQUEST.values()]].assign(pods=1, down=0)
+    if len(crashes := _crashes(run)):  # an outage occupies its node like a pod without requests
+        pods = pd.concat([pods, crashes.assign(**dict.fromkeys([*REQUEST.values(), "pods"], 0), down=1)])
     row = _node_rows(run.nodes, added, pods)
     pods, row = pods[row >= 0], row[row >= 0]
     # A resized node has several rows without a gap between them. They form one stay, which pods can span.
@@ -76,11 +79,37 @@ def node_intervals(run: RunTables) -> pd.DataFrame:
     last_added = np.maximum.accumulate(np.where(order < len(rows), order, 0))
     columns = {"row": rows[last_added[lasting]], "begin": at[lasting], "end": at[lasting + 1]}
     no_change = np.zeros(len(rows), dtype=np.int64)
-    amounts = {resource: pods[column].to_numpy(dtype=np.int64) for resource, column in REQUEST.items()}
-    for name, amount in {**amounts, "pods": np.ones(len(pods), dtype=np.int64)}.items():
+    for name, column in {"down": "down", **REQUEST, "pods": "pods"}.items():
+        amount = pods[column].to_numpy(dtype=np.int64)
         # Everything is released by the end of a stay, so the sum is zero again for the next one.
-        columns[name] = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]
+        total = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]
+        columns[name] = total > 0 if name == "down" else np.where(columns["down"], 0, total)
     return pd.DataFrame(columns)
+
+
+def _crashes(run: RunTables) -> pd.DataFrame:
+    """List when each node had no power, in the columns ``node``, ``t_scheduled_us`` and ``t_end_us`` of ``pods``."""
+    faults = run.optional("faults")
+    if faults is None or not len(faults := faults[faults["kind"] == "node_crash"]):
+        return pd.DataFrame()
+    if "nodes" not in faults:
+        faults = faults.assign(nodes=_nodes_of_old_crashes(run, faults))
+    crashes = faults[["nodes", "t_begin_us", "t_end_us"]].explode("nodes").dropna(subset="nodes")
+    return crashes.rename(columns={"nodes": "node", "t_begin_us": "t_scheduled_us"})
+
+
+def _nodes_of_old_crashes(run: RunTables, crashes: pd.DataFrame) -> list[list[str]]:
+    """Recover the nodes that earlier releases did not list: the one that is named, and those that lost a pod."""
+    losses = run.run.table("losses")
+    lost = losses[losses["cause"] == "node_crash"].merge(run.with_warm_up.pods, on="pod")
+    was_there = (lost["t_scheduled_us"] <= lost["t_us"]) & (lost["t_end_us"].fillna(run.run.t_end_us) >= lost["t_us"])
+    by_time = lost[was_there.fillna(False)].groupby("t_us")["node"].agg(set)
+    return [
+        [target.removeprefix("node ").partition(",")[0]]
+        if target.startswith("node ")
+        else sorted(by_time.get(time, ()))
+        for time, target in zip(crashes["t_begin_us"], crashes["target"], strict=True)
+    ]
 
 
 def _node_rows(nodes: pd.DataFrame, added: Ints, pods: pd.DataFrame) -> Ints:

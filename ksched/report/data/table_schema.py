@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from ksched import features
 from ksched.report.data.columns import POLICY, WORKLOAD, Column, Table, time_column
-from ksched.report.data.job_tables import ATTEMPT_COLUMNS, JOBS, RECORDED_SCHEDULE, REPLICAS, SUBMITTERS
+from ksched.report.data.job_tables import ATTEMPT_COLUMNS, JOBS, NEVER_RAN, RECORDED_SCHEDULE, REPLICAS, SUBMITTERS
 from ksched.report.metrics.fragmentation import FRAGMENTATION
 from ksched.result_directory.layout import RUN_COLUMNS
 
@@ -144,6 +144,7 @@ RECORDED: dict[str, Table] = {
         REPLICAS,
         FRAGMENTATION,
         SUBMITTERS,
+        NEVER_RAN,
         RECORDED_SCHEDULE,
         *(table for module in features.modules("report") for table in module.TABLES),
     )
@@ -239,7 +240,9 @@ REPORT: dict[str, Table] = {
                     "better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable.",
                 ),
                 Column("note", "text", "Caveats for this row."),
-                Column("comparable", "yes or no", "False if the difference favours the side that did less work."),
+                Column(
+                    "comparable", "yes or no", "False if it favours the side that did less work, or the rules differ."
+                ),
             ),
         ),
         Table(

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from ksched.report import statistics
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.page.headlines import Column
+from ksched.report.page.unequal_rules import preemption_conflict
 
 FEWEST_WORKLOADS = 5
 FEWEST_POLICIES = 3
@@ -29,7 +30,8 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     """Find the leaders of one workload by one metric.
 
     Policies are compared through their paired differences to the baseline, which rest on the same pods. Returns
-    None for a metric without a better direction or without pairs, and if every policy did less work than another.
+    None for a metric without a better direction or without pairs, if every policy did less work than another, and if
+    policies preempted under different rules.
     """
     better = comparison.metrics[column.metric].better
     differences = {
@@ -37,7 +39,7 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
         for policy in comparison.policies[1:]
         if (known := _defined(comparison.differences(policy, workload, column.metric, column.part)))
     }
-    if better == "none" or not differences:
+    if better == "none" or not differences or preemption_conflict(comparison, [workload]):
         return None
     seeds = {seed: 0.0 for known in differences.values() for seed in known}
     differences = {comparison.baseline: seeds, **differences}
@@ -80,7 +82,7 @@ def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison |
             (len(comparison.shortfalls(p, workload)), sign * comparison.mean(p, workload, column.metric, column.part))
             for p in comparison.policies
         ]
-        if not any(math.isnan(value) for _, value in keys):
+        if not any(math.isnan(value) for _, value in keys) and not preemption_conflict(comparison, [workload]):
             complete.append(list(map(sorted(keys).index, keys)))
     if better == "none" or len(complete) < FEWEST_WORKLOADS or len(comparison.policies) < FEWEST_POLICIES:
         return None

@@ -17,7 +17,7 @@ VERDICT_NAMES = {
     "undecided": "not significant after Holm",
     "exploratory": "not tested",
     "untested": "no CI",
-    INCOMPARABLE: "unequal work",
+    INCOMPARABLE: "incomparable",
 }
 """Display names of the verdicts in the comparison table."""
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
+from ksched.report.analysis.rules import DIFFERENT_RULES
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.headlines import (
     HEADLINES,
@@ -25,6 +26,7 @@ from ksched.report.page.numbers import Scale, change, listed, row_scale
 from ksched.report.page.overview import scope
 from ksched.report.page.significance import Significance, caveat, significance
 from ksched.report.page.terms import clause, name_of, row_name
+from ksched.report.page.unequal_rules import preemption_conflict
 from ksched.report.page.validity import cannot_separate
 
 Row = Mapping[str, Any]
@@ -66,6 +68,8 @@ def _qualified(row: Row) -> str:
     """State a difference, and that the work differs if that may explain it."""
     if row["comparable"]:
         return clause(row)
+    if DIFFERENT_RULES in row["note"]:
+        return f"{clause(row)} ({DIFFERENT_RULES})"
     return f"{clause(row)} ({'the baseline' if _for_the_worse(row) else 'but it'} did less work)"
 
 
@@ -77,7 +81,7 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
         return None
     records = [{str(name): value for name, value in record.items()} for record in selected.to_dict("records")]
     words = {"better": "better", "worse": "worse", "higher": "higher", "lower": "lower", "equal": "equal"}
-    words[INCOMPARABLE] = "incomparable (unequal work)"
+    words[INCOMPARABLE] = "incomparable"
     counts = dict.fromkeys([*words.values(), "not significant"], 0)
     for row in records:
         counts[words.get(row["verdict"], "not significant")] += 1
@@ -109,6 +113,8 @@ def _answer(comparison: Comparison) -> str:
         return f"No run can be paired with a finished run of {comparison.baseline}."
     if cannot_separate(comparison):
         return "No difference: every metric is equal under all policies."
+    if conflict := preemption_conflict(comparison):
+        return f"No winner: {conflict}. Set on_preemption."
     column = separating_column(comparison)
     if len(comparison.workloads) > 1:
         return _finding_across(comparison, column)

@@ -12,6 +12,7 @@ from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, ordered
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
+from ksched.report.page.unequal_rules import rule_warnings
 
 FEW_REPLICATES = 8
 """Below this many windows or draws, coverage on skewed waits is poor; see ksched.report.statistics.coverage."""
@@ -25,7 +26,7 @@ def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool
 
 def warnings(comparison: Comparison) -> list[str]:
     """Collect the warnings about a comparison, one paragraph each."""
-    found = of_runs(comparison)
+    found = [*rule_warnings(comparison), *of_runs(comparison)]
     if cannot_separate(comparison):
         found.append(
             "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "

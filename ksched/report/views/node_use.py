@@ -11,7 +11,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.occupancy import REQUEST, node_capacity
+from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
 from ksched.report.views.series import runs_of
 
@@ -126,17 +126,16 @@ def _arrived(tables: RunTables, resource: str) -> Floats:
 
 def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int], rows: int, edges: Floats) -> Floats:
     """Compute the mean amount held per group and bin, float64[rows, bins]."""
-    pods = tables.pods
-    placed = pods["node"].isin(list(group_of)).to_numpy() & tables.held_node
-    pods = pods[placed]
-    group = np.array([group_of[node] for node in pods["node"].tolist()], dtype=np.intp)
-    amount = pods[REQUEST[resource]].to_numpy(dtype=np.float64)
     if timed:
-        start = pods["t_scheduled_us"].to_numpy(dtype=np.float64) / 1e6
-        stop = pods["t_end_us"].to_numpy(dtype=np.float64, na_value=np.inf) / 1e6
+        held_by = node_intervals(tables.with_warm_up)
+        names, amounts = tables.nodes["node"].take(held_by["row"].to_numpy()), held_by[resource]
+        start, stop = (held_by[name].to_numpy() / 1e6 for name in ("begin", "end"))
     else:
-        start = _arrived(tables, resource)[placed]
-        stop = np.full(len(pods), np.inf)
+        names, amounts = tables.pods["node"], tables.pods[REQUEST[resource]] * tables.held_node
+        start, stop = _arrived(tables, resource), np.full(len(names), np.inf)
+    known = names.isin(list(group_of)).to_numpy()
+    group = np.array([group_of[node] for node in names[known].tolist()], dtype=np.intp)
+    amount, start, stop = amounts.to_numpy(dtype=np.float64)[known], start[known], stop[known]
     # A group's allocation integrated up to each edge; differences give the bins.
     integrals = [np.bincount(group, amount * np.clip(edge - start, 0, stop - start), minlength=rows) for edge in edges]
     stacked: Floats = np.stack(integrals)

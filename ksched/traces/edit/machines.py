@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -10,9 +12,11 @@ import pyarrow as pa
 from ksched.common import limits
 from ksched.errors import InputError
 from ksched.traces.edit.tables import Array, Change, Tables, keep_nodes, with_column
+from ksched.traces.remarks import KINDS_REMOVED
 from ksched.traces.trace import column
 
 INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
+_MOST_NAMED = 3
 
 
 def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
@@ -22,12 +26,44 @@ def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
     number = wanted.strip().removesuffix("%")
     if not number.replace(".", "", 1).isdigit():
         other = _listed(wanted, data)
-        return Change(_on(tables, other), f"{int(column(other, 'count').sum()):,} instead of {there:,}")
+        # Another list has other kinds anyway, so only the GPU models that it lacks are named.
+        gone = _gone(nodes.filter(pa.array(column(nodes, "gpu_count") > 0)), other, _gpu_models)
+        return Change(_on(tables, other), f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}")
     count = round(there * float(number) / 100) if wanted.strip().endswith("%") else int(float(number))
     limits.NODES.check(count)
     if count < 1:
         raise InputError("leaves no node")
-    return Change(_scaled(tables, count), f"{count:,} instead of {there:,}")
+    scaled = _scaled(tables, count)
+    return Change(scaled, f"{count:,} instead of {there:,}{_gone(nodes, scaled['nodes'], _hardware)}")
+
+
+def _gone(before: pa.Table, after: pa.Table, kinds_of: Callable[[pa.Table], list[str]]) -> str:
+    """Describe the kinds of node that only ``before`` has, each by its first node; empty if there are none."""
+    left = set(kinds_of(after))
+    gone: dict[str, int] = {}
+    for row, kind in enumerate(kinds_of(before)):
+        if kind not in left:
+            gone.setdefault(kind, row)
+    if not gone:
+        return ""
+    largest = sorted(gone.values(), key=lambda row: -before["gpu_count"][row].as_py())[:_MOST_NAMED]
+    more = f", and {len(gone) - len(largest):,} more" if len(gone) > len(largest) else ""
+    return f"; {KINDS_REMOVED}: {', '.join(map(_described, before.take(largest).to_pylist()))}{more}"
+
+
+def _described(node: dict[str, Any]) -> str:
+    sizes = [f"{node['cpu_milli'] / 1000:g} CPU"]
+    sizes += [f"{node['memory_b'] / 2**30:.4g} GiB"] if node["memory_b"] else []
+    sizes += [f"{node['gpu_count']} {node['gpu_model'] or ''} GPU".replace("  ", " ")] if node["gpu_count"] else []
+    return f"{node['name']} ({', '.join(sizes)})"
+
+
+def _hardware(nodes: pa.Table) -> list[str]:
+    return list(map(repr, nodes.drop_columns(INDIVIDUAL).to_pylist()))
+
+
+def _gpu_models(nodes: pa.Table) -> list[str]:
+    return [repr(row["gpu_count"] and row["gpu_model"]) for row in nodes.select(["gpu_count", "gpu_model"]).to_pylist()]
 
 
 def _listed(name: str, data: Path | None) -> pa.Table:
@@ -82,8 +118,7 @@ def _scaled(tables: Tables, wanted: int) -> Tables:
 def _kinds(nodes: pa.Table) -> Array:
     """int64[rows]: equal for equal hardware."""
     numbers: dict[str, int] = {}
-    hardware = nodes.drop_columns(INDIVIDUAL).to_pylist()
-    return np.array([numbers.setdefault(repr(row), len(numbers)) for row in hardware])
+    return np.array([numbers.setdefault(kind, len(numbers)) for kind in _hardware(nodes)])
 
 
 def _free_name(name: str, taken: set[str]) -> str:
