@@ -38,10 +38,15 @@ class Observed:
         return [pod for pod in self.tables["pods"] if accepted(pod) and pod["t_scheduled_us"] <= time < end_of(pod)]
 
     @cached_property
+    def crashes(self) -> list[dict]:
+        return [fault for fault in self.tables.get("faults", ()) if fault["kind"] == "node_crash"]
+
+    @cached_property
     def instants(self) -> list[int]:
         """Return every time at which allocation or capacity may change."""
         times = {pod[key] for pod in self.tables["pods"] for key in ("t_scheduled_us", "t_end_us")}
         times |= {node[key] for node in self.tables["nodes"] for key in ("t_add_us", "t_remove_us")}
+        times |= {crash[key] for crash in self.crashes for key in ("t_begin_us", "t_end_us")}
         return sorted((times | {0, self.end_us}) - {None})
 
     @cached_property
@@ -235,7 +240,10 @@ def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], flo
     end_us = WINDOW_S * US if run.scenario.windowed and not cut_off else run.end_us
     for time, following in zip(run.instants, [*run.instants[1:], end_us], strict=True):
         nodes = [n for n in run.tables["nodes"] if n["t_add_us"] <= time < (n["t_remove_us"] or math.inf)]
-        names = {node["node"] for node in nodes}
+        down = [
+            crash["nodes"] for crash in run.crashes if crash["t_begin_us"] <= time < (crash["t_end_us"] or math.inf)
+        ]
+        names = {node["node"] for node in nodes}.difference(*down)
         held = sum(pod[column] for pod in run.holding(time) if pod["node"] in names)
         total = sum(capacity(node, column) for node in nodes)
         share = 100 * held / total if total else 0
