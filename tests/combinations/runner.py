@@ -112,7 +112,7 @@ def _observe(scenario: Scenario, run, comparison) -> Observed:
         end_us=run.t_end_us,
         warnings=run.facts.get("warnings", []),
         tables={name: run.arrow(name).to_pylist() for name in ("pods", "nodes", "replicas", "jobs")}
-        | ({} if "job_events" not in run.facts["counts"] else {"job_events": run.arrow("job_events").to_pylist()}),
+        | {name: run.arrow(name).to_pylist() for name in ("job_events", "faults") if name in run.facts["counts"]},
         metrics={(row.metric, row.part): row.value for row in values.itertuples()},
     )
 
