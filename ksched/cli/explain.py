@@ -107,16 +107,27 @@ def _of_manifests(
 ) -> Explanation:
     from ksched.framework import load_configuration
     from ksched.inspection.manifests.explain import explain_objects
-    from ksched.inspection.manifests.objects import kubernetes_of
+    from ksched.inspection.manifests.objects import Manifests, kubernetes_of
 
     gc.disable()
-    objects: list[KubeObject] = [obj for path in manifests for obj in _read(path)]
+    by_file = {path: _read(path) for path in manifests}
+    objects: list[KubeObject] = [obj for path in manifests for obj in by_file[path]]
     gc.freeze()  # a large cluster stays as it is: collections need not look at it again and again
     gc.enable()
     configuration = None
     if profile is not None:
         configuration = load_configuration(profile, kubernetes=kubernetes or kubernetes_of(objects))
-    return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
+    try:
+        return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
+    except InputError as error:
+        # Objects do not know their file. It is the one whose objects alone give the same error.
+        for path, own in by_file.items() if error.where is None else ():
+            try:
+                Manifests(own)
+            except InputError as alone:
+                if alone.message == error.message:
+                    raise InputError(error.message, where=str(path), hint=error.hint) from None
+        raise
 
 
 def _read(path: Path) -> list[KubeObject]:

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from rich.table import Table
 
-from ksched.common import nouns
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
@@ -45,7 +44,11 @@ def import_trace(
     gangs: Annotated[bool, typer.Option("--gangs", help="The pods of a job start together or not at all.")] = False,
     total: Annotated[
         list[str] | None,
-        typer.Option(metavar="gpu", help="A request that is the total over the pods of a row; repeatable."),
+        typer.Option(metavar="gpu", help="A request that is the total over the pods of a row, or none; repeatable."),
+    ] = None,
+    preempt: Annotated[
+        bool | None,
+        typer.Option("--preempt/--no-preempt", help="Whether higher priorities preempt; default: as the table shows."),
     ] = None,
     drop_faulty: Annotated[
         bool, typer.Option("--drop-faulty", help="Drop invalid rows, such as an end before the start.")
@@ -74,6 +77,7 @@ def import_trace(
         decimal=decimal,
         gangs=gangs,
         totals=total or (),
+        preempt=preempt,
         drop_faulty=drop_faulty,
     )
     folder = output or Path(trace.name)
@@ -97,14 +101,8 @@ def print_import_notes(manifest: Manifest) -> None:
         for meaning, column in manifest.columns.items():
             table.add_row(meaning, column)
         console.print(table)
-    for note in manifest.notes:
+    for note in manifest.import_notes():
         console.print(note, soft_wrap=True)
-    for reason, count in manifest.changes.items():
-        console.print(f"{reason} ({count:,} rows)" if count > 1 else reason, soft_wrap=True)
-    for reason, count in manifest.drops.items():
-        console.print(f"left out: {nouns.count(count, 'row', ',')} of the source, {reason}", soft_wrap=True)
-    for value, count in manifest.unknown_values.items():
-        console.print(f"not understood: {value} in {nouns.count(count, 'row', ',')}", soft_wrap=True)
 
 
 def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str]]:

@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     import pandas as pd
 
 Array = np.ndarray[Any, np.dtype[Any]]
-Repair = Callable[[Sequence[str], list[str]], list[str]]
 
 SEPARATORS = (",", ";", "\t", "|")
 HEADER_WITHIN = 50
@@ -49,6 +48,15 @@ CUT = ("Truncated compressed stream", "zlib inflate failed", "gzip")
 LINE_END = b"\n"
 END = "\x03"
 """A sentinel last line: a row that contains it has an unclosed quote."""
+
+
+class Repair(NamedTuple):
+    """Functions that mend a ``|``-separated table whose writer escapes nothing. Both get the column keys first."""
+
+    lines: Callable[[Sequence[str], Iterable[str]], Iterator[str]]
+    """Quotes the cells that span several lines."""
+    cells: Callable[[Sequence[str], list[str]], list[str]]
+    """Rejoins a row that has too many cells."""
 
 
 class TextTable(NamedTuple):
@@ -76,7 +84,7 @@ def read_text(
         required: Columns that the header must have.
         usual: Column keys that identify the header row if none are required.
         encoding: A legacy code page, which cannot be detected.
-        repair: Given the column keys, rejoins a ``|``-separated row that has too many cells.
+        repair: How to mend the rows of a ``|``-separated table.
 
     Raises:
         InputError: The file is unreadable or not CSV, lacks a column, or has a row of the wrong width.
@@ -119,7 +127,8 @@ def read_lines(
     if not required and (aligned := _aligned_layout(head, usual)):
         separator, (split, above) = "\t", aligned
         head, lines = [], (_quoted(split(line)) for line in chain(head, lines))
-    reader = _reader(chain(head, lines, [END]), separator)
+    text: Iterator[str] = chain(head, lines, [END])
+    reader = _reader(text, separator)
     for _ in range(above):
         next(reader)
     header = next(reader)
@@ -127,7 +136,8 @@ def read_lines(
     if header == [END]:
         raise InputError("has no rows", where=str(path))
     names = {key: name.strip().strip("\ufeff") for key, name in zip(keys, header, strict=True)}
-    rows = _rows(reader, keys, path, repair if separator == "|" else None)
+    repair = repair if separator == "|" else None
+    rows = _rows(_reader(repair.lines(keys, text) if repair else text, separator), reader.line_num, keys, path, repair)
     chunks: list[list[pa.Array]] = []
     starts, blank = array("i"), 0
     while batch := list(islice(rows, BATCH)):
@@ -142,9 +152,11 @@ def read_lines(
     return TextTable(columns, names, np.array(starts), separator, blank)
 
 
-def _rows(reader: Any, keys: Sequence[str], path: Path, repair: Repair | None) -> Iterator[tuple[int, Sequence[str]]]:
-    """Yield the line on which each row begins, and its cells; none for a blank row."""
-    line, width = reader.line_num + 1, len(keys)
+def _rows(
+    reader: Any, above: int, keys: Sequence[str], path: Path, repair: Repair | None
+) -> Iterator[tuple[int, Sequence[str]]]:
+    """Yield the line on which each row begins, and its cells; none for a blank row. ``above`` lines precede them."""
+    line, width = above + 1, len(keys)
     try:
         for row in reader:
             if row == [END]:
@@ -155,13 +167,13 @@ def _rows(reader: Any, keys: Sequence[str], path: Path, repair: Repair | None) -
                 yield line, ()
             elif len(row) == width:
                 yield line, row
-            elif len(row) > width and repair and len(joined := repair(keys, row)) == width:
+            elif len(row) > width and repair and len(joined := repair.cells(keys, row)) == width:
                 yield line, joined
             elif len(row) > width and not "".join(row[width:]).strip():
                 yield line, row[:width]
             else:
                 raise InputError(f"{len(row)} cells, the header has {width} columns", where=f"{path}:{line}")
-            line = reader.line_num + 1
+            line = above + reader.line_num + 1
     except csv.Error:
         pass  # the cell is larger than csv allows, because it goes on to the end of the file
     raise InputError("a quote is opened and not closed", where=f"{path}:{line}")

@@ -51,6 +51,11 @@ class Evaluation:
         """Paired differences from the baseline; ``comparison.frame`` has the confidence intervals and p-values."""
         return report.compare(self.results, metrics=self._metrics)
 
+    @property
+    def notes(self) -> list[str]:
+        """What the import of the workload inferred, changed or left out, as ``ksched traces import`` prints it."""
+        return [note for one in self.sweep.plan.imports.values() for note in one.notes]
+
     def table(self, name: str, columns: Sequence[str] | None = None, **where: Any) -> pd.DataFrame:
         """Return a result table (jobs, pods, nodes, ...) of all runs, or of some: ``table("jobs", policy="mine")``."""
         return self.results.table(name, columns, **where)

@@ -44,6 +44,7 @@ from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
+from ksched.traces.known_files import refuse_known_file
 
 Target = str
 LATER_TARGETS = tuple(FEATURE_KEYS)
@@ -161,6 +162,8 @@ def load_experiment(path: Path | str, *, replicate: bool = False, data: Path | N
     path = Path(path)
     file = path / FILE if path.is_dir() else path
     if file.exists():
+        if file.suffix not in (".yaml", ".yml"):
+            refuse_known_file(file, "experiment")
         document = read_document(file, "experiment file")
     elif of_trace := experiment_of_trace(path, replicate=replicate, data=data):
         text, folder = of_trace

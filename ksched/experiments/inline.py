@@ -6,6 +6,7 @@ Everything after that (planning, workers, re-simulation) sees an ordinary experi
 from __future__ import annotations
 
 import atexit
+import hashlib
 import os
 import shutil
 import tempfile
@@ -89,7 +90,7 @@ class Inputs:
         elif isinstance(given, str | os.PathLike) and not os.path.isfile(given):
             fragment = {"name" if is_trace_name(os.fspath(given)) else "path": os.fspath(given)}
         else:
-            return {"path": self._store_trace(traces.from_jobs(_table(given, "workload"), _table(nodes, "nodes")))}
+            return {"path": self._store_trace(traces.from_jobs(given, nodes))}
         if nodes is not None:
             fragment["edit"] = {**fragment.get("edit", {}), "nodes": self._nodes(nodes)}
         return fragment
@@ -130,11 +131,10 @@ class Inputs:
         """Return the ``nodes`` edit for a count, a share, a file or a table."""
         if isinstance(nodes, str | int | os.PathLike):
             return str(nodes)
-        import pandas as pd
+        from ksched.traces.jobs.table_files import as_parquet
 
-        table = _table(nodes, "nodes")
-        text = pd.DataFrame(table.to_pandas() if hasattr(table, "to_pandas") else table).to_csv(index=False)
-        return str(self._store(f"nodes-{sha256(text)[:ID_LENGTH]}.csv", text.encode()))
+        content = as_parquet(nodes, called="nodes")
+        return str(self._store(f"nodes-{hashlib.sha256(content).hexdigest()[:ID_LENGTH]}.parquet", content))
 
     def _store_trace(self, trace: Trace) -> str:
         digest = sha256(trace.content_hash + trace.manifest.model_dump_json())[:ID_LENGTH]
@@ -177,13 +177,3 @@ def _companions(cls: type) -> list[str]:
         return []
     usage = load_documents(f"use: {{{about(base).use}}}")[0].data["use"]
     return [name for name in usage.get("filter", ()) if name != base.__name__]
-
-
-def _table(given: Any, where: str) -> Any:
-    if (given is None and where == "nodes") or isinstance(given, str | os.PathLike | list) or hasattr(given, "columns"):
-        return given
-    raise InputError(
-        f"expected a table, found a value of type {type(given).__name__}",
-        where=where,
-        hint="pass a DataFrame, an Arrow table, a list of records or the path of a CSV or Parquet file",
-    )

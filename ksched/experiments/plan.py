@@ -8,10 +8,10 @@ swept weight, are one run.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from ksched.documents import validated
 from ksched.errors import InputError
@@ -42,6 +42,13 @@ MANY_CELLS = 10_000
 """Above this a sweep is probably a slip; it has to be confirmed."""
 
 
+class ImportNotes(NamedTuple):
+    """The source column of each field of a trace, and what its import inferred, changed or left out."""
+
+    columns: dict[str, str]
+    notes: tuple[str, ...]
+
+
 @dataclass(frozen=True)
 class PlannedRun:
     """A run and the cells of the grid it answers."""
@@ -59,6 +66,8 @@ class Plan:
     selected: tuple[RunSpec, ...]
     unresolved: int
     """Cells that were not asked for and cannot be planned now, for example because their trace is not here."""
+    imports: Mapping[str, ImportNotes] = field(default_factory=dict)
+    """By trace name. They belong to the plan because runs are shared between traces with equal tables."""
 
     def __repr__(self) -> str:
         return f"<Plan of {self.experiment.name}: {len(self.runs)} runs, {len(self.selected)} selected>"
@@ -73,6 +82,7 @@ class Plan:
             "baseline": experiment.baseline,
             "axes": experiment.axis_values,
             "unresolved": self.unresolved,
+            **({"imports": {name: one._asdict() for name, one in self.imports.items()}} if self.imports else {}),
             "runs": [{"run_id": run.spec.run_id, "axes": run.spec.axes, "cells": list(run.cells)} for run in self.runs],
         }
 
@@ -110,7 +120,7 @@ def make_plan(
     selected = [run.spec for run in runs if any(wanted(cell) for cell in run.cells)]
     if not selected:
         raise InputError("no run matches", where="--only", hint="`--dry-run` without --only shows all runs")
-    return Plan(experiment, tuple(runs), tuple(selected), unresolved)
+    return Plan(experiment, tuple(runs), tuple(selected), unresolved, resolver.imports)
 
 
 def _shared(cells: list[dict[str, str]]) -> dict[str, str]:
@@ -148,14 +158,18 @@ class _Resolver:
         self.workloads = Workloads(experiment.folder, data)
         self._options: dict[str, tuple[ClusterOptions, ClusterOptions]] = {}
         self._clusters: dict[str, _Cluster] = {}
+        self.imports: dict[str, ImportNotes] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
         kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
         policy = self._policy(cell.policy, kubernetes)
         workload = self.workloads.resolve(cell.trace, cell.seed)
         trace, replay = workload.trace, workload.replay
-        if trace.gangs and replay["mode"] != "inflate":
-            policy = self._policy(cell.policy, kubernetes, gangs=True)
+        if (trace.gangs or trace.one_per_node) and replay["mode"] != "inflate":
+            policy = self._policy(cell.policy, kubernetes, gangs=True, apart=trace.one_per_node)
+        if trace.notes or trace.columns:
+            _, notes = self.imports.get(trace.name, ({}, ()))
+            self.imports[trace.name] = ImportNotes(trace.columns, tuple(dict.fromkeys([*notes, *trace.notes])))
         if claims_gpus(replay):
             _check_claims(policy, trace, kubernetes, cell.trace.where())
         key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data, trace.content_hash])
@@ -194,8 +208,8 @@ class _Resolver:
             ksched=installed_ksched(),
         )
 
-    def _policy(self, fragment: Fragment, kubernetes: str, *, gangs: bool = False) -> _Policy:
-        key = repr([fragment.data, kubernetes, gangs])  # not yet validated, so it may not be JSON
+    def _policy(self, fragment: Fragment, kubernetes: str, *, gangs: bool = False, apart: bool = False) -> _Policy:
+        key = repr([fragment.data, kubernetes, gangs, apart])  # not yet validated, so it may not be JSON
         if key not in self._policies:
             model = validated(PolicyFragment, fragment)
             source = scheduler_source(model, self._experiment.folder, where=fragment.where(), kubernetes=kubernetes)
@@ -203,7 +217,7 @@ class _Resolver:
                 self._policies[key] = self._external_policy(model, source, fragment.where())
                 return self._policies[key]
             if gangs:
-                source = keeping_gangs_whole(source)
+                source = keeping_gangs_whole(source, one_per_node=apart)
             configuration = source.load()
             for profile in configuration.profiles if gangs else ():
                 check_group_placement(profile, fragment.where())

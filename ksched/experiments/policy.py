@@ -26,6 +26,7 @@ from ksched.runs.run_spec import SchedulerSource
 from ksched.sim.delays import Duration
 
 GANG_PLUGIN = "ksched_plugins.groups.coscheduling:Coscheduling"
+ONE_PER_NODE_PLUGIN = "ksched_plugins.groups.one_pod_per_node:OnePodPerNode"
 """Keeps gangs whole for policies that say nothing of them."""
 _SHORT_FORM = ("score", "filter", "place", "disable")
 _OTHER_POINTS = {"multiPoint", *POINTS, *POINTS.values()} - set(_SHORT_FORM)
@@ -125,18 +126,19 @@ def scheduler_source(
     return SchedulerSource(data, base, where, kubernetes)
 
 
-def keeping_gangs_whole(source: SchedulerSource) -> SchedulerSource:
-    """Add gang scheduling to the profiles of ``source`` that have no Permit plugin.
+def keeping_gangs_whole(source: SchedulerSource, *, one_per_node: bool = False) -> SchedulerSource:
+    """Add gang scheduling to the profiles of ``source`` that have no Permit plugin, and OnePodPerNode if asked to.
 
-    One that disables it is left as it is.
+    A profile that disables a plugin does not get it.
     """
-    names = (GANG_PLUGIN, GANG_PLUGIN.rpartition(":")[2])
     profiles = []
     for profile, written in zip(source.load().profiles, source.data["profiles"], strict=True):
         plugins = written.get("plugins") or {}
         multi = plugins.get("multiPoint") or {}
-        if not profile.points["permit"] and all(one["name"] not in names for one in multi.get("disabled") or ()):
-            multi = {**multi, "enabled": [*(multi.get("enabled") or ()), {"name": GANG_PLUGIN}]}
+        known = {one["name"] for one in multi.get("disabled") or ()} | {each.name for each in profile.plugins()}
+        needed = {GANG_PLUGIN: not profile.points["permit"], ONE_PER_NODE_PLUGIN: one_per_node}
+        if added := [name for name in needed if needed[name] and known.isdisjoint((name, name.rpartition(":")[2]))]:
+            multi = {**multi, "enabled": [*(multi.get("enabled") or ()), *({"name": name} for name in added)]}
             written = {**written, "plugins": {**plugins, "multiPoint": multi}}
         profiles.append(written)
     return replace(source, data={**source.data, "profiles": profiles})

@@ -11,11 +11,21 @@ from types import TracebackType
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from ksched.common.terminal import Console
+from ksched.experiments.plan import Plan
 from ksched.runs.run_spec import Outcome
 
 _LOG_EVERY_S = 10.0
 _RATE_OVER_S = 5.0
 _LEADING_COUNTS = re.compile(r"^[\d,]+ of [\d,]+")
+_shown: set[tuple[str, tuple[str, ...]]] = set()
+
+
+def show_import_notes(plan: Plan) -> None:
+    """Print the notes of a plan's traces to standard error, once per process."""
+    for name, (_, notes) in plan.imports.items():
+        if (name, notes) not in _shown:
+            _shown.add((name, notes))
+            sys.stderr.writelines(f"trace {name}: {note}\n" for note in notes)
 
 
 class ConsoleWatcher:

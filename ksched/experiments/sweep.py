@@ -16,7 +16,7 @@ from ksched.experiments.executors import PROCESSES, default_jobs, make_executor
 from ksched.experiments.file import load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
-from ksched.experiments.progress import ConsoleWatcher
+from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import Silent, SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
@@ -136,6 +136,8 @@ def run_plan(
     root = Path(output) if output is not None else default_output(plan.experiment.name)
     jobs = jobs or min(default_jobs(), len(plan.selected))
     workers = make_executor(executor, jobs)
+    if progress:
+        show_import_notes(plan)
     work = partial(simulate, profile_plugins=profile_plugins, events=events)
     with _opened_store(plan, root, cache) as store, _watcher(len(plan.selected), progress) as watcher:
         if events is not None and len(plan.selected) > 1:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache, partial
 from pathlib import Path
 from typing import Any
@@ -28,6 +28,7 @@ from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.pod_metadata import gang_count
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.trace import column
 
 
 class TraceFragment(Options):
@@ -57,6 +58,11 @@ class TraceSummary:
     asks_run_times: bool
     """Whether any workload has a requested run time."""
     synthetic: bool
+    one_per_node: bool
+    """Whether any workload needs a node for each pod."""
+    columns: dict[str, str] = field(compare=False)
+    notes: tuple[str, ...]
+    """What its import inferred, changed or left out."""
     window: TraceWindow | None = None
 
 
@@ -142,6 +148,9 @@ class Workloads:
             gang_count(trace),
             trace.workloads.column("requested_runtime_us").null_count < trace.workloads.num_rows,
             trace.manifest.importer == "ksched.traces.generate",  # unlike its settings, this survives edits
+            bool(column(trace.workloads, "one_per_node", False).any()),
+            trace.manifest.columns,
+            trace.notes,
         )
 
     def _replicate(self, whole: Workload, options: ReplicateOptions, seed: int) -> Workload:

@@ -137,15 +137,11 @@ class Timestamp(Driver):
             ledger.on_completed.append(self._estimates.completed)
         if self.node_changes:
             NodeChanges(cluster, ledger, self.node_changes)
-        self._dependencies = Dependencies(
-            self.replay.awaited,
-            # Deferred: other components have yet to see the pod that ended.
-            lambda arrival: self.kernel.call_later(0, self._release, arrival, priority=SUBMIT),
-        )
         if self.replay.awaited:
             ledger.on_closed.append(lambda replica: self._dependencies.replica_ended(replica.arrival.workload_id))
         last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
         self._end = RunEnd(cluster, cluster.features, ledger, self._stop, horizon=horizon, last_node_change=last_change)
+        self._dependencies = Dependencies(self.replay, self.kernel, self._release, self._end)
         last = self.replay.last_ns()
         self._step_ns = max(1, (last if horizon is None else min(last, horizon)) // SAMPLES)
         self._samples = 0

@@ -22,6 +22,7 @@ from ksched.objects.wellknown import (
     GANG,
     GANG_MIN,
     MODEL,
+    ONE_PER_NODE_LABEL,
     QUEUE_LABEL,
     REQUESTED_RUN,
     TENANT_LABEL,
@@ -67,10 +68,12 @@ class PodMetadata:
         self._times = [one for one in times if one[2].any()]
         least = np.minimum(column(workloads, "gang_min"), siblings)
         self._gang_min = least if mode != "inflate" and (least > 1).any() else None
+        self._apart = column(workloads, "one_per_node", False) & (mode != "inflate")
 
-    def labels(self, workload: int) -> dict[str, str]:
-        """Return the shared, read-only labels of a workload's pods."""
-        return self._named(workload)[0]
+    def labels(self, workload: int, name: str) -> dict[str, str]:
+        """Return the read-only labels of the pods of the workload called ``name``."""
+        shared = self._named(workload)[0]
+        return shared | {ONE_PER_NODE_LABEL: name} if self._apart.item(workload) else shared
 
     def annotations(self, workload: int, name: str) -> dict[str, str]:
         """Build the annotations of the pods of the workload called ``name``."""

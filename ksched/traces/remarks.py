@@ -19,7 +19,7 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
     pods, workloads, rows = trace.pods, trace.workloads, trace.manifest.rows
     found = {
         "earlier attempts": int((column(pods, "attempt") > 0).sum()),
-        "max_per_node": int(valid(workloads, "max_per_node").sum()),
+        "max_per_node": int((valid(workloads, "max_per_node") & ~column(workloads, "one_per_node", False)).sum()),
         "max_per_rack": int(valid(workloads, "max_per_rack").sum()),
         "table pod_events": rows.get("pod_events", 0),
     }

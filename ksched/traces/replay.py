@@ -112,7 +112,8 @@ OrderFunction = Callable[[InflateProblem, int], Order]
 class Replay:
     """Arrivals of a trace: ``len()`` is their number.
 
-    ``awaited`` has, for each workload that others wait for, how many pods it has.
+    ``awaited`` has, for each workload that others wait for, how many pods it has. ``think_ns`` has, by workload, the
+    least time from the end of those that it waits for to its submission.
 
     In modes where pods end, each pass makes its objects in chunks, to save memory; inflate, where all pods stay, makes
     them once.
@@ -130,9 +131,11 @@ class Replay:
         node_ranks: Array | None = None,
         awaited: Mapping[int, int] = MappingProxyType({}),
         last_ns: Callable[[], int] = lambda: 0,
+        think_ns: Mapping[int, int] = MappingProxyType({}),
     ) -> None:
         self.mode = mode
         self.awaited = awaited
+        self.think_ns = think_ns
         self.last_ns = last_ns
         self.pods = pods
         self.node_ranks = node_ranks
@@ -178,6 +181,7 @@ def timestamp(
     groups = _Submissions(work)
     awaited = {dep for deps in groups.dependencies.after.values() for dep in deps}
     pods = zip(work.workload_id.tolist(), work.siblings.tolist(), strict=True) if awaited else ()
+    think = us_to_ns(column(trace.workloads, "think_us"), trace.where)
     return Replay(
         "timestamp",
         len(groups),
@@ -185,6 +189,7 @@ def timestamp(
         lambda: chain.from_iterable(groups.chunks(bare=expand == "pods", job_templates=job_templates)),
         awaited={workload: count for workload, count in pods if workload in awaited},
         last_ns=groups.last_ns,
+        think_ns=dict(zip(work.workload_id[think > 0].tolist(), think[think > 0].tolist(), strict=True)),
     )
 
 
@@ -348,7 +353,7 @@ class _LogicalPods:
         blank = self._blank_pod(row, workload)
         metadata = blank.metadata.replaced(
             name=name or self._pod_name(pairing, workload, row),
-            labels=self.metadata.labels(workload),
+            labels=self.metadata.labels(workload, pairing),
             annotations=annotations,
         )
         return pairing, blank.replaced(metadata=metadata)
@@ -461,12 +466,12 @@ class _Submissions:
         columns = (workloads, shapes, work.service[workloads], self._part[chunk], sizes)
         groups = zip(work.workload_names(workloads), *(values.tolist() for values in columns), strict=True)
         for name, workload, shape, is_service, part, size in groups:
-            annotations = work.metadata.annotations(workload, name)
+            labels, annotations = work.metadata.labels(workload, name), work.metadata.annotations(workload, name)
             if part:
                 annotations[JOB_ANNOTATION] = name
                 name = f"{name}-part-{part}"
             annotations[WORKLOAD_ANNOTATION] = name
-            metadata = _TEMPLATE.metadata.replaced(labels=work.metadata.labels(workload), annotations=annotations)
+            metadata = _TEMPLATE.metadata.replaced(labels=labels, annotations=annotations)
             template = _TEMPLATE.replaced(metadata=metadata, spec=work.spec(shape, is_service))
             if is_service:
                 yield name, (_deployment(name, template, size),)

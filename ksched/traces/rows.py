@@ -51,6 +51,8 @@ class Rows:
     """``point`` or ``comma``; None: inferred per column."""
     notes: dict[str, list[str]] = field(default_factory=dict)
     """Each inference, with the columns it applies to. Shared with the tables derived from this one."""
+    conflicting: frozenset[str] = frozenset()
+    """The keys of columns that are there twice with different values, which is an error only if they are read."""
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -76,6 +78,11 @@ class Rows:
         if wrong.any():
             row = int(wrong.argmax())
             raise self.fault(row, name, f"{self.written(row, name)!r} {problem}", hint)
+
+    def check_unique(self, name: str) -> None:
+        """Raise InputError if several different columns have this name."""
+        if column_key(name) in self.conflicting:
+            raise InputError(f"column {name} is there twice", where=self.where, hint="drop or rename one")
 
     def note(self, name: str, text: str) -> None:
         """Record an inference about a column."""
@@ -115,6 +122,7 @@ class Rows:
 
     def text(self, name: str) -> pa.Array:
         """Read text; null for a :data:`MISSING` value, or if the table lacks the column."""
+        self.check_unique(name)
         column = self.columns.get(column_key(name))
         if column is None:
             return pa.nulls(len(self), pa.utf8())
@@ -125,6 +133,7 @@ class Rows:
 
     def numbers(self, name: str) -> Array:
         """Read float64[n], NaN for a missing value. Raise InputError for a cell that is not a number."""
+        self.check_unique(name)
         column = self.columns.get(column_key(name))
         if column is not None and not pa.types.is_string(column.type):
             return self._finite(self._typed_numbers(column, name), name)
@@ -229,7 +238,22 @@ def _as_text(column: pa.Array) -> pa.Array:
         whole = pc.all(pc.equal(pc.floor(column), column)).as_py() is not False
         if whole and (pc.max(pc.abs(column)).as_py() or 0) < 2**53:
             column = column.cast(pa.int64())
-    return column.cast(pa.utf8())
+    try:
+        return column.cast(pa.utf8())
+    except pa.ArrowException:
+        return pa.array([cell_text(value) for value in column.to_pylist()], pa.utf8())
+
+
+def cell_text(value: Any) -> str | None:
+    """Write a value as a cell: the items of a list or mapping with | between them, pairs as ``key=value``."""
+    if isinstance(value, Mapping):
+        value = list(value.items())
+    if isinstance(value, list | tuple | set | frozenset) or (isinstance(value, np.ndarray) and value.ndim):
+        present = (item for item in value if not isinstance(item, tuple) or all(part is not None for part in item))
+        items = ["=".join(map(str, item)) if isinstance(item, tuple) else cell_text(item) for item in present]
+        texts = [text for text in items if text]
+        return "|".join(sorted(texts) if isinstance(value, set | frozenset) else texts) or None
+    return None if value is None else str(value).removesuffix(".0" if isinstance(value, float) else "")
 
 
 def _ends_with_sum(values: Array) -> bool:

@@ -16,6 +16,7 @@ from typing import Any, Literal
 import pyarrow as pa
 from pydantic import Field
 
+from ksched.common import nouns
 from ksched.common.options import Options
 
 
@@ -235,10 +236,12 @@ WORKLOADS = TableSchema(
         Column("gang_min", I32, "Pods that must start together; 1: none.", "pods", nullable=False, minimum=1),
         Column("n_pods", I32, "Logical pods it has.", "pods", nullable=False, minimum=0),
         Column("max_per_node", I32, "Most of its pods on one node.", "pods", minimum=1),
+        Column("one_per_node", pa.bool_(), "A replay keeps its pods on different nodes, as for a multi-node job."),
         Column("max_per_rack", I32, "Most of its pods on one rack.", "pods", minimum=1),
         _time("deadline", "When it should be done."),
         Column("requested_runtime_us", I64, "The user's own estimate or limit of the run time.", "us", minimum=0),
         Column("deps", pa.list_(I64), "Workloads that must end first."),
+        Column("think_us", I64, "Least time from the end of `deps` to its submission.", "us", minimum=0),
         Column("model", DICTIONARY, "Program or network that runs, key into `profiles`."),
         Column(
             "source_meta", DICTIONARY, "JSON object of other source fields. `pod_labels` maps to labels of its pods."
@@ -381,6 +384,9 @@ REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 PROPOSED_NODES = "nodes: none given, proposed"
 """The start of the entry in ``Manifest.changes`` of a trace whose nodes are not the real ones."""
 
+WARNING = "warning: "
+"""The start of an entry in ``Manifest.notes`` that reports a likely error."""
+
 ReplayMode = Literal["timestamp", "inflate", "snapshot"]
 
 
@@ -441,3 +447,12 @@ class Manifest(Options):
     generator: dict[str, Any] | None = Field(default=None, description="Configuration of a generated trace.")
     rows: dict[str, int] = Field(default_factory=dict, description="Rows per table.")
     content_hash: str | None = Field(default=None, description="sha256 of the tables in canonical form.")
+
+    def import_notes(self) -> tuple[str, ...]:
+        """List what the import inferred, changed, left out or did not understand, a line each."""
+        return (
+            *self.notes,
+            *(f"{reason} ({count:,} rows)" if count > 1 else reason for reason, count in self.changes.items() if count),
+            *(f"left out: {nouns.count(n, 'row', ',')} of the source, {reason}" for reason, n in self.drops.items()),
+            *(f"not understood: {value} in {nouns.count(n, 'row', ',')}" for value, n in self.unknown_values.items()),
+        )

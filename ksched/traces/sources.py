@@ -10,6 +10,7 @@ from pathlib import Path
 
 from ksched.errors import InputError, nearest
 from ksched.traces.formats import TraceFormat, format_names, trace_format
+from ksched.traces.known_files import refuse_known_file
 from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
 
 DATA_VARIABLE = "KSCHED_DATA"
@@ -55,6 +56,7 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
     if text in format_names():
         return read_format(text, "", data)
     if path.is_file():
+        refuse_known_file(path, "trace")
         raise InputError("this is a file; a trace is a directory", where=text, hint=OWN_FILES)
     known = [s.name for s in available_traces(data)]
     if path.name != text:
@@ -68,6 +70,8 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
 def read_format(name: str, variant: str = "", data: Path | None = None) -> Trace:
     """The trace ``variant`` of a public format; "" is the only one there is."""
     reader, folder = trace_format(name), data_folder(data, name)
+    if folder.is_file():
+        refuse_known_file(folder, name)
     if not variant:
         there = list(reader.variants(folder))
         if not there:

@@ -110,7 +110,9 @@ class Shapes:
             data["affinity"] = affinity
         if self._priority[1][row]:
             data["priority"] = int(self._priority[0][row])
-            data["priorityClassName"] = priority_class_name(data["priority"])
+            data["priorityClassName"] = priority_class_name(data["priority"], preempts=_preempts(data))
+            if data["priority"] in _SYSTEM_CLASS_NAMES:  # these classes always preempt
+                data.pop("preemptionPolicy", None)
         try:
             return PodSpec.model_validate(data)
         except ValidationError as error:
@@ -267,22 +269,31 @@ def _json_object(text: str, where: str) -> dict[str, Any]:
 def priority_classes(trace: Trace) -> list[PriorityClass]:
     """List the PriorityClasses of the trace's pods, by ascending value."""
     values, known = _priorities(trace)
+    waiting = [number for number, spec in _template_specs(trace).items() if not _preempts(spec)]
+    never = np.isin(column(trace.pods, "spec_ref", -1), waiting) & ~np.isin(values, list(_SYSTEM_CLASS_NAMES))
     return [
         PriorityClass.model_validate(
             {
                 "apiVersion": "scheduling.k8s.io/v1",
                 "kind": "PriorityClass",
-                "metadata": {"name": priority_class_name(int(value))},
-                "value": int(value),
+                "metadata": {"name": priority_class_name(value, preempts=preempts)},
+                "value": value,
+                **({} if preempts else {"preemptionPolicy": "Never"}),
             }
         )
-        for value in np.unique(values[known])
+        for preempts in (True, False)
+        for value in np.unique(values[known & (never != preempts)]).tolist()
     ]
 
 
-def priority_class_name(value: int) -> str:
+def _preempts(spec: Mapping[str, Any]) -> bool:
+    return bool(spec.get("preemptionPolicy") != "Never")
+
+
+def priority_class_name(value: int, *, preempts: bool = True) -> str:
     """Name the PriorityClass of a numeric priority."""
-    return _SYSTEM_CLASS_NAMES.get(value, f"trace-{value}" if value >= 0 else f"trace-minus-{-value}")
+    name = f"trace-{value}" if value >= 0 else f"trace-minus-{-value}"
+    return _SYSTEM_CLASS_NAMES.get(value, name if preempts else f"{name}-non-preempting")
 
 
 # ----------------------------------------------------------------------------------------------------- names

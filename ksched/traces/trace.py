@@ -65,6 +65,11 @@ class Trace:
         return self.manifest.name
 
     @property
+    def notes(self) -> tuple[str, ...]:
+        """What its import inferred, changed or left out, as ``ksched traces import`` prints it."""
+        return self.manifest.import_notes()
+
+    @property
     def nodes(self) -> pa.Table:
         """Table ``nodes``."""
         return self._required("nodes")

@@ -10,6 +10,7 @@ import numpy as np
 from ksched.framework.jobs.capacity import count_fitting, count_on_devices
 from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ksched.objects.gpu import GPU_MILLI
+from ksched.objects.wellknown import ONE_PER_NODE_LABEL
 from ksched.tables import WHOLE, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched_plugins.gpu.gpu_share import choose_devices
@@ -42,7 +43,7 @@ def _total_fitting(pod: PodView, nodes: NodeView, among: frozenset[str] | None) 
     allowed &= selected_by(pod.spec, nodes)
     if among is not None:
         allowed &= np.isin(nodes.names, list(among))
-    return int(fitting[allowed].sum())
+    return int(allowed.sum() if ONE_PER_NODE_LABEL in pod.labels else fitting[allowed].sum())
 
 
 class FreeCapacity:

@@ -131,6 +131,14 @@ def gangs(s, rng):
         job.gang_min = job.size
 
 
+@feature(0.4, needs="gangs")
+def multi_node_jobs(s, rng):
+    for job in s.jobs:
+        if job.gang_min > 1:
+            job.run_times, job.gang_min, job.one_per_node = job.run_times[:2], 2, True
+            job.cpu = rng.choice([1, 2])
+
+
 @feature(0.35, needs="gangs")
 def partial_gangs(s, rng):
     for job in s.jobs:
@@ -198,10 +206,21 @@ def dependencies(s, rng):
         ending[position].after = [job.name for job in rng.sample(ending[:position], rng.randint(1, 2))]
 
 
+@feature(0.5, needs="dependencies")
+def think_times(s, rng):
+    for job in s.jobs:
+        job.think = rng.choice([0, 20, 400]) if job.after else 0
+
+
 @feature(0.4)
 def priorities(s, rng):
     for job in s.jobs:
         job.priority = rng.choice([0, 0, 100, 1000])
+
+
+@feature(0.2, needs="priorities")
+def non_preempting_priorities(s, rng):
+    s.template |= {"preemptionPolicy": "Never"}
 
 
 @feature(0.4, needs="direct")

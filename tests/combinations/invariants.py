@@ -40,9 +40,14 @@ def _surely_holds(run: Observed, pod: dict, time: int) -> bool:
 
 
 def placement(run: Observed):
-    """No pod is bound to a node that its selector or a taint excludes."""
+    """No pod is bound to a node that its selector or a taint excludes, or that has a pod of its multi-node job."""
     for job in run.submitted:
         yield from (f"{pod['pod']} is on {pod['node']}" for pod in run.pods(job) if pod["node"] in job.forbidden_nodes)
+        own = {pod["pod"] for pod in run.pods(job)} if job.one_per_node and not run.scenario.has("schedulers") else ()
+        for time in {pod["t_scheduled_us"] for pod in run.pods(job) if own and pod["node"]}:
+            nodes = [pod["node"] for pod in run.holding(time) if pod["pod"] in own]
+            if len(set(nodes)) < len(nodes):
+                yield f"{job.name} has two pods on one node at {time / US} s"
 
 
 def work(run: Observed):
@@ -104,7 +109,7 @@ def gangs(run: Observed):
 def submissions(run: Observed):
     """A job is submitted when the trace says, or when the last job that it depends on ends."""
     for job in run.submitted:
-        due = max([job.submit * US, *(end_of(run.jobs[name]) for name in job.after)])
+        due = max([job.submit * US, *(end_of(run.jobs[name]) + job.think * US for name in job.after)])
         if any(pod["t_create_us"] < due for pod in run.pods(job)):
             yield f"{job.name} has a pod before it is due at {due / US} s"
         submitted = run.jobs[job.name]["t_submit_us"]

@@ -47,6 +47,9 @@ class Job:
     deadline: int | None = None
     deleted: int | None = None
     after: list[str] = field(default_factory=list)
+    think: int = 0
+    """Least time from the end of ``after`` to its submission."""
+    one_per_node: bool = False
     feasible: bool = True
     cancelled: bool = False
     """It has no run times and yet is a Job."""
@@ -218,6 +221,8 @@ def _workload_row(job: Job, ids: dict[str, int]) -> dict:
         "n_pods": job.size,
         "deadline": _us(job.deadline),
         "deps": [ids[name] for name in job.after] or None,
+        "think_us": _us(job.think or None),
+        "one_per_node": job.one_per_node or None,
     }
 
 

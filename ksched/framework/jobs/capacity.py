@@ -12,6 +12,7 @@ from ksched.framework.admission import selects
 from ksched.framework.jobs.node_limits import Labels, has_labels
 from ksched.objects import PODS, Node, PodSpec, find_untolerated
 from ksched.objects.gpu import GPU_RESOURCES
+from ksched.objects.wellknown import ONE_PER_NODE_LABEL
 from ksched.tables import NODE, WHOLE, Memo, NodeTable, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 
@@ -66,6 +67,9 @@ class Capacity:
         fit = profile.args.get("NodeResourcesFit", {})
         self._ignored = {*(fit.get("ignoredResources") or ()), *(fit.get("ignoredResourceGroups") or ())}
         self._by_spec: Memo[SpecInfo, int] = Memo()
+        self._apart_by_spec: Memo[SpecInfo, int] = Memo()
+        self.apart: set[int] = set()
+        """The shapes of jobs that need a node for each pod."""
         self._numbers: dict[Hashable, int] = {}
         self._constraints: list[_Constraints] = []
         self._eligible: dict[_Constraints, tuple[int, int, BoolArray]] = {}
@@ -79,7 +83,9 @@ class Capacity:
     def shape_of(self, pod: PodView) -> int:
         """Return a pod's shape."""
         labels = self.required_labels.get(pod.uid, ())
-        shape = None if labels else self._by_spec.get(pod.info)
+        is_apart = ONE_PER_NODE_LABEL in pod.labels and "OnePodPerNode" in self._filters
+        by_spec = self._apart_by_spec if is_apart else self._by_spec
+        shape = None if labels else by_spec.get(pod.info)
         if shape is None:
             spec, nodes = pod.spec, NodeView(self.table)
             requests = {PODS: 1} | {
@@ -92,9 +98,9 @@ class Capacity:
                 if pod.requests.keys().isdisjoint(GPU_RESOURCES):
                     requests[CLAIMED_GPUS] = pod.gpu.total_milli
             own = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
-            shape = self._number((*requests.items(), own, labels), requests, (own, labels), pod)
+            shape = self._number((*requests.items(), own, labels, is_apart), requests, (own, labels), pod)
             if not labels:
-                self._by_spec[pod.info] = shape
+                by_spec[pod.info] = shape
         return shape
 
     def mean_shape(self, shapes: list[int]) -> int:
@@ -115,7 +121,11 @@ class Capacity:
                 self.resources += added
                 self.requests = np.pad(self.requests, ((0, shape), (0, len(added))))
                 self._kinds = np.pad(self._kinds, (0, shape))
-            self._kinds[shape] = self._first_of_kind.setdefault((constraints, repr(pod.gpu)), shape)
+            if ONE_PER_NODE_LABEL in pod.labels and "OnePodPerNode" in self._filters:
+                self.apart.add(shape)
+            self._kinds[shape] = self._first_of_kind.setdefault(
+                (constraints, repr(pod.gpu), shape in self.apart), shape
+            )
             self.requests[shape] = [requests.get(name, 0) for name in self.resources]
             self.examples.append(pod)
             self._constraints.append(constraints)
@@ -171,7 +181,7 @@ class Capacity:
         return self._usable(shape, count_fitting(free, self.requests[shape]), vacated)
 
     def _usable(self, shape: int, counts: Int64Array, vacated: BoolArray | bool) -> Int64Array:
-        counts = counts * self.eligible(shape)
+        counts = (np.minimum(counts, 1) if shape in self.apart else counts) * self.eligible(shape)
         if self.shares_gpus and self.examples[shape].gpu is not None:
             on_devices = count_on_devices(self.examples[shape], NodeView(self.table))
             counts = np.where(vacated, counts, np.minimum(counts, on_devices))
@@ -196,6 +206,8 @@ class Capacity:
         if not shapes or shapes.count(shapes[0]) == len(shapes):
             return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes)) if shapes else []
         left, unused = free.copy(), None if limits is None else limits.copy()
+        if self.apart.issuperset(shapes):
+            unused = np.minimum(np.ones(self.table.n, dtype=np.int64), 1 if limits is None else limits)
         largest = np.maximum(free.max(axis=1, initial=0), 1)
         found = {}
         for shape, count in sorted(Counter(shapes).items(), key=lambda item: -(self.requests[item[0]] / largest).max()):

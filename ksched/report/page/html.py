@@ -78,6 +78,7 @@ def render(
         finding=summary.finding(comparison),
         context=_context(comparison),
         warnings=validity.warnings(comparison),
+        imports=comparison.results.plan.get("imports", {}),
         baseline=comparison.baseline,
         description=known[comparison.baseline],
         policies=[

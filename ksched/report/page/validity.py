@@ -26,7 +26,7 @@ def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool
 
 def warnings(comparison: Comparison) -> list[str]:
     """Collect the warnings about a comparison, one paragraph each."""
-    found = [*rule_warnings(comparison), *of_runs(comparison)]
+    found = [*_of_imports(comparison), *rule_warnings(comparison), *of_runs(comparison)]
     if cannot_separate(comparison):
         found.append(
             "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "
@@ -52,6 +52,17 @@ def warnings(comparison: Comparison) -> list[str]:
     elif done + len(results.failed) < results.planned:
         missing = results.planned - done - len(results.failed)
         found.append(f"{missing} of {results.planned} planned runs have not finished; this report covers {done}.")
+    return found
+
+
+def _of_imports(comparison: Comparison) -> list[str]:
+    """Repeat the notes of each trace's import: a paragraph for each warning, and one for the rest."""
+    found = []
+    for name, imported in comparison.results.plan.get("imports", {}).items():
+        warned = [note for note in imported["notes"] if note.startswith("warning: ")]
+        found += [f"Trace {name}: {note.removeprefix('warning: ')}." for note in warned]
+        if others := [note for note in imported["notes"] if note not in warned]:
+            found.append(f"Trace {name}, as imported. " + " ".join(f"{capitalised(note)}." for note in others))
     return found
 
 

@@ -2,26 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
-from ksched.traces.replay import Arrival
+from ksched.cluster.priorities import SUBMIT
+from ksched.runs.jobs.run_end import RunEnd
+from ksched.sim.kernel import Kernel
+from ksched.traces.replay import Arrival, Replay
 
 
 class Dependencies:
-    """Passes each held arrival to ``release`` once all replicas of the workloads it waits for have ended.
+    """Passes each held arrival to ``release`` once the workloads it waits for have ended and its think time is over."""
 
-    ``awaited`` gives the number of replicas of each workload that others wait for, by workload id.
-    """
-
-    def __init__(self, awaited: Mapping[int, int], release: Callable[[Arrival], object]) -> None:
-        self._left = dict(awaited)
-        self._release = release
+    def __init__(self, replay: Replay, kernel: Kernel, release: Callable[[Arrival], object], end: RunEnd) -> None:
+        self._left = dict(replay.awaited)
+        self._think_ns = replay.think_ns
+        self._kernel, self._release, self._end = kernel, release, end
+        self._ended_ns: dict[int, int] = {}
         self._held: dict[int, list[Arrival]] = {}
         """By a workload that has not ended; an arrival that waits for several is under one at a time."""
+        self._thinking: dict[int, Arrival] = {}
 
     def held(self) -> list[Arrival]:
         """List the arrivals that still wait."""
-        return [arrival for arrivals in self._held.values() for arrival in arrivals]
+        return [*(arrival for arrivals in self._held.values() for arrival in arrivals), *self._thinking.values()]
 
     def hold(self, arrival: Arrival) -> bool:
         """Keep the arrival if it has to wait, and return whether it does."""
@@ -29,7 +32,17 @@ class Dependencies:
             if self._left[workload]:
                 self._held.setdefault(workload, []).append(arrival)
                 return True
-        return False
+        due = max(self._ended_ns[workload] for workload in arrival.after) + self._think_ns.get(arrival.workload_id, 0)
+        if due <= self._kernel.now:
+            return False
+        self._thinking[id(arrival)] = arrival
+        self._end.expected += 1
+        self._kernel.call_at(due, self._after_thinking, arrival, priority=SUBMIT)
+        return True
+
+    def _after_thinking(self, arrival: Arrival) -> None:
+        self._release(self._thinking.pop(id(arrival)))
+        self._end.expected -= 1
 
     def replica_ended(self, workload: int) -> None:
         """Count a replica that has reached a final state."""
@@ -37,6 +50,8 @@ class Dependencies:
             return
         self._left[workload] -= 1
         if not self._left[workload]:
+            self._ended_ns[workload] = self._kernel.now
             for arrival in self._held.pop(workload, ()):
                 if not self.hold(arrival):
-                    self._release(arrival)
+                    # Deferred: other components have yet to see the pod that ended.
+                    self._kernel.call_later(0, self._release, arrival, priority=SUBMIT)

@@ -90,7 +90,7 @@ def stays(trace: Trace) -> tuple[Array, Array, Array]:
 def _changes(trace: Trace) -> bool:
     """Whether nodes come and go, or workloads limit how many of their pods a node takes."""
     nodes, workloads = trace.nodes, trace.workloads
-    limited = valid(workloads, "max_per_node").any() or valid(workloads, "max_per_rack").any()
+    limited = any(valid(workloads, name).any() for name in ("max_per_node", "one_per_node", "max_per_rack"))
     return bool(limited or column(nodes, "t_add").any() or valid(nodes, "t_remove").any() or trace.table("node_events"))
 
 

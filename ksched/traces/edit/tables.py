@@ -20,6 +20,8 @@ class Change(NamedTuple):
     tables: Tables
     said: str
     zero: int = 0
+    notes: tuple[str, ...] = ()
+    """Additions to the manifest's notes."""
 
 
 POD_TIMES = ("t_submit", "t_eligible", "t_sched", "t_start", "t_end")

@@ -76,7 +76,9 @@ def _read(data: Path, variant: str) -> Trace:
     begin = _count(header, "unixstarttime")
     if frame["submit"].min() < begin / 2:
         frame = frame.assign(submit=frame["submit"] + begin)
-    jobs = _pods(frame, int(nodes["cpu"].iloc[0]), header)
+    if asking := int((frame["memory"] > 0).sum()):
+        changes["memory requests left out: the format does not say how much memory a node has"] = asking
+    jobs = _pods(frame, nodes, header)
     lines = jobs.pop("line").to_numpy()
     manifest = {
         "source": f"{header.get('computer', 'parallel computer')}, {header.get('installation', 'unknown site')} (SWF)",
@@ -171,7 +173,7 @@ def _shapes(count: int, rest: int, each: int) -> pd.DataFrame:
     return shapes[(shapes["count"] > 0) & (shapes["cpu"] > 0)]
 
 
-def _pods(frame: pd.DataFrame, per_node: int, header: dict[str, str]) -> pd.DataFrame:
+def _pods(frame: pd.DataFrame, nodes: pd.DataFrame, header: dict[str, str]) -> pd.DataFrame:
     """The jobs as pods that fill nodes."""
     again = frame.groupby("job").cumcount()
     number = frame["job"].astype("int64").astype("string")
@@ -191,9 +193,16 @@ def _pods(frame: pd.DataFrame, per_node: int, header: dict[str, str]) -> pd.Data
             "app": _known(frame["executable"]),
             "queue": queue.map(lambda name: header.get(f"queue {name}", name), na_action="ignore"),
             "after": _known(frame["preceding"].where(frame["preceding"] > 0)),
+            "think_time": frame["think"].where((frame["preceding"] > 0) & (frame["think"] > 0)),
         }
     )
-    return spread(jobs, frame["procs"], "cpu", per_node).dropna(axis="columns", how="all")
+    each = int(nodes["cpu"].iloc[0])
+    # A job with more processors than `each` on every node also needs the spare ones of the larger nodes.
+    on_large = (frame["procs"] - each * nodes["count"].sum()).clip(lower=0) * (each + 1)
+    pods = spread(jobs, frame["procs"] - on_large, "cpu", each)
+    if on_large.any():
+        pods = pd.concat([spread(jobs, on_large, "cpu", each + 1), pods]).sort_values("line", kind="stable")
+    return pods.dropna(axis="columns", how="all")
 
 
 def _known(numbers: pd.Series[Any]) -> pd.Series[Any]:

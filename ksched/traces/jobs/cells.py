@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import replace
 
 import numpy as np
@@ -20,6 +21,7 @@ from ksched.units import SECOND
 
 _WITH_UNIT = re.compile(r"([-+]?[\d.]+(?:e[-+]?\d+)?)\s*([a-zµ%]*)")
 _CLOCK = re.compile(r"(?:(\d+)(?:-| days? ?,? ?|d ))?(\d+):(\d\d(?:\.\d+)?)(?::(\d\d(?:\.\d+)?))?")
+_SHORT_CLOCK = r"^\d+:\d\d(\.\d+)?$"
 _RESOURCE = re.compile(r"(?!nvidia\.com/gpu$)[a-z0-9-]+(\.[a-z0-9-]+)+/[\w.-]+")
 _NO_VALUE = ("unlimited", "infinite", "partition_limit", "invalid", "unknown")
 _DEFAULT_UNIT = {"cpu": "cores", "gpu": "gpus", "duration": "s", "time": "s"}
@@ -39,7 +41,7 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, 
     if kind == "duration" and pa.types.is_duration(cells.type):
         microseconds = cells.cast(pa.duration("us"), safe=False).cast(pa.int64())
         return microseconds.to_numpy(zero_copy_only=False) / 1e6, replace(taken, unit="s")
-    if rows.is_text(column) and matches(rows.text(column), rf"(?i)\d\s*[a-zµ%]+$|\d:\d\d|{'|'.join(_NO_VALUE)}").any():
+    if _has_units(rows, column, *_NO_VALUE):
         values, unit = _with_units(rows, taken), "the units of its cells"
     else:
         values = rows.numbers(column)
@@ -50,18 +52,36 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, 
     return values, replace(taken, unit=unit)
 
 
+def duration_readings(rows: Rows, taken: Taken) -> dict[str, Array]:
+    """Read a column in seconds under each unit that it may have, the likeliest first; empty if it states its unit."""
+    rows = replace(rows, notes={})
+    if taken.unit is not None or pa.types.is_duration(rows.columns[column_key(taken.column)].type):
+        return {}
+    if not _has_units(rows, taken.column):
+        values = amounts(rows, taken)[0]
+        return {unit: values * UNITS["duration"][unit] for unit in ("s", "min", "h", "days", "ms", "us", "ns")}
+    if matches(rows.text(taken.column).drop_null(), _SHORT_CLOCK).all():
+        return {unit: amounts(rows, replace(taken, unit=unit))[0] for unit in ("min", "h")}
+    return {}
+
+
+def _has_units(rows: Rows, column: str, *words: str) -> bool:
+    pattern = "|".join([r"(?i)\d\s*[a-zµ%]+$|\d:\d\d", *words])
+    return rows.is_text(column) and bool(matches(rows.text(column), pattern).any())
+
+
 def resource_columns(rows: Rows) -> list[str]:
     """List the columns named like an extended resource, such as ``example.com/fpga``."""
     names = filter(_RESOURCE.fullmatch, rows.names.values())
     return [name for name in names if is_extended(name) and qualified_name(name) is None]
 
 
-def extended(rows: Rows) -> pa.Array | None:
-    """Read the amounts of extended resources, or return None if the table has none."""
-    names = resource_columns(rows)
-    if not names:
+def extended(rows: Rows, row: Array, more: Mapping[str, Array] | None = None) -> pa.Array | None:
+    """Read the extended resources of the rows at the positions ``row``, and add ``more``; None if there are none."""
+    columns = {name: np.nan_to_num(rows.numbers(name))[row] for name in resource_columns(rows)} | dict(more or {})
+    if not columns:
         return None
-    values = np.column_stack([np.nan_to_num(rows.numbers(name)) for name in names])
+    names, values = list(columns), np.column_stack(list(columns.values())).astype(np.float64)
     present = values > 0
     offsets = np.append(0, np.cumsum(present.sum(axis=1))).astype(np.int32)
     named = pa.array(names).take(pa.array(np.nonzero(present)[1]))
@@ -73,7 +93,9 @@ def extended(rows: Rows) -> pa.Array | None:
 def _memory_unit(rows: Rows, taken: Taken, values: Array, cpu: Array | None) -> str:
     """Infer the unit from the median of the nonzero values."""
     given = values > 0
-    median = float(np.median(values[given])) if given.any() else 0.0
+    if not given.any():
+        return "gib"
+    median = float(np.median(values[given]))
     unit = "gib" if median < 1000 else "mib" if median < 4e6 else "bytes"
     if cpu is not None and (both := given & (cpu > 0)).any():
         per_core = np.median(values[both] / np.ceil(cpu[both] / 1000)) * UNITS["memory"][unit]
@@ -102,7 +124,7 @@ def _with_units(rows: Rows, taken: Taken) -> Array:
 
 def _short_clock_unit(rows: Rows, taken: Taken, text: pa.Array) -> float:
     """Decide whether the 5 of ``5:30`` counts minutes or hours; return that unit in seconds."""
-    short = matches(text, r"^\d+:\d\d(\.\d+)?$")
+    short = matches(text, _SHORT_CLOCK)
     unit = UNITS["duration"].get(taken.unit or "", 0)
     if unit not in (60, 3600):
         if not pc.any(pc.greater(pc.count_substring(text, ":"), 1)).as_py():

@@ -34,7 +34,8 @@ class Clock:
         self.time_format, self.timezone, self.strict = time_format, timezone, strict
         self.dates = False
         """Whether any column so far held dates or Unix times."""
-        self._first_unit: str | None = None
+        self.unit: str | None = None
+        """The unit of the first column of numbers."""
         if timezone is not None:
             try:
                 pd.Timestamp(0, tz=timezone)
@@ -48,7 +49,10 @@ class Clock:
         """
         column = taken.column
         cells = rows.columns[column_key(column)]
-        if pa.types.is_temporal(cells.type):
+        if pa.types.is_duration(cells.type):
+            microseconds = cells.cast(pa.duration("us"), safe=False).cast(pa.int64())
+            return microseconds.fill_null(0).to_numpy(), np.asarray(cells.is_valid())
+        if pa.types.is_timestamp(cells.type) or pa.types.is_date(cells.type):
             return self._microseconds(pd.to_datetime(cells.to_pandas()), second)
         if rows.is_text(column):
             text = pc.if_else(matches(cells, "(?i)^unknown$"), None, rows.text(column))
@@ -64,7 +68,7 @@ class Clock:
             unit = self._serial_unit(rows, taken, values)
         largest = float(np.abs(nonzero).max(initial=0))
         unit = unit or next((unit for least, unit in _UNIX_UNITS if largest >= least), "s")
-        self._first_unit = self._first_unit or unit
+        self.unit = self.unit or unit
         seconds = values * UNITS["time"][unit]
         rows.refuse(np.abs(seconds) > 2**62 / US_PER_S, column, "is absurdly large")
         if unit == "excel":
@@ -84,18 +88,18 @@ class Clock:
                     return None
                 if digits > 8 or self.time_format:
                     return self.time_format or form
-                if self._first_unit is None:
+                if self.unit is None:
                     text = f"column {taken.column}: {values[0]:.0f} may be a date or seconds"
                     raise InputError(text, where=rows.where, hint=f"{taken.unit_hint('s')}, or --time-format {form}")
         return None
 
     def _serial_unit(self, rows: Rows, taken: Taken, values: Array) -> str | None:
         """Refuse values that may be serial dates with a time of day, unless an earlier column has settled that."""
-        if self._first_unit is None and _EXCEL_2000 <= np.nanmin(values) <= np.nanmax(values) < _EXCEL_2050:
+        if self.unit is None and _EXCEL_2000 <= np.nanmin(values) <= np.nanmax(values) < _EXCEL_2050:
             problem = "may be an Excel serial date or seconds"
             rows.refuse(values % 1 > 0, taken.column, problem, taken.unit_hint("excel", "s"))
             rows.note(taken.column, f"whole numbers are seconds; for Excel serial dates, {taken.unit_hint('excel')}")
-        return "excel" if self._first_unit == "excel" else None
+        return "excel" if self.unit == "excel" else None
 
     def _dates(self, rows: Rows, column: str, text: pa.Array, form: str | None, second: bool) -> tuple[Array, Array]:
         text = pc.if_else(matches(text, r"^0$|^0000-00-00"), None, text)

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
 
+from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.clock import Clock
 from ksched.traces.jobs.job_rows import JobRows, job_rows
-from ksched.traces.jobs.node_list import node_table, proposed_nodes, read_nodes
-from ksched.traces.jobs.notes import column_notes, implausible
+from ksched.traces.jobs.node_fit import NodeFit
+from ksched.traces.jobs.node_list import largest_node, node_table, proposed_nodes, read_nodes
+from ksched.traces.jobs.notes import column_notes, contradictions, implausible, node_notes
 from ksched.traces.jobs.slurm import SACCT_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, usual_names
+from ksched.traces.rows import Rows
 from ksched.traces.schema import PROPOSED_NODES, Manifest
 from ksched.traces.trace import Trace
 
@@ -36,6 +38,7 @@ def from_jobs(
     decimal: str | None = None,
     gangs: bool = False,
     totals: Collection[str] = (),
+    preempt: bool | None = None,
     drop_faulty: bool = False,
     manifest: Mapping[str, Any] | None = None,
 ) -> Trace:
@@ -45,7 +48,7 @@ def from_jobs(
 
     Args:
         jobs: A data frame, Arrow table, list of records, or the path of a CSV, Parquet, Excel or ``sacct`` file.
-            Requests are per pod. A column named like ``example.com/fpga`` is an extended resource.
+            A column named like ``example.com/fpga`` is an extended resource.
         nodes: The same, or ``sinfo`` output. By default, identical nodes that the jobs nearly fill.
         name: The trace's name; by default the file's.
         columns: Columns that are not recognized by name, such as ``{"cpu": "plan_cpu"}``; "" ignores a meaning.
@@ -55,8 +58,11 @@ def from_jobs(
         time_format: The ``strptime`` format of dates.
         timezone: The zone of dates without an offset.
         decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
-        gangs: Start the pods of a job together. Always true for ``sacct``.
-        totals: Requests ("gpu", "cpu" ...) that are divided among the pods of a row.
+        gangs: Start the pods of a job together. Always true if a column counts a job's nodes.
+        totals: Requests ("gpu", "cpu" ...) that are divided among the pods of a row, or "none". By default requests
+            are per pod, unless a column counts nodes or tasks and the table shows that they are totals.
+        preempt: Whether higher priorities preempt. By default they only order the queue if the table comes from a
+            batch system, or has start times but no evictions.
         drop_faulty: Drop and count invalid rows, such as an end before the start.
         manifest: Further manifest fields: source, licence, citation, drops.
 
@@ -66,12 +72,15 @@ def from_jobs(
     if decimal not in (None, "point", "comma"):
         raise InputError(f"unknown decimal mark {decimal!r}", hint="use point or comma")
     infer = "importer" not in (manifest or {})  # the reader of a published format knows its columns
-    rows = rows_of(jobs, usual_names(JOB_COLUMNS) | SACCT_FIELDS, called="jobs")
-    table = InputTable(replace(rows, decimal=decimal).without_labelled_totals(), dict(columns or {}), dict(units or {}))
+    rows = rows_of(jobs, usual_names(JOB_COLUMNS) | SACCT_FIELDS, called="jobs", decimal=decimal)
+    table = InputTable(rows.without_labelled_totals(), dict(columns or {}), dict(units or {}))
     del jobs, rows  # free the source of large tables
     if slurm := infer and is_sacct(table.rows):
         table.rows.notes["read as Slurm sacct output; a job is a gang of one pod per node, sharing its resources"] = []
         translate_sacct(table)
+    elif infer and {"job", "task"}.isdisjoint(table.columns) and _lists_tasks(table.rows):
+        table.select("job", "task_id")
+        table.select("app", "app", "name")
     rows = table.rows
     taken = assign(rows, JOB_COLUMNS, table.columns, table.units)
     if "job" in taken and rows.lines is not None:
@@ -79,19 +88,33 @@ def from_jobs(
     if not len(rows):
         raise InputError("has no jobs", where=rows.where)
     clock = Clock(time_format, timezone, strict=infer)
-    work = job_rows(rows, taken, clock, gangs=gangs or slurm, totals={*totals, *table.totals}, drop_faulty=drop_faulty)
+    listed, node_taken = (
+        (None, {}) if nodes is None else read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
+    )
+    work = job_rows(
+        rows,
+        taken,
+        clock,
+        gangs=gangs or slurm,
+        totals={*([totals] if isinstance(totals, str) else totals), *table.totals},
+        chosen=table.columns,
+        largest=largest_node(listed.rows, node_taken) if listed and infer else {},
+        drop_faulty=drop_faulty,
+    )
     taken = work.taken
-    node_taken: dict[str, Taken] = {}
-    if nodes is None:
-        machines = _propose_nodes(work, at_least=int(work.pods.max()) if slurm else 1)
+    if work.one_per_node.any() and not slurm:
+        rows.note(taken["pods"].column, "a job on several nodes is a gang of one pod per node")
+    if listed is None:
+        machines = _propose_nodes(work, at_least=int(work.pods[work.one_per_node].max(initial=1)))
         node_rows, notes = None, []
     else:
-        listed, node_taken = read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
         node_rows = listed.rows
         machines = node_table(node_rows, node_taken, clock, work.zero)
-        notes = list(column_notes("nodes", listed, node_taken))
-        notes += [f"nodes, left out: {reason} ({count:,})" for reason, count in node_rows.left_out.items()]
-    tables = {"nodes": machines, **tables_of(work, machines)}
+        notes = list(node_notes(listed, node_taken))
+    fit = NodeFit(work, machines)
+    fit.divide_unevenly()
+    tables = {"nodes": machines, **tables_of(work, machines, preempt=preempt)}
+    notes = [*column_notes("jobs", table, taken), *notes, *implausible(work, machines)] if infer else []
     sources = tuple(table.source for table in (rows, node_rows) if table is not None and table.source is not None)
     facts = {
         "name": name or (Path(rows.where).name.split(".")[0] if rows.source else "jobs"),
@@ -100,7 +123,7 @@ def from_jobs(
         "epoch_unix_us": work.zero if work.clock.dates and work.zero > 0 else None,
         "tz": timezone,
         "columns": {meaning: str(column) for meaning, column in (*taken.items(), *_prefixed(node_taken))},
-        "notes": (*column_notes("jobs", table, taken), *notes, *implausible(work, machines)) if infer else (),
+        "notes": (*notes, *contradictions(work, fit)),
         "unknown_values": work.unknown,
         "importer": "ksched.traces.from_jobs",
         **(manifest or {}),
@@ -109,8 +132,16 @@ def from_jobs(
     facts["drops"] = {**work.rows.left_out, **facts.get("drops", {})}
     facts["changes"] = {**work.changes, **(manifest or {}).get("changes", {})}
     where = rows.where
-    del rows, table, work  # half a gigabyte for three million jobs, while the tables are checked
+    del rows, table, work, fit  # half a gigabyte for three million jobs, while the tables are checked
     return Trace.from_tables(Manifest.model_validate(facts), tables, where)
+
+
+def _lists_tasks(rows: Rows) -> bool:
+    """Recognize a workflow's trace, in which ``task_id`` identifies a row and ``name`` may repeat."""
+    if "task_id" not in rows or (job := assign(rows, JOB_COLUMNS, {}, {}).get("job")) is None:
+        return False
+    ids, names = rows.text("task_id"), rows.text(job.column)
+    return column_key(job.column) == "name" and len(rows) == len(ids.unique()) > len(names.unique()) > len(rows) / 2
 
 
 def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Any
 
 import numpy as np
@@ -13,14 +13,17 @@ import pyarrow.compute as pc
 from ksched.common import limits
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
-from ksched.traces.jobs.cells import amounts
+from ksched.traces.jobs import consistency, numbering
+from ksched.traces.jobs.cells import amounts, duration_readings
 from ksched.traces.jobs.clock import UNIX_S, Clock
-from ksched.traces.jobs.usual_columns import UNITS, YES, Taken
+from ksched.traces.jobs.usual_columns import UNITS, YES, Taken, counts_nodes
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import Quality
 
 REQUESTS = ("cpu", "memory", "disk", "gpu")
 UNKNOWN_RUN = "run time unknown: runs until the trace ends"
+_NODE_MILLICORES = 8000
+"""A multi-node job may ask for one core and all the memory of each node, which has at least this much CPU."""
 
 
 class _Faulty(Exception):
@@ -32,6 +35,9 @@ class _Faulty(Exception):
 
 
 def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: bool, **how: Any) -> JobRows:
+    """Convert the rows; with ``drop_faulty``, without the invalid ones. ``how`` is passed to :class:`JobRows`."""
+    if clock.strict:
+        rows = consistency.without_placeholders(rows, taken)
     while True:
         try:
             return JobRows(rows, dict(taken), clock, **how)
@@ -42,29 +48,52 @@ def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: 
 
 
 class JobRows:
-    """The jobs as columns: one entry a row of the table, times in microseconds from the first submission."""
+    """The jobs as columns: one entry a row of the table, times in microseconds from the first submission.
+
+    ``chosen`` are the meanings whose column the user named, and ``largest`` is the most of each resource that a listed
+    node has.
+    """
 
     def __init__(
-        self, rows: Rows, taken: dict[str, Taken], clock: Clock, *, gangs: bool, totals: Collection[str]
+        self,
+        rows: Rows,
+        taken: dict[str, Taken],
+        clock: Clock,
+        *,
+        gangs: bool,
+        totals: Collection[str],
+        chosen: Collection[str],
+        largest: Mapping[str, float],
     ) -> None:
-        self.rows, self.taken, self.clock, self.gangs, self.totals = rows, taken, clock, gangs, totals
+        self.rows, self.taken, self.clock, self.gangs, self.chosen = rows, taken, clock, gangs, chosen
         for name in totals:
-            if name not in REQUESTS:
-                raise InputError(f"{name!r} is not a request", hint=f"known: {', '.join(REQUESTS)}")
+            if name not in (*REQUESTS, "none"):
+                raise InputError(f"{name!r} is not a request", hint=f"known: {', '.join(REQUESTS)}, or none")
         self.changes: Counter[str] = Counter()
         self.unknown: dict[str, int] = {}
         self.quality = np.zeros(len(rows), dtype=np.uint16)
         self.before = self._before()
         self._times()
         self.pods = self._number("pods", 1)
-        self._refuse(self.pods < 1, "pods", "is less than 1")
+        self.refuse(self.pods < 1, "pods", "is less than 1")
         limits.REPLICAS.check(self.pods.max(), rows.place(int(self.pods.argmax())))
         limits.PODS.check(self.pods.sum(), rows.where)
+        self.counts_nodes = clock.strict and "pods" in taken and counts_nodes(taken["pods"])
+        self.one_per_node = (self.pods > 1) & self.counts_nodes & (self._number("max_per_node", 1) == 1)
+        self.totals = totals if totals or not clock.strict else consistency.find_totals(rows, taken, self.pods, largest)
+        self.total: dict[str, Array] = {}
+        """The undivided amounts of the requests in ``totals``."""
+        self.uneven: dict[int, dict[str, Array]] = {}
+        """By row, the requests of each pod where they differ."""
         self.cpu = self._requests("cpu")
         self.memory, self.disk, self.gpu = (self._requests(name) for name in REQUESTS[1:])
         self.cpu_used, self.memory_used = self._used("cpu"), self._used("memory")
-        self.limit = self._requests("time_limit")
-        self._refuse(self.limit > MAX_US / US_PER_S, "time_limit", "is more than 290 years")
+        if clock.strict and "time_limit" in taken:
+            run_unit = taken["run"].unit if "run" in taken else None
+            taken["time_limit"] = consistency.with_limit_unit(rows, taken["time_limit"], self.run / US_PER_S, run_unit)
+        self.limit, self.think = self._requests("time_limit"), self._requests("think_time")
+        self.refuse(self.limit > MAX_US / US_PER_S, "time_limit", "is more than 290 years")
+        self.refuse(self.think > MAX_US / US_PER_S, "think_time", "is more than 290 years")
         self.gpus, self.gpu_milli = self._gpus()
         self._numbering()
         self.gang_min = self._gang_min()
@@ -74,6 +103,14 @@ class JobRows:
     def texts(self, name: str) -> pa.Array:
         """Read a text column; all null if the table lacks it."""
         return self.rows.text(self.taken[name].column) if name in self.taken else pa.nulls(len(self.rows), pa.utf8())
+
+    def per_pod(self, name: str, values: Array) -> Array:
+        """Expand a request from rows to pods."""
+        amounts = values[self.row]
+        for row, shares in self.uneven.items():
+            first = np.searchsorted(self.row, row)
+            amounts[first : first + self.pods[row]] = np.where(np.isnan(values[row]), values[row], shares[name])
+        return np.asarray(amounts)
 
     def time(self, name: str) -> tuple[Array, Array]:
         if name not in self.taken:
@@ -89,12 +126,14 @@ class JobRows:
     def _requests(self, name: str) -> Array:
         if name not in self.taken:
             return np.full(len(self.rows), np.nan)
-        cpu = self.cpu * (self.pods if name in self.totals else 1) if name == "memory" and self.clock.strict else None
+        cpu = None
+        if name == "memory" and self.clock.strict:
+            cpu = np.maximum(self.cpu, _NODE_MILLICORES * self.one_per_node) * (self.pods if name in self.totals else 1)
         values, self.taken[name] = amounts(self.rows, self.taken[name], cpu)
-        self._refuse(values < 0, name, "is negative")
+        self.refuse(values < 0, name, "is negative")
         if name not in self.totals:
             return values
-        shares = values / self.pods
+        self.total[name], shares = values, values / self.pods
         uneven = (values == np.trunc(values)) & (shares != np.trunc(shares))
         if name == "gpu" and uneven.any():
             self.changes["GPUs do not divide evenly over the pods: rounded up"] = int(uneven.sum())
@@ -112,7 +151,7 @@ class JobRows:
         """Return the GPU count and the thousandths of each GPU, per row."""
         wanted = np.nan_to_num(self.gpu)
         hint = "whole GPUs, or a share of one; for other units give --unit gpu=milli or gpu=percent"
-        self._refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "GPUs cannot be had", hint)
+        self.refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "GPUs cannot be had", hint)
         limits.GPUS.check(wanted.max(), self.rows.place(int(wanted.argmax())))
         share = (wanted > 0) & (wanted < 1)
         milli = np.where(share, np.maximum(np.rint(wanted * 1000), 1), 1000 * (wanted > 0))
@@ -121,11 +160,12 @@ class JobRows:
     def _gang_min(self) -> Array:
         """Return the quorum of each job: that in its first row, else all its pods with ``gangs``, else 1."""
         size = self.n_pods[self.job]
-        least = self._number("gang_min", size if self.gangs else 1)
-        self._refuse((least < 1) | (least > size), "gang_min", "is not between 1 and the job's number of pods")
+        least = self._number("gang_min", np.where(self.gangs | self.one_per_node, size, 1))
+        self.refuse((least < 1) | (least > size), "gang_min", "is not between 1 and the job's number of pods")
         return np.asarray(least[self.first])
 
-    def _refuse(self, wrong: Array, name: str, text: str, hint: str | None = None) -> None:
+    def refuse(self, wrong: Array, name: str, text: str, hint: str | None = None) -> None:
+        """Reject the ``wrong`` rows; an import with ``drop_faulty`` starts again without them."""
         if wrong.any():
             row, column = int(np.argmax(wrong)), self.taken[name].column
             error = self.rows.fault(row, column, f"{self.rows.written(row, column)} {text}".strip(), hint)
@@ -141,6 +181,8 @@ class JobRows:
             hint = f"add a header, or give --column submit=COLUMN; found: {', '.join(self.rows.names.values())}"
             raise InputError("no column says when jobs were submitted", where=self.rows.where, hint=hint)
         unset = started & (start < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S)
+        if self.clock.strict:
+            unset |= started & (start == 0) & (submit > 60 * US_PER_S)  # more than clocks disagree
         if unset.any():
             started = started & ~unset
             self.changes["start 0 read as never started"] = int(unset.sum())
@@ -150,26 +192,45 @@ class JobRows:
             self.quality[late] |= Quality.NO_SUBMIT.value
             self.changes["submitted when started: no submission time"] = int(late.sum())
         if not (known | started).all():
-            self._refuse(~(known | started), "submit" if "submit" in self.taken else "start", "is empty")
+            self.refuse(~(known | started), "submit" if "submit" in self.taken else "start", "is empty")
         start = self._in_order("start", start, started, submit)
-        never = ended & (end == 0) & (submit > 0)
+        never = ended & ((end == 0) & (submit > 0) | (abs(end) < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S))
         if never.any():
             ended = ended & ~never
             self.changes["end 0 taken for not ended"] = int(never.sum())
         since = np.where(started, start, submit)
         end = self._in_order("end", end, ended, since)
         zones = "local times lack a zone where clocks change: give timezone (--timezone)"
-        self._refuse(ended & (end < since), "end", "lies before the start", zones if self.clock.dates else None)
+        self.refuse(ended & (end < since), "end", "lies before the start", zones if self.clock.dates else None)
         self.zero = int(submit.min())
-        self._refuse(submit - self.zero > MAX_US, "submit", "is more than 290 years after the first")
-        self.submit = submit - self.zero
+        self.refuse(submit - self.zero > MAX_US, "submit", "is more than 290 years after the first")
+        self.submit = self.submitted = submit - self.zero
         early = started & (start < submit)
         if early.any():
             self.quality[early] |= Quality.TIME_INVERTED_FIXED.value
             self.changes["started when submitted: the start lies before"] = int(early.sum())
         self.start, self.started = np.maximum(start - self.zero, self.submit), started
         self.end, self.ended = np.maximum(end - self.zero, self.start * started), ended
-        self._run_times(ended & (end > 0), np.where(ended, end - since, 0))
+        ended = ended & (end > 0)
+        stamps = np.concatenate([since[ended], end[ended]])
+        resolution = next((step for step in (86400, 60) if not (stamps % (step * US_PER_S)).any()), 1)
+        self.recorded = consistency.Recorded(
+            np.where(ended & ~self.before, (end - since) / US_PER_S, np.nan),
+            np.where(started, (start - submit) / US_PER_S, np.nan),
+            resolution if self.clock.dates else 1,
+        )
+        self._hold_until_eligible()
+        self._run_times(ended, np.where(ended, end - since, 0))
+
+    def _hold_until_eligible(self) -> None:
+        """Submit a held job when it became eligible. Until then it did not compete, and did not wait for capacity."""
+        eligible, known = self.time("eligible")
+        eligible = self._in_order("eligible", eligible, known, self.submit + self.zero) - self.zero
+        eligible = np.where(self.started, np.minimum(eligible, self.start), eligible)
+        held = known & (eligible > self.submit) & ~(self.ended & (eligible > self.end))
+        if held.any():
+            self.submit = np.where(held, eligible, self.submit)
+            self.changes["held jobs: submitted when they became eligible, and waits count from then"] = int(held.sum())
 
     def _before(self) -> Array:
         """Mark the rows that were already running when the trace began."""
@@ -191,9 +252,17 @@ class JobRows:
         """Take run times from their column, or else from start to end."""
         seconds: Array = np.full(len(self.rows), np.nan)
         if "run" in self.taken:
+            if self.clock.strict:
+                self.taken["run"] = consistency.with_run_unit(self.rows, self.taken["run"], self.recorded)
+            if self.taken["run"].unit is None and self.clock.unit in ("ms", "us", "ns"):
+                self._warn_of_seconds(self.taken["run"])
             seconds, self.taken["run"] = amounts(self.rows, self.taken["run"])
-            self._refuse(seconds < 0, "run", "is negative")
-            self._refuse(seconds > MAX_US / US_PER_S, "run", "is more than 290 years")
+            self.refuse(seconds < 0, "run", "is negative")
+            self.refuse(seconds > MAX_US / US_PER_S, "run", "is more than 290 years")
+            if self.clock.strict and "run" not in self.chosen and consistency.includes_wait(seconds, self.recorded):
+                text = "is end minus submission, so the wait was subtracted; --column run=COLUMN keeps it"
+                self.rows.note(self.taken["run"].column, text)
+                seconds = np.maximum(seconds - np.nan_to_num(self.recorded.wait), 0)
         given = ~np.isnan(seconds)
         waited = ended & ~given & ~self.started & ~self.before
         if waited.any():
@@ -205,6 +274,11 @@ class JobRows:
             self.changes[UNKNOWN_RUN] = int((~self.has_run).sum())
         self.last = int(max((self.submit + self.run).max(), self.end.max(initial=0)))
 
+    def _warn_of_seconds(self, run: Taken) -> None:
+        if "s" in duration_readings(self.rows, run):
+            text = f"warning: read as seconds, although the times are in {self.clock.unit}"
+            self.rows.note(run.column, f"{text}; {run.unit_hint('s', self.clock.unit or '')}")
+
     def known_run(self) -> Array:
         """Return run times, extending unknown ones to the end of the trace."""
         return np.where(self.has_run, self.run, self.last - self.submit)
@@ -213,13 +287,13 @@ class JobRows:
 
     def _numbering(self) -> None:
         """Assign rows to jobs, and expand them to pods."""
-        n = len(self.rows)
-        names = self.texts("job")
-        if "job" in self.taken:
-            self._refuse(names.is_null().to_numpy(zero_copy_only=False), "job", "is no name")
-        self.job = _codes(names) if "job" in self.taken else np.arange(n)
+        self.names = numbering.job_names(self)
+        self.job = numbering.codes(self.names) if "job" in self.taken else np.arange(len(self.rows))
         _, self.first = np.unique(self.job, return_index=True)
         self.attempt = self._number("attempt", 0)
+        part = numbering.parts(self)
+        if self.clock.strict and self.attempt.any():
+            self.attempt = numbering.from_first_attempt(self.attempt, part)
         self.last_row = self.first
         """The row that says how each job ended: of its last attempt the first."""
         if self.attempt.any():
@@ -229,53 +303,4 @@ class JobRows:
             self.submit = np.where(again, self.start, self.submit)
             if again.any():
                 self.changes["later attempts: submitted when they started"] = int(again.sum())
-        pods = self.pods
-        part = self._parts()
-        _, first, logical = np.unique(part, return_index=True, return_inverse=True)
-        size = pods[first]
-        # Pods are numbered within their job, in the order of the table.
-        order = np.lexsort((first, self.job[first]))
-        before = np.cumsum(size[order]) - size[order]
-        jobs = self.job[first][order]
-        begins = np.maximum.accumulate(np.where(np.append(True, jobs[1:] != jobs[:-1]), before, 0))
-        offset = np.empty_like(before)
-        offset[order] = before - begins
-        self.n_pods = np.bincount(self.job[first], size).astype(np.int64)
-        self.row = np.repeat(np.arange(n), pods)
-        inside = np.arange(len(self.row)) - np.repeat(np.cumsum(pods) - pods, pods)
-        self.index = offset[logical][self.row] + inside
-
-    def _parts(self) -> Array:
-        """Number the parts of all jobs. Only attempts of the same part share a number."""
-        if "task" in self.taken:
-            task = _codes(self.texts("task"))
-            part = self.job * (int(task.max()) + 1) + task
-        elif "attempt" in self.taken:
-            part = self.job
-        else:
-            self._check_repeated()
-            return np.arange(len(self.rows))
-        key = part * (int(self.attempt.max()) + 1) + self.attempt
-        _, first, code = np.unique(key, return_index=True, return_inverse=True)
-        again = first[code] != np.arange(len(key))
-        if again.any():
-            row = int(np.argmax(again))
-            name = "job" if "job" in self.taken else "task"
-            text = f"is there twice, with the same task: first at {self.rows.place(int(first[code][row]))}"
-            self._refuse(again, name, text)
-        return np.asarray(part)
-
-    def _check_repeated(self) -> None:
-        """Refuse rows of one job with different submissions: they may be its parts, or jobs that share a number."""
-        other = self.submit != self.submit[self.first][self.job]
-        if other.any():
-            first = self.rows.place(int(self.first[self.job[np.argmax(other)]]))
-            text = f"is there twice, submitted at different times: first at {first}"
-            hint = "name the column that numbers the rows of a job (task=COLUMN), or make each row a job (job=)"
-            self._refuse(other, "job", text, hint)
-
-
-def _codes(texts: pa.Array) -> Array:
-    """int64[n]: the number of each distinct text, by first appearance; those that are missing share one."""
-    encoded = pc.fill_null(texts, "").dictionary_encode()
-    return np.asarray(encoded.indices.to_numpy(zero_copy_only=False)).astype(np.int64)
+        self.n_pods, self.row, self.index = numbering.pod_numbers(self.job, part, self.pods)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -35,8 +34,8 @@ def read_nodes(
     nodes: Table, columns: Mapping[str, str], units: Mapping[str, str], decimal: str | None = None
 ) -> tuple[InputTable, dict[str, Taken]]:
     """Read a node table or sinfo output, and match its columns."""
-    rows = rows_of(nodes, {*usual_names(NODE_COLUMNS), *SINFO_FIELDS}, called="nodes")
-    table = InputTable(replace(rows, decimal=decimal).without_labelled_totals(), dict(columns), dict(units))
+    rows = rows_of(nodes, {*usual_names(NODE_COLUMNS), *SINFO_FIELDS}, called="nodes", decimal=decimal)
+    table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units))
     if table.first(*SINFO_FIELDS):
         table.rows.notes["read as Slurm sinfo output"] = []
         translate_sinfo(table)
@@ -50,14 +49,24 @@ def read_nodes(
     return table, taken
 
 
+def largest_node(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, float]:
+    """Return the most of each resource that a node has, in millicores, bytes and GPUs."""
+    sizes = _amounts(rows, dict(taken), strict=True)
+    return {name: float(np.nanmax(values, initial=0)) for name, values in sizes.items()}
+
+
+def _amounts(rows: Rows, taken: dict[str, Taken], *, strict: bool) -> dict[str, Array]:
+    found: dict[str, Array] = {}
+    for name in filter(taken.__contains__, ("cpu", "memory", "disk", "gpu", "gpu_memory")):
+        cpu = found.get("cpu") if name == "memory" and strict else None
+        found[name], taken[name] = amounts(rows, taken[name], cpu)
+    return found
+
+
 def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> pa.Table:
     """Build the table ``nodes``, and record the units in ``taken``. ``zero`` is the trace's origin (us)."""
     n = len(rows)
-    sizes = ("cpu", "memory", "disk", "gpu", "gpu_memory")
-    wanted: dict[str, Array] = {}
-    for name in filter(taken.__contains__, sizes):
-        cpu = wanted.get("cpu") if name == "memory" and clock.strict else None
-        wanted[name], taken[name] = amounts(rows, taken[name], cpu)
+    wanted = _amounts(rows, taken, strict=clock.strict)
     for name, values in wanted.items():
         for row in np.flatnonzero(values < 0):
             raise rows.fault(int(row), taken[name].column, f"{rows.written(int(row), taken[name].column)} is negative")
@@ -92,7 +101,7 @@ def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> 
         if name in taken:
             times, present = clock.read(rows, taken[name])
             columns[column] = masked(np.maximum(times - zero, 0), present & (times > zero))
-    if (further := extended(rows)) is not None:
+    if (further := extended(rows, np.arange(n))) is not None:
         columns["extended"] = further
     table = table_of(NODES, columns)
     if "leave" not in taken:

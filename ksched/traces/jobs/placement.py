@@ -9,10 +9,10 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 
-from ksched.common.csv_files import column_key
 from ksched.objects.core.tolerations import TAINT_EFFECTS, parse_taint, parse_toleration
-from ksched.objects.node_labels import resolve_label
+from ksched.objects.node_labels import PARTITION_LABEL, resolve_label
 from ksched.objects.selector_syntax import parse_selector
 from ksched.objects.validation.names import dns_subdomain, label_value, qualified_name
 from ksched.traces.build import masked, table_of
@@ -45,6 +45,24 @@ def partition_label(partition: str) -> str:
     return f"partition.ksched.dev/{valid_label(partition)}"
 
 
+def gpu_resource(model: str) -> str:
+    """Return the extended resource that counts one GPU model, for clusters whose nodes have several."""
+    return f"gpu.ksched.dev/{valid_label(model).casefold()}"
+
+
+def queue_labels(queues: pa.Array, nodes: pa.Table) -> dict[str, tuple[str, str]]:
+    """Return the node label, as key and value, of each queue that has nodes of its own."""
+    exclusive = set(nodes["partition"].to_pylist()) if "partition" in nodes.column_names else set()
+    shared = label_keys(nodes)
+    return {
+        queue: (PARTITION_LABEL, valid_label(queue))
+        if valid_label(queue) in exclusive
+        else (partition_label(queue), "true")
+        for queue in queues.drop_null().unique().to_pylist()
+        if valid_label(queue) in exclusive or partition_label(queue) in shared
+    }
+
+
 def label_keys(nodes: pa.Table) -> set[str]:
     """Collect the keys in the nodes' column ``labels``."""
     return set(nodes["labels"].combine_chunks().keys.unique().to_pylist()) if "labels" in nodes.column_names else set()
@@ -63,15 +81,19 @@ def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
     """Parse one of the four columns; return its distinct values, the last being None, and each row's position."""
     name = taken.meaning.name
     hint = f"write for example '{_EXAMPLES[name]}', or ignore the column: --column {taken.option}="
-    if pa.types.is_nested(rows.columns[column_key(taken.column)].type):
-        raise rows.fault(0, taken.column, "holds lists or mappings, expected text", hint)
-    values, codes = rows.parse(taken.column, _PARSERS[name], hint=hint)
+    text = pc.replace_substring(rows.text(taken.column), "|", ",")
+    values, codes = rows.parse(taken.column, _PARSERS[name], text=text, hint=hint)
     return [*values, None], codes
 
 
-def pod_templates(rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table) -> tuple[pa.Table, pa.Array] | None:
-    """Build the table ``templates`` and each row's reference to it; None without selectors and tolerations."""
-    if taken.keys().isdisjoint(("node_selector", "tolerations")):
+def pod_templates(
+    rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table, common: Mapping[str, Any]
+) -> tuple[pa.Table, pa.Array] | None:
+    """Build the table ``templates`` and each row's reference to it; None if there is nothing to put in them.
+
+    ``common`` are fields of every pod's spec.
+    """
+    if not common and taken.keys().isdisjoint(("node_selector", "tolerations")):
         return None
     absent: tuple[list[Any], Array] = ([None], np.zeros(len(rows), dtype=np.int64))
     (selectors, selector), (tolerations, toleration) = (
@@ -84,7 +106,7 @@ def pod_templates(rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table) -> tu
         if requirements := selectors[selector[row]]:
             terms = [{"key": resolve_label(k, known), "operator": op, "values": v} for k, op, v in requirements]
             spec["affinity"] = required_affinity({"matchExpressions": terms})
-        specs.append(json.dumps(spec, sort_keys=True))
+        specs.append(json.dumps({**spec, **common}, sort_keys=True))
     used = np.array([spec != "{}" for spec in specs])
     return table_of(TEMPLATES, {"spec_ref": range(len(specs)), "spec": specs}), masked(code, used[code])
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import combinations_with_replacement, product
@@ -15,18 +16,18 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import END, column_key
 from ksched.errors import InputError
-from ksched.traces.jobs.placement import partition_label, valid_label
+from ksched.traces.jobs.placement import gpu_resource, partition_label, valid_label
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, UNITS, assign
+from ksched.traces.known_files import SINFO_HINT
 from ksched.traces.nodes import DEFAULT_MAX_PODS
 from ksched.traces.rows import Array, Rows, matches
 
 SACCT_HINT = (
     "export with: sacct -a -X -P -S START -o "
-    "JobID,User,Account,Partition,Submit,Start,End,Elapsed,Timelimit,State,ReqTRES,AllocTRES"
+    "JobID,User,Account,Partition,Submit,Eligible,Start,End,Elapsed,Timelimit,State,ReqTRES,AllocTRES"
 )
-SINFO_HINT = "export with: sinfo -N -o '%N|%R|%c|%m|%G|%f'"
 SINFO_FIELDS = ("hostnames", "nodelist")
 _SOURCES = {
     "pods": ("node", "alloctres", "nnodes", "allocnodes", "reqtres", "reqnodes"),
@@ -43,7 +44,7 @@ _FIELD_SYNTAX = {
     key: re.compile(pattern)
     for keys, pattern in {
         "jobid jobidraw elapsed elapsedraw nnodes ncpus alloccpus reqcpus exitcode": r"\d.*",
-        "submit start end": r"\d.*|Unknown|None",
+        "submit eligible start end": r"\d.*|Unknown|None",
         "state": r"[A-Z_]{2,}( by \d+)?",
         "alloctres reqtres": r"(.*=.*)?",
         "reqmem uid": r"(\d.*)?",
@@ -68,7 +69,7 @@ class InputTable:
 
     def derive(self, meaning: str, sources: list[str], values: Array | pa.Array) -> None:
         """Add a column computed from ``sources``, and select it for a meaning."""
-        name = f"{' or '.join(self.rows.names[key] for key in sources)} ({meaning})"
+        name = f"{' or '.join(self.rows.names[key] for key in sources)} ({'nodes' if meaning == 'pods' else meaning})"
         self.rows = self.rows.with_columns({name: pa.array(values, from_pandas=True)})
         self.columns[meaning] = name
         self.consumed.update(sources)
@@ -100,6 +101,41 @@ def rejoin_free_text(keys: Sequence[str], row: list[str]) -> list[str]:
         if all(syntax.fullmatch(cells[i]) for i, syntax in checked):
             valid[tuple(cells[i] for i, _ in checked)] = cells
     return valid.popitem()[1] if len(valid) == 1 else row
+
+
+def rejoin_lines(keys: Sequence[str], lines: Iterable[str]) -> Iterator[str]:
+    """Quote fields such as ``SubmitLine``, whose line breaks sacct prints as they are. The line count is unchanged."""
+    free = [i for i, key in enumerate(keys) if key in _FREE_TEXT]
+    if SACCT_FIELDS.isdisjoint(keys) or not free:
+        yield from lines
+        return
+    leading = [(i, _FIELD_SYNTAX[key]) for i, key in enumerate(keys[: free[0]]) if key in _FIELD_SYNTAX]
+
+    def begins_record(line: str) -> bool:
+        cells = line.split("|")
+        is_valid = len(cells) > free[0] and all(syntax.fullmatch(cells[i]) for i, syntax in leading)
+        is_header = column_key(cells[0]) == keys[0]
+        return line == END or is_header or (is_valid and (bool(leading) or len(cells) >= len(keys)))
+
+    record: list[str] = []
+    bars = 0
+    for line in lines:
+        is_whole = bars >= len(keys) - 1 and line.count("|") >= len(keys) - 1
+        if record and (bars < free[0] or is_whole or begins_record(line)):
+            yield from _quoted_record(keys, record)
+            record, bars = [], 0
+        record.append(line)
+        bars += line.count("|")
+    yield from _quoted_record(keys, record)
+
+
+def _quoted_record(keys: Sequence[str], lines: list[str]) -> list[str]:
+    if len(lines) < 2:
+        return lines
+    cells = "".join(lines).rstrip("\r\n").split("|")
+    cells = rejoin_free_text(keys, cells) if len(cells) > len(keys) else cells
+    quoted = "|".join('"' + cell.replace('"', '""') + '"' for cell in cells)
+    return [*io.StringIO(quoted + "\n", newline=""), *["\n"] * len(lines)][: len(lines)]
 
 
 def is_sacct(rows: Rows) -> bool:
@@ -213,8 +249,6 @@ def _requests(table: InputTable) -> None:
             table.units[meaning] = "bytes"
         if meaning != "pods":
             table.totals.add(meaning)
-        elif (total > 1).any() and "max_per_node" not in table.columns:
-            table.derive("max_per_node", used, np.where(total > 1, 1, np.nan))
 
 
 def _field(rows: Rows, key: str, tres: str, bare: float, found: Mapping[str, Array]) -> Array:
@@ -283,15 +317,27 @@ def translate_sinfo(table: InputTable) -> None:
         table.derive("labels", sources, pa.array([",".join(sorted(labels[host])) for host in first], pa.utf8()))
     if "gres" in rows:
         table.derive("gpu", ["gres"], _numbers(rows, "gres", _gpu_count))
-        types, codes = rows.parse("gres", lambda cell: [model for model, _ in _gpus(cell)] or [None])
-        table.derive("gpu_model", ["gres"], pa.array([*(models[0] for models in types), None], pa.utf8()).take(codes))
-        if any(len(set(models)) > 1 for models in types):
-            rows.note("gres", "the GPUs of a node with several types all count as its first type")
+        _gpu_models(table)
     if "cpus" in rows:  # Slurm can run one job per CPU
         table.derive("max_pods", ["cpus"], np.fmax(np.ceil(rows.numbers("cpus")), DEFAULT_MAX_PODS))
     table.columns |= {"count": "", "partition": ""} | chosen
     if "memory" in rows:
         table.units.setdefault("memory", "mib")
+
+
+def _gpu_models(table: InputTable) -> None:
+    """Give each node its first GPU type as its model. Types that share a node also become extended resources."""
+    cells, codes = table.rows.parse("gres", lambda cell: [(model, count) for model, count in _gpus(cell) if model])
+    cells.append([])
+    table.derive(
+        "gpu_model", ["gres"], pa.array([gpus[0][0] if gpus else None for gpus in cells], pa.utf8()).take(codes)
+    )
+    mixed = {gpu_resource(model): None for gpus in cells if len(dict(gpus)) > 1 for model, _ in gpus}
+    for name in mixed:
+        counts = [sum(count for model, count in gpus if gpu_resource(model) == name) for gpus in cells]
+        table.rows = table.rows.with_columns({name: pa.array(counts).take(codes)})
+    if mixed:
+        table.rows.note("gres", f"nodes have several GPU types, so jobs that name one request it: {', '.join(mixed)}")
 
 
 def _hosts(rows: Rows, key: str, features: str) -> tuple[dict[str, int], dict[str, set[str]]]:

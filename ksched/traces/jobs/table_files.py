@@ -4,66 +4,78 @@ from __future__ import annotations
 
 import csv
 import io
+import os
 import re
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any, Protocol, TypeAlias
 
-import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.common.csv_files import HEADER_WITHIN, column_key, known_columns, opened, read_lines, read_text
+from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, known_columns, opened, read_lines, read_text
 from ksched.errors import InputError
-from ksched.traces.jobs.slurm import rejoin_free_text
+from ksched.traces.jobs.frames import Columns, columns_of, plain
+from ksched.traces.jobs.slurm import rejoin_free_text, rejoin_lines
+from ksched.traces.known_files import refuse_known_file
 from ksched.traces.rows import Rows, file_rows
 from ksched.traces.schema import SourceFile
 
-Table: TypeAlias = pd.DataFrame | pa.Table | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str
+
+class ArrowStream(Protocol):
+    """A table that exports itself through the Arrow PyCapsule interface, as those of polars and DuckDB do."""
+
+    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any: ...
+
+
+Table: TypeAlias = pd.DataFrame | ArrowStream | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str
 """What :func:`ksched.traces.from_jobs` takes for a table; a text is the path of a file."""
-_OTHER_LOGS = {
-    "a PBS or Torque accounting log": rb"^\d\d/\d\d/\d{4} [\d:]{8};[A-Za-z];[^;]*;[^;]*=",
-    "the output of PBS qstat": rb"^Job Id: \d|^Job [iI][dD] +(Name +User +Time Use|Username +Queue)",
-    "an LSF log (lsb.acct or lsb.events)": rb'^"(JOB_[A-Z_2]+|MBD_START)" +"\d',
-    "the output of LSF bjobs or bacct": rb"^JOBID +USER +STAT +QUEUE|^Job <\d[^>]*>,",
-}
+_THOUSANDS_POINTS = re.compile(r"[1-9]\d{0,2}(\.\d{3})+")
+_DECIMAL_COMMA = re.compile(r"[\d.]+,(\d\d?|\d{4,})")
 
 
-def rows_of(table: Table, usual: Collection[str], *, called: str) -> Rows:
+def rows_of(table: Table, usual: Collection[str], *, called: str, decimal: str | None = None) -> Rows:
     """Read a table. ``called`` names one in memory; the ``usual`` column names identify the header row."""
-    if isinstance(table, Rows):
-        return table
-    if isinstance(table, str | Path):
-        path = Path(table)
-        if not path.exists():
-            raise InputError("there is no such file", where=str(path))
-        return _file(path, usual)
-    if isinstance(table, Mapping):
-        table = pd.DataFrame(dict(table))
-    elif not isinstance(table, pd.DataFrame | pa.Table):
-        table = pd.DataFrame(list(table))
-    return _rows(_arrow(table) if isinstance(table, pd.DataFrame) else table, called, None)
+    if isinstance(table, str | os.PathLike):
+        rows = _file(Path(table), usual, decimal, called)
+    else:
+        rows = table if isinstance(table, Rows) else _rows(columns_of(table, called), called, None)
+    return replace(rows, decimal=decimal or rows.decimal)
 
 
-def _file(path: Path, usual: Collection[str]) -> Rows:
+def as_parquet(table: Table, *, called: str) -> bytes:
+    """Serialize a table in memory, so that :func:`rows_of` reads the same from the file."""
+    rows = rows_of(table, (), called=called)
+    for key in rows.conflicting:
+        rows.check_unique(key)
+    stored = {
+        rows.names[key]: rows.text(key) if pa.types.is_nested(cells.type) else cells
+        for key, cells in rows.columns.items()
+    }
+    file = io.BytesIO()
+    pq.write_table(pa.table(stored), file)
+    return file.getvalue()
+
+
+def _file(path: Path, usual: Collection[str], decimal: str | None, called: str) -> Rows:
+    if not path.exists():
+        raise InputError("there is no such file", where=str(path))
+    refuse_known_file(path, expected=called)
     if path.is_dir():
         raise InputError("is a folder, expected a file with a table", where=str(path))
     with opened(path) as file:
-        start = file.read(1 << 14)
+        start = file.read(4)
     if start.startswith(b"PAR1"):
         return _parquet(path)
     if start.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
-        return _workbook(path, usual)
-    for kind, pattern in _OTHER_LOGS.items():
-        if re.search(pattern, start, re.MULTILINE):
-            hint = "convert it to CSV with the columns job, submit, start, end, pods, cpu, memory and gpu"
-            raise InputError(f"is {kind}, which ksched does not read", where=str(path), hint=hint)
-    return file_rows(path, read_text(path, (), usual=usual, repair=rejoin_free_text))
+        return _workbook(path, usual, decimal)
+    return file_rows(path, read_text(path, (), usual=usual, repair=Repair(rejoin_lines, rejoin_free_text)))
 
 
-def _workbook(path: Path, usual: Collection[str]) -> Rows:
+def _workbook(path: Path, usual: Collection[str], decimal: str | None) -> Rows:
     """Read the sheet with the most known columns, so that one workbook can hold both jobs and nodes."""
     from python_calamine import CalamineError, CalamineWorkbook
 
@@ -74,21 +86,29 @@ def _workbook(path: Path, usual: Collection[str]) -> Rows:
         best = max(sheets, key=lambda name: max([0, *(known_columns(r, usual) for r in sheets[name][:HEADER_WITHIN])]))
     except (CalamineError, ValueError) as error:
         raise InputError(f"is not a readable Excel workbook: {error}", where=str(path), hint="save it as CSV") from None
+    # Numbers that were pasted as text follow the locale, unlike numeric cells.
+    texts = {cell.strip() for row in sheets[best] for cell in row if isinstance(cell, str)}
+    is_ambiguous = any(map(_THOUSANDS_POINTS.fullmatch, texts))
+    if decimal is None and is_ambiguous and any(map(_DECIMAL_COMMA.fullmatch, texts)):
+        decimal = "comma"
     text = io.StringIO(newline="")
-    csv.writer(text).writerows(map(_cell_text, row) for row in sheets[best])
+    writer = csv.writer(text, delimiter=";" if is_ambiguous else ",")
+    writer.writerows([_cell_text(cell, decimal) for cell in row] for row in sheets[best])
     text.seek(0)
-    rows = file_rows(path, read_lines(path, text, (), usual))
+    rows = replace(file_rows(path, read_lines(path, text, (), usual)), decimal=decimal)
     if len(sheets) > 1:
         rows.notes[f"read sheet {best!r} of {', '.join(sheets)}"] = []
     return rows
 
 
-def _cell_text(value: object) -> str:
-    if isinstance(value, timedelta):
-        return f"{value.total_seconds()}s"
+def _cell_text(value: object, decimal: str | None) -> str:
     if isinstance(value, datetime):
         return value.isoformat()
-    return str(value).removesuffix(".0") if isinstance(value, float) else str(value)
+    if isinstance(value, timedelta):
+        return f"{_cell_text(value.total_seconds(), decimal)}s"
+    if isinstance(value, float):
+        return str(value).removesuffix(".0").replace(".", "," if decimal == "comma" else ".")
+    return str(value)
 
 
 def _parquet(path: Path) -> Rows:
@@ -97,45 +117,18 @@ def _parquet(path: Path) -> Rows:
             table = file.read()
     except (pa.ArrowException, OSError) as error:
         raise InputError(f"not a complete Parquet file: {str(error).splitlines()[0]}", where=str(path)) from None
-    return _rows(table, str(path), SourceFile.of(path))
+    return _rows(columns_of(table, str(path)), str(path), SourceFile.of(path))
 
 
-def _arrow(frame: pd.DataFrame) -> pa.Table:
-    """Convert a frame to Arrow. Mixed columns become text, and named index levels become columns."""
-    if any(name is not None for name in frame.index.names):
-        frame = frame.reset_index()
-    columns = {}
-    for name, values in frame.items():
-        try:
-            columns[str(name)] = pa.Array.from_pandas(_values(values))
-        except (pa.ArrowInvalid, pa.ArrowTypeError):
-            columns[str(name)] = pa.array([None if pd.isna(value) else str(value) for value in values], pa.utf8())
-    return pa.table(columns)
-
-
-def _values(series: pd.Series[Any]) -> Any:
-    """Unwrap a series, because Arrow does not detect pandas in worker processes."""
-    if isinstance(series.dtype, np.dtype):
-        return series.to_numpy()
-    return series.array if hasattr(series.array, "__arrow_array__") else series
-
-
-def _rows(table: pa.Table, where: str, source: SourceFile | None) -> Rows:
-    names = {column_key(name): name for name in table.column_names}
-    if len(names) < table.num_columns:
-        twice = next(name for name in table.column_names if names[column_key(name)] != name)
-        raise InputError(f"column {twice} is there twice", where=where)
-    if not table.num_rows:
+def _rows(given: Columns, where: str, source: SourceFile | None) -> Rows:
+    if not given or not len(given[0][1]):
         raise InputError("has no rows", where=where)
-    columns = {column_key(name): _plain(table.column(name)) for name in table.column_names}
-    return Rows(where, columns, names, source=source)
-
-
-def _plain(chunked: pa.ChunkedArray) -> pa.Array:
-    """Combine chunks, decode dictionaries and cast text to utf8."""
-    array = pa.concat_arrays(chunked.chunks) if chunked.num_chunks != 1 else chunked.chunk(0)
-    if pa.types.is_dictionary(array.type):
-        array = array.cast(array.type.value_type)
-    if pa.types.is_null(array.type) or pa.types.is_large_string(array.type) or pa.types.is_string_view(array.type):
-        array = array.cast(pa.utf8())
-    return array
+    columns: dict[str, pa.Array] = {}
+    names: dict[str, str] = {}
+    conflicting = set()
+    for name, cells in given:
+        key, values = column_key(name), plain(cells)
+        names.setdefault(key, name)
+        if not columns.setdefault(key, values).equals(values):
+            conflicting.add(key)
+    return Rows(where, columns, names, source=source, conflicting=frozenset(conflicting))

@@ -9,15 +9,16 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.csv_files import column_key
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, table_of
 from ksched.traces.jobs.cells import extended
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.placement import (
-    label_keys,
+    gpu_resource,
     parsed,
-    partition_label,
     pod_templates,
+    queue_labels,
     renamed,
     valid_label,
     valid_node_name,
@@ -26,7 +27,6 @@ from ksched.traces.jobs.usual_columns import YES
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.rows import Array
 from ksched.traces.schema import CONSTRAINTS, PODS, USAGE, WORKLOADS, ConstraintOp, EndState, WorkloadKind
-from ksched.traces.specs import PARTITION_LABEL
 
 STATES = {
     EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated",
@@ -42,26 +42,22 @@ STATES = {
 """Words for how a job ended, in any case."""
 
 
-def tables_of(jobs: JobRows, nodes: pa.Table) -> dict[str, pa.Table]:
-    """Build ``workloads`` and ``pods``, and the optional tables for which the jobs have data."""
+def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[str, pa.Table]:
+    """Build ``workloads`` and ``pods``, and the optional tables for which the jobs have data.
+
+    ``preempt`` is whether priorities preempt; None lets the table decide.
+    """
     states = _states(jobs)
     queues = jobs.texts("queue")
-    partitions = nodes.column("partition").drop_null().unique() if "partition" in nodes.column_names else pa.array([])
-    exclusive, shared = set(partitions.to_pylist()), label_keys(nodes)
-    required = {
-        queue: (PARTITION_LABEL, valid_label(queue))
-        if valid_label(queue) in exclusive
-        else (partition_label(queue), "true")
-        for queue in queues.drop_null().unique().to_pylist()
-        if valid_label(queue) in exclusive or partition_label(queue) in shared
-    }
+    required = queue_labels(queues, nodes)
     owned = list(required)
     if owned:
         homeless = pc.sum(pc.invert(pc.is_in(queues, value_set=pa.array(owned, pa.utf8())))).as_py()
         if homeless:
             jobs.changes["queues without nodes of their own: may run on any"] = homeless
     tables = {"workloads": _workloads(jobs, states), "pods": _pods(jobs, nodes, states, queues, owned)}
-    if templates := pod_templates(jobs.rows, jobs.taken, nodes):
+    orders_only = "priority" in jobs.taken and not (_preempts(jobs, states) if preempt is None else preempt)
+    if templates := pod_templates(jobs.rows, jobs.taken, nodes, {"preemptionPolicy": "Never"} if orders_only else {}):
         tables["templates"], references = templates
         tables["pods"] = tables["pods"].append_column("spec_ref", references.take(jobs.row))
     if not (np.isnan(jobs.cpu_used).all() and np.isnan(jobs.memory_used).all()):
@@ -80,6 +76,23 @@ def tables_of(jobs: JobRows, nodes: pa.Table) -> dict[str, pa.Table]:
     return tables
 
 
+def _preempts(jobs: JobRows, states: pa.Array) -> bool:
+    """Decide whether priorities preempt, as in Kubernetes, or only order the queue, as in batch systems."""
+    if not jobs.clock.strict or len(jobs.texts("priority").unique()) < 2:
+        return True
+    evicted = EndState.EVICT.value in states.unique().to_pylist() or jobs.attempt.any() or "preemptible" in jobs.taken
+    is_batch = jobs.counts_nodes or ("queue" in jobs.taken and column_key(jobs.taken["queue"].column) == "partition")
+    if is_batch and "preemptible" not in jobs.taken:
+        text = "priorities order the queue and do not preempt, as in batch systems; --preempt changes that"
+    elif jobs.started.any() and not evicted:
+        text = "priorities order the queue and do not preempt, as the table records no eviction; --preempt changes that"
+    else:
+        jobs.rows.note(jobs.taken["priority"].column, "higher priorities preempt lower ones; --no-preempt changes that")
+        return True
+    jobs.rows.note(jobs.taken["priority"].column, text)
+    return False
+
+
 def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
     first = pa.array(jobs.first)
     submit = np.full(len(jobs.first), np.iinfo(np.int64).max)
@@ -92,7 +105,9 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
         "gang_min": jobs.gang_min,
         "n_pods": jobs.n_pods,
     }
-    texts = {"name": "job", "user": "user", "tenant": "tenant", "queue": "queue", "app": "app", "model": "model"}
+    if "job" in jobs.taken:
+        columns["name"] = jobs.names.take(first)
+    texts = {"user": "user", "tenant": "tenant", "queue": "queue", "app": "app", "model": "model"}
     columns |= {column: jobs.texts(name).take(first) for column, name in texts.items() if name in jobs.taken}
     if "priority" in jobs.taken:
         values, present = jobs.rows.integers(jobs.taken["priority"].column)
@@ -107,14 +122,15 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
     if "max_per_node" in jobs.taken:
         values, present = jobs.rows.integers(jobs.taken["max_per_node"].column)
         columns["max_per_node"] = masked(values[jobs.first], (present & (values > 0))[jobs.first])
+    if jobs.one_per_node.any():
+        spread = jobs.one_per_node[jobs.first]
+        columns["one_per_node"] = masked(spread, spread)
+        columns.setdefault("max_per_node", masked(spread.astype(np.int64), spread))
     if "deadline" in jobs.taken:
         due, present = jobs.time("deadline")
         columns["deadline"] = masked(np.maximum(due - jobs.zero, 0)[jobs.first], present[jobs.first])
-    if "time_limit" in jobs.taken:
-        limit = jobs.limit[jobs.first]
-        columns["requested_runtime_us"] = masked(
-            np.rint(np.nan_to_num(limit) * US_PER_S).astype(np.int64), ~np.isnan(limit)
-        )
+    for name, values in (("requested_runtime_us", jobs.limit[jobs.first]), ("think_us", jobs.think[jobs.first])):
+        columns[name] = masked(np.rint(np.nan_to_num(values) * US_PER_S).astype(np.int64), ~np.isnan(values))
     if "labels" in jobs.taken:
         labels, codes = parsed(jobs.rows, jobs.taken["labels"])
         encoded = [json.dumps({POD_LABELS: dict(pairs)}) if pairs else None for pairs in labels]
@@ -126,7 +142,7 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
 
 def _dependencies(jobs: JobRows) -> pa.Array:
     """Collect the dependencies of each job from all its rows."""
-    number = dict(zip(jobs.texts("job").take(pa.array(jobs.first)).to_pylist(), range(len(jobs.first)), strict=True))
+    number = dict(zip(jobs.names.take(pa.array(jobs.first)).to_pylist(), range(len(jobs.first)), strict=True))
     waits: dict[int, dict[int, None]] = {}
     missing = 0
     texts = jobs.texts("after")
@@ -146,7 +162,7 @@ def _dependencies(jobs: JobRows) -> pa.Array:
 
 def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, owned: list[str]) -> pa.Table:
     row = jobs.row
-    gpus = jobs.gpus
+    gpus, cpu = jobs.per_pod("gpu", jobs.gpus), jobs.per_pod("cpu", jobs.cpu)
     running = pc.fill_null(pc.equal(states, EndState.RUNNING.value), False).to_numpy(zero_copy_only=False)
     columns: dict[str, Any] = {
         "pod_id": np.arange(len(row)),
@@ -160,20 +176,22 @@ def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, ow
         "end_state": states.take(pa.array(row)),
         "censor_left": jobs.before[row],
         "censor_right": (~jobs.has_run | running & ~jobs.ended)[row],
-        "cpu_milli": masked(np.nan_to_num(jobs.cpu)[row], ~np.isnan(jobs.cpu)[row]),
-        "memory_b": _bytes(jobs.memory, row),
-        "disk_b": _bytes(jobs.disk, row),
-        "gpu_count": gpus[row],
-        "gpu_milli": jobs.gpu_milli[row],
+        "cpu_milli": masked(np.nan_to_num(cpu), ~np.isnan(cpu)),
+        "memory_b": _bytes(jobs.per_pod("memory", jobs.memory)),
+        "disk_b": _bytes(jobs.disk[row]),
+        "gpu_count": gpus,
+        "gpu_milli": jobs.gpu_milli[row] * (gpus > 0),
         "quality": jobs.quality[row],
     }
-    if (further := extended(jobs.rows)) is not None:
-        columns["extended"] = further.take(pa.array(row))
     if "role" in jobs.taken:
         columns["role"] = jobs.texts("role").take(pa.array(row))
+    typed = {}
     if "gpu_model" in jobs.taken:
-        models = _models(jobs.texts("gpu_model"), nodes)
-        columns["gpu_models"] = pc.if_else(pa.array(gpus > 0), models, None).take(pa.array(row))
+        typed = {name: gpus * rows[row] for name, rows in _counted_models(jobs.texts("gpu_model"), nodes).items()}
+        models = _models(jobs.texts("gpu_model"), nodes).take(pa.array(row))
+        columns["gpu_models"] = pc.if_else(pa.array(gpus > sum(typed.values())), models, None)
+    if (further := extended(jobs.rows, row, typed)) is not None:
+        columns["extended"] = further
     if "node" in jobs.taken:
         columns["node_id"] = _placed(jobs, nodes).take(pa.array(row))
     if owned:
@@ -229,9 +247,21 @@ def _states(jobs: JobRows) -> pa.Array:
     return codes.take(encoded.indices)
 
 
-def _bytes(values: Array, row: Array) -> pa.Array:
+def _bytes(values: Array) -> pa.Array:
     present = ~np.isnan(values)
-    return masked(np.rint(np.where(present, values, 0)).astype(np.int64)[row], present[row])
+    return masked(np.rint(np.where(present, values, 0)).astype(np.int64), present)
+
+
+def _counted_models(texts: pa.Array, nodes: pa.Table) -> dict[str, Array]:
+    """Find the GPU models that nodes count as extended resources. Return the rows that ask for each, by resource."""
+    if "extended" not in nodes.column_names:
+        return {}
+    offered = set(pc.struct_field(pc.list_flatten(nodes["extended"]), "name").to_pylist())
+    rows: dict[str, Array] = {}
+    for model in texts.drop_null().unique().to_pylist():
+        if (name := gpu_resource(model)) in offered:
+            rows[name] = rows.get(name, False) | np.asarray(pc.equal(texts, model).fill_null(False))
+    return rows
 
 
 def _models(texts: pa.Array, nodes: pa.Table) -> pa.Array:

@@ -50,10 +50,15 @@ def _meaning(name: str, kind: Kind, doc: str, aliases: str = "") -> Meaning:
 
 
 CPU = (
-    "cores cpus vcpus vcpu ncpus cpu_num num_cpu num_cpus cpu_count cpu_cores cpu_request cpu_req req_cpu cpu_requests"
+    "cores cpus vcpus vcpu ncpus cpu_num num_cpu num_cpus cpu_count cpu_cores cpu_request cpu_req req_cpu cpu_requests "
+    "num_cores ncores processors total_cpus total_cores cpus_per_node cores_per_node"
 )
-MEMORY = "mem ram memory_request mem_request mem_req req_mem memory_requests mem_size"
-GPU = "gpus gpu_num num_gpu num_gpus number_of_gpus gpu_count ngpus gpu_request gpu_req gpu_requests nvidia.com/gpu"
+MEMORY = "mem ram memory_request mem_request mem_req req_mem memory_requests mem_size total_mem mem_per_node"
+GPU = (
+    "gpus gpu_num num_gpu num_gpus number_of_gpus gpu_count ngpus gpu_request gpu_req gpu_requests nvidia.com/gpu "
+    "total_gpus gpus_per_node"
+)
+NODE_COUNT = "node_num num_nodes nodes num_nodes_alloc num_nodes_req nodes_req nodes_requested node_count"
 GPU_MODEL = "gpu_type gpu_spec gpu_name accelerator gpu_kind card"
 
 JOB_COLUMNS = (
@@ -64,22 +69,27 @@ JOB_COLUMNS = (
     _meaning("role", "text", "what the row's pods do within the job: worker, ps ..."),
     _meaning("submit", "time", "when it was submitted", "submit_time submitted submitted_time submission_time "
              "submitted_at time_submit arrival arrival_time arrived creation_time created created_at create_time "
-             "timestamp time"),
-    _meaning("start", "time", "when it started", "start_time started started_at time_start launch_time begin"),
+             "queued_timestamp timestamp time"),
+    _meaning("eligible", "time", "when a hold ended; a replay submits it then", "eligible_time time_eligible"),
+    _meaning("start", "time", "when it started", "start_time started started_at time_start launch_time begin "
+             "starting_time start_timestamp scheduled_time"),
     _meaning("end", "time", "when it ended; empty or 0: it had not, or it is not recorded", "end_time ended ended_at "
-             "time_end finish_time finished finished_at completion_time deletion_time deleted stop_time"),
-    _meaning("run", "duration", "how long it ran once it had started", "run_time runtime duration elapsed elapsed_time "
-             "service_time execution_time exec_time length lifetime wall_clock"),
-    _meaning("pods", "number", "how many equal pods the row stands for; requests are those of one", "num_pods replicas "
-             "instances num_instances instance_num inst_num worker_num num_workers workers num_tasks tasks node_num "
-             "num_nodes nodes"),
+             "time_end finish_time finished finished_at completion_time deletion_time deleted stop_time "
+             "end_timestamp complete"),
+    _meaning("run", "duration", "how long it ran once it had started", "run_time runtime duration elapsed "
+             "elapsed_time service_time execution_time exec_time length lifetime wall_clock realtime"),
+    _meaning("pods", "number", "how many equal pods the row stands for, or how many nodes", "num_pods replicas "
+             "instances num_instances instance_num inst_num worker_num num_workers workers num_replicas "
+             f"{NODE_COUNT} num_tasks tasks"),
     _meaning("gang_min", "number", "the fewest pods of the job that run together; makes it a gang", "min_member"),
-    _meaning("cpu", "cpu", "CPU a pod asks for", CPU),
+    _meaning("cpu", "cpu", "CPU a pod asks for", CPU + " num_cores_alloc num_cores_req processors_req cpus_req "
+             "ppn requested_number_of_processors"),
     _meaning("memory", "memory", "memory a pod asks for", MEMORY),
     _meaning("cpu_used", "cpu", "CPU a pod used on average", "used_cpu"),
     _meaning("memory_used", "memory", "memory a pod used on average", "used_memory mem_used used_mem"),
     _meaning("disk", "memory", "local disk a pod asks for", "disk_request storage ephemeral_storage"),
-    _meaning("gpu", "gpu", "GPUs a pod asks for: whole ones, or a share of one", GPU),
+    _meaning("gpu", "gpu", "GPUs a pod asks for: whole ones, or a share of one", GPU + " num_gpus_alloc "
+             "num_gpus_req gpus_req"),
     _meaning("gpu_model", "text", "models it may run on, with | between them", GPU_MODEL),
     _meaning("user", "text", "who submitted it", "user_id username user_name owner id_user submitter"),
     _meaning("tenant", "text", "organisation or group of the user", "group group_id organization organisation org "
@@ -93,14 +103,15 @@ JOB_COLUMNS = (
     _meaning("max_per_node", "number", "most of its pods on one node", "max_instance_per_node"),
     _meaning("deadline", "time", "when it should be done", "due due_date"),
     _meaning("time_limit", "duration", "the user's own estimate or limit of the run time", "timelimit walltime "
-             "wall_time requested_time req_time requested_runtime estimated_runtime estimate"),
-    _meaning("state", "text", "how it ended", "status end_state final_state exit_status phase"),
+             "wall_time requested_time req_time requested_runtime estimated_runtime estimate wallclock_req"),
+    _meaning("state", "text", "how it ended", "status end_state final_state exit_status phase job_state"),
     _meaning("after", "text", "jobs that must end first, with | or ; between them", "depends_on dependencies deps "
              "dependency preceding_job"),
+    _meaning("think_time", "duration", "how long after the end of those jobs it is submitted at the earliest"),
     _meaning("node", "text", "node the source placed it on", "node_name machine machine_id host hostname"),
     _meaning("before", "text", "whether it ran already when the trace began, and the run time is the rest: yes or no",
              "censor_left"),
-    _meaning("attempt", "number", "attempt number of the same pod, from 0", "retry try"),
+    _meaning("attempt", "number", "attempt number of the same pod; the lowest is the first", "retry try"),
     _meaning("labels", "text", "labels of the job's pods: `team=a,tier=batch`", "pod_labels"),
     _meaning("node_selector", "text", "node labels needed: `disk=ssd,zone in (a,b),!spot`", "node_selectors selector"),
     _meaning("tolerations", "text", "tolerated taints: `team=a:NoSchedule,spot`, or `*` for all", "toleration"),
@@ -163,6 +174,11 @@ class Taken:
         return f"{self.column}{unit}"
 
 
+def counts_nodes(pods: Taken) -> bool:
+    """Return whether the column of pods is named as a number of nodes, as in batch systems."""
+    return "node" in column_key(pods.column)
+
+
 def usual_names(meanings: Iterable[Meaning]) -> set[str]:
     """Return all names and aliases of these meanings, without unit suffixes."""
     return {name for meaning in meanings for name in _names(meaning)}
@@ -191,9 +207,11 @@ def assign(
             taken[name] = Taken(known[name], column, _unit_behind(column_key(column), known[name].kind)[1])
     for spelling, (name, meaning) in product((column_key, _letters), known.items()):
         found = None if name in columns or name in taken else _find(meaning, free, spelling)
-        if found and (name != "labels" or _may_be_labels(rows, found[0])):
+        if found and _is_plausible(rows, name, found[0]):
             free.pop(found[0])
             taken[name] = Taken(meaning, rows.names[found[0]], found[1])
+    for one in taken.values():
+        rows.check_unique(one.column)
     for name, text in units.items():
         unit = _known_unit(known[name], text)
         if name in taken:
@@ -201,9 +219,20 @@ def assign(
     return taken
 
 
-def _may_be_labels(rows: Rows, column: str) -> bool:
-    """Distinguish Kubernetes labels from free-form tags, which often have the same header."""
-    return rows.is_text(column) and bool(matches(rows.text(column), "=").any())
+def _is_plausible(rows: Rows, name: str, column: str) -> bool:
+    """Tell by its cells whether a column with a vague header has this meaning."""
+    if name == "labels":  # rather than free-form tags
+        return bool(matches(rows.text(column), "=").any())
+    if (name, column) == ("task", "index"):  # rather than the row numbers of a data frame
+        return len(rows.text(column).unique()) < len(rows)
+    if column in ("complete", "eligible"):  # rather than yes or no
+        return bool(matches(rows.text(column), r"\d\d").any())
+    return True
+
+
+def rival_columns(rows: Rows, meaning: Meaning, ignored: Iterable[str]) -> list[str]:
+    """List the ignored columns, given by key, whose headers name this meaning."""
+    return [rows.names[key] for key in ignored if _find(meaning, [key], _letters)]
 
 
 def _names(meaning: Meaning) -> tuple[str, ...]:

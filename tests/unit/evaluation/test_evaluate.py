@@ -157,7 +157,7 @@ def test_a_node_table_replaces_the_nodes_of_a_trace():
         ("BestFitt", {}, "'BestFit'"),
         ({"mine": lambda: 1}, {}, "function"),
         (type("Locked", (), {"lock": threading.Lock()}), {}, "Locked"),
-        ("BestFit", {"workload": 3}, "workload"),
+        ("BestFit", {"workload": 3}, "expected a table"),
         ("BestFit", {"jobs": JOBS}, "jobs="),
         ("BestFit", {"clustr": {}}, "cluster"),
         ("BestFit", {"primary": ["makespam"]}, "makespan"),

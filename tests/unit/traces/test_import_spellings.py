@@ -4,6 +4,9 @@ import csv
 from datetime import UTC, datetime, timedelta, timezone
 from random import Random
 
+import pandas as pd
+import polars as pl
+import pyarrow as pa
 import pytest
 
 import ksched
@@ -120,6 +123,60 @@ def accepted(seeds, folder):
             yield trace
             continue
         assert any(option in refusal for option in ("--unit", "--decimal", "--time-format")), (seed, refusal)
+
+
+def draw_history(rng):
+    """Draw a batch system's jobs with requests per node. Jobs 1 to 3 are the tasks of an array."""
+    jobs = []
+    for number in range(rng.randint(5, 12)):
+        submit, run = BEGIN + 977 * (1 if number < 4 else number) * bool(number), rng.choice([540, 2700, 5400, 36_000])
+        start = submit + 61 * number
+        limit = 3600 * -(-run // 3600) * rng.choice([1, 1, 2])
+        size = {"nodes": rng.choice([1, 1, 2, 3, 6]), "cpu": rng.choice([16, 32]), "mem_gb": 64, "gpu": 2}
+        name = f"1_{number - 1}" if 1 <= number <= 3 else str(number)
+        times = {"submit": submit, "start": start, "end": start + run, "run": run, "time_limit": limit}
+        jobs.append({"job": name} | times | size)
+    return pd.DataFrame(jobs)
+
+
+def vary(jobs, rng):
+    jobs = jobs.assign(run=jobs.run / rng.choice([1, 60, 3600, 0.001]))
+    jobs["time_limit"] /= rng.choice([1, 60])
+    if rng.random() < 0.3:
+        jobs["run"] = jobs.end - jobs.submit
+    if is_total := rng.random() < 0.5:
+        jobs[["cpu", "mem_gb", "gpu"]] = jobs[["cpu", "mem_gb", "gpu"]].mul(jobs.nodes, axis=0)
+    if rng.random() < 0.5:
+        jobs["job"] = jobs.job.str.partition("_")[0]
+    if rng.random() < 0.5:
+        jobs[["submit", "start", "end"]] = jobs[["submit", "start", "end"]].apply(pd.to_datetime, unit="s")
+    kinds = [
+        lambda frame: frame.reset_index(),
+        lambda frame: frame.set_index("job").convert_dtypes(),
+        lambda frame: frame.astype({"job": "category"}),
+        lambda frame: frame.to_dict("records"),
+        lambda frame: pl.from_pandas(frame).lazy(),
+        pl.from_pandas,
+        pa.Table.from_pandas,
+    ]
+    return rng.choice(kinds)(jobs), is_total
+
+
+@pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 50), marks=pytest.mark.slow)])
+def test_units_totals_ids_and_frames_give_the_clean_trace_or_name_an_option(seeds):
+    nodes, settled = [{"name": "n", "count": 6, "cpu": 32, "mem_gb": 128, "gpu": 4}], 0
+    for seed in seeds:
+        rng = Random(seed)
+        jobs = draw_history(rng)
+        clean = from_jobs(jobs, nodes, units={"run": "s", "time_limit": "s"}, totals=["none"])
+        varied, is_total = vary(jobs, rng)
+        trace = from_jobs(varied, nodes)
+        if is_total and any("does not confirm; give --total" in note for note in trace.notes):
+            trace = from_jobs(varied, nodes, totals=["cpu", "memory", "gpu"])
+        else:
+            settled += 1
+        assert trace.content_hash == clean.content_hash, seed
+    assert settled >= 0.8 * len(seeds)
 
 
 def replay(trace, folder, more=""):

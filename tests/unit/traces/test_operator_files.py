@@ -109,12 +109,6 @@ def test_free_form_tags_are_not_labels(tags):
     assert sum("labels" in note for note in trace.manifest.notes) == 2
 
 
-@pytest.mark.parametrize(("column", "cell"), [("tolerations", ["a"]), ("node_selector", {"a": "b"})])
-def test_nested_placement_columns_are_refused(column, cell):
-    with pytest.raises(InputError, match=f"--column {column}="):
-        from_jobs([{"submit": 0, column: cell}], [{"cpu": 4}])
-
-
 @pytest.mark.parametrize("shared", [{"JobID": "1.1", "NCPUS": 4}, {"name": "1.1", "cpu": 4, "nnodes": 1}])
 def test_a_plain_table_may_share_column_names_with_sacct(shared):
     trace = from_jobs([shared | {"Submit": 0, "replicas": 2, "priority": 5}])

@@ -1,0 +1,201 @@
+"""Settle the units and readings of a job table from its redundant columns.
+
+A run time is end minus start, a job stays within its limit, and a request grows with the job's nodes only if it is a
+total. Each function uses a reading that the table settles and notes it, or refuses with the option that settles it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.common.csv_files import column_key
+from ksched.errors import InputError
+from ksched.traces.jobs.cells import amounts, duration_readings
+from ksched.traces.jobs.usual_columns import UNITS, Taken, counts_nodes
+from ksched.traces.rows import Array, Rows, matches
+
+_UNSET = (2**31 - 1, 2**32 - 2, 2**32 - 1)
+"""What 32-bit fields hold for "no value" or "unlimited", as in Slurm's database."""
+_NEGATIVE = (-1, -99, -999, -9999)
+_LARGEST_NODE = {"cpu": 1024_000.0, "memory": 2.0**46, "gpu": 16.0}
+"""Millicores, bytes and GPUs that no node is assumed to exceed if there is no node list."""
+_TOTAL_OPTIONS = "--total cpu --total memory --total gpu for totals, or --total none"
+
+
+class Recorded(NamedTuple):
+    """Seconds from each row's start (or else submission) to its end, and its wait; NaN where they are unknown."""
+
+    span: Array
+    wait: Array
+    resolution: float
+    """The seconds between two times that the table can tell apart."""
+
+
+def without_placeholders(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
+    """Empty the cells of times and amounts that hold a placeholder such as -1."""
+    for name, one in taken.items():
+        cells = rows.columns[column_key(one.column)]
+        is_number = pa.types.is_integer(cells.type) or pa.types.is_floating(cells.type)
+        if (one.meaning.kind in UNITS or name == "pods") and (is_number or rows.is_text(one.column)):
+            marks = _NEGATIVE if one.meaning.kind == "memory" else (*_NEGATIVE, *_UNSET)
+            if is_number:
+                values = cells.to_numpy(zero_copy_only=False)
+                found, negative = np.isin(values, marks), values < 0
+            else:
+                found, negative = matches(cells, rf"^({'|'.join(map(str, marks))})([.,]0+)?$"), matches(cells, r"^-\d")
+            if found.any() and not (negative & ~found).any():
+                example = rows.written(int(found.argmax()), one.column)
+                rows.note(one.column, f"{example} read as unknown in {found.sum():,} of {len(rows):,} rows")
+                rows = rows.with_columns({rows.names[column_key(one.column)]: pc.if_else(found, None, cells)})
+    return rows
+
+
+def _agree(seconds: Array, expected: Array, factor: float | Array, resolution: float) -> Array:
+    near = (seconds <= expected * factor) & (expected <= seconds * factor)
+    return np.asarray(near | (np.abs(seconds - expected) <= resolution))
+
+
+def with_run_unit(rows: Rows, taken: Taken, recorded: Recorded) -> Taken:
+    """Return a column of run times with the unit in which they match the recorded times.
+
+    Raises:
+        InputError: The column states no unit, and most rows contradict every unit.
+    """
+    readings = duration_readings(rows, taken)
+    known = (recorded.span > 0) & (next(iter(readings.values()), np.nan) > 0)
+    if not known.any():
+        return taken
+    span, wait = recorded.span[known], recorded.wait[known]
+    factor = np.where(np.isnan(wait), 1.1, 2)  # without a start, a wait can imitate another unit
+
+    def support(unit: str) -> tuple[float, float]:
+        seconds = readings[unit][known]
+        roughly = _agree(seconds, span, factor, recorded.resolution) | _agree(seconds, span + wait, 1.01, 1)
+        return roughly.mean(), _agree(seconds, span, 1.01, 0).mean()
+
+    unit = max(readings, key=support)
+    if support(unit)[0] >= 0.5:
+        if unit != "s":
+            rows.note(taken.column, f"unit {unit}, as the start and end times show")
+        return replace(taken, unit=unit)
+    if "s" in readings:
+        could_wait = np.isnan(wait) & (readings["s"][known] <= span * 1.1 + recorded.resolution)
+        if could_wait.mean() < 0.5:
+            row = int(np.flatnonzero(known)[(~could_wait).argmax()])
+            text = f"{rows.written(row, taken.column)} does not match the {recorded.span[row]:,.0f} s until the end"
+            hint = f"{taken.unit_hint('UNIT')} to use it all the same, or --column run= to use end minus start"
+            raise rows.fault(row, taken.column, f"{text} in any unit, nor do most rows", hint)
+    return taken
+
+
+def includes_wait(seconds: Array, recorded: Recorded) -> bool:
+    """Return whether run times are in fact end minus submission."""
+    known = ~np.isnan(seconds + recorded.span + recorded.wait)
+    seconds, span, wait = seconds[known], recorded.span[known], recorded.wait[known]
+    with_wait, without = _agree(seconds, span + wait, 1.01, 1), _agree(seconds, span, 1.01, recorded.resolution)
+    return bool(known.any() and with_wait.mean() >= 0.9 and with_wait.sum() > without.sum())
+
+
+def differs_from_recorded(seconds: Array, recorded: Recorded) -> Array:
+    """Mark the run times that end minus start contradicts."""
+    different = ~np.isnan(seconds + recorded.span) & ~_agree(seconds, recorded.span, 1.1, 60 + recorded.resolution)
+    return np.asarray(different & (~np.isnan(recorded.wait) | (seconds > recorded.span)))
+
+
+def beyond_limit(run: Array, limit: Array, factor: float = 5) -> Array:
+    """Mark the jobs that ran ``factor`` times their limit and a grace period; all in seconds."""
+    return np.asarray((limit > 0) & (run > factor * limit + 120))
+
+
+def with_limit_unit(rows: Rows, taken: Taken, run: Array, run_unit: str | None) -> Taken:
+    """Return a column of time limits with the smallest unit in which the jobs stayed within them.
+
+    Raises:
+        InputError: The column states no unit, seconds are contradicted, and no other unit is evident.
+    """
+    readings = duration_readings(rows, taken)
+    known = (run > 0) & (next(iter(readings.values()), np.nan) > 0)
+    if "s" not in readings or not known.any():
+        return taken
+    run = run[known]
+    fitting = [unit for unit, limit in readings.items() if beyond_limit(run, limit[known], 1.1).mean() <= 0.02]
+    unit = run_unit if run_unit in ("ms", "us", "ns") and run_unit in fitting else None
+    is_estimate = "estimat" in column_key(taken.column)  # many jobs outlast an estimate
+    if unit is None and beyond_limit(run, readings["s"][known]).mean() > (0.9 if is_estimate else 0.1):
+        unit = next((unit for unit in fitting if (run / readings[unit][known]).max() >= 0.1), None)
+        if unit is None:
+            text = f"column {taken.column}: read as seconds, many jobs ran far beyond their limit"
+            raise InputError(text, where=rows.where, hint=taken.unit_hint("s", "min", "h"))
+    if unit is not None:
+        rows.note(taken.column, f"unit {unit}, as the run times show; {taken.unit_hint('UNIT')} if that is wrong")
+    return replace(taken, unit=unit)
+
+
+def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float]) -> set[str]:
+    """Return the requests that are totals over the nodes or tasks of a job, and note the reading.
+
+    Args:
+        rows: The jobs.
+        taken: Their columns.
+        count: Each row's number of nodes or tasks.
+        largest: The most of each resource that a node has; empty without a node list.
+
+    Raises:
+        InputError: Some rows of a column can only be totals, and others cannot be.
+    """
+    if "pods" not in taken or not (counts_nodes(taken["pods"]) or "tasks" in column_key(taken["pods"].column)):
+        return set()
+    votes = {}
+    for name in filter(taken.__contains__, _LARGEST_NODE):
+        values = amounts(replace(rows, notes={}), taken[name])[0]
+        if ((count > 1) & (values > 0)).any():
+            votes[name] = _is_total(rows, taken[name], values, count, largest.get(name) or _LARGEST_NODE[name])
+    usual = next((vote for vote in votes.values() if vote is not None), None)
+    if usual is None and any(re.match("n[cg]pus$|num_cores_", column_key(taken[name].column)) for name in votes):
+        usual = True  # PBS and Slurm define these as totals
+    over = taken["pods"].column
+    for name, vote in votes.items():
+        if usual is None:
+            text = f"warning: read as the request of each of the {over}, which the table does not confirm"
+            rows.note(taken[name].column, f"{text}; give {_TOTAL_OPTIONS}")
+        elif usual if vote is None else vote:
+            rows.note(taken[name].column, f"read as totals over {over}; give --total none if that is wrong")
+        else:
+            rows.note(taken[name].column, f"read as the request of each of the {over}; give --total if that is wrong")
+    return {name for name, vote in votes.items() if (usual if vote is None else vote)}
+
+
+def _is_total(rows: Rows, taken: Taken, values: Array, count: Array, node: float) -> bool | None:
+    """Decide whether one request is a total; None if the table does not show it."""
+    name, key = taken.meaning.name, column_key(taken.column)
+    if re.search("per_|ppn|total", key):
+        return "total" in key
+    several = (count > 1) & (values > 0)
+    alone = values[(count == 1) & (values > 0)].max(initial=0)
+    asked, pods = values[several], count[several]
+    whole = asked / (1000 if name == "cpu" else 1)
+    too_large = (asked > node) & (asked / pods <= node)
+    too_small = (whole < pods) & (name != "memory")
+    if too_large.any() and too_small.any():
+        places = np.flatnonzero(several)
+        text = f"is too large for one node, but too small for a total at {rows.place(int(places[too_small.argmax()]))}"
+        raise rows.fault(int(places[too_large.argmax()]), taken.column, text, f"give {_TOTAL_OPTIONS}")
+    if too_large.any():
+        return True
+    divisible = 1.0 if name == "memory" else float((whole % pods == 0).mean())
+    if too_small.any() or divisible < 0.5:
+        return False
+    sizes = len(np.unique(pods))
+    if sizes < 2:
+        return None
+    growth = np.polyfit(np.log(pods), np.log(asked), 1)[0]  # 1 for totals over equal nodes, 0 for amounts per node
+    if growth > 0.5 and divisible >= 0.8 and (asked.max() > alone >= np.median(asked / pods) if alone else sizes > 2):
+        return True
+    return False if np.ptp(asked) == 0 and name != "memory" else None

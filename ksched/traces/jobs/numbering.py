@@ -1,0 +1,94 @@
+"""Decide which rows of a job table are one job, and number its pods and their attempts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.common import nouns
+from ksched.traces.rows import Array
+
+if TYPE_CHECKING:
+    from ksched.traces.jobs.job_rows import JobRows
+
+_PARTS = ("task", "attempt", "role", "gang_min", "node", "after")
+"""Columns whose presence shows that the rows with one name are one job."""
+
+
+def codes(texts: pa.Array) -> Array:
+    """Number the distinct texts by first appearance, int64[n]. Missing ones share a number."""
+    encoded = pc.fill_null(texts, "").dictionary_encode()
+    return np.asarray(encoded.indices.to_numpy(zero_copy_only=False)).astype(np.int64)
+
+
+def job_names(jobs: JobRows) -> pa.Array:
+    """Return the name of each row's job. Rows with one ID that started at different times are array tasks."""
+    names = jobs.texts("job")
+    if "job" not in jobs.taken:
+        return names
+    jobs.refuse(names.is_null().to_numpy(zero_copy_only=False), "job", "is no name")
+    job = codes(names)
+    first = np.unique(job, return_index=True)[1][job]
+    repeated = first != np.arange(len(job))
+    if not repeated.any():
+        return names
+    if jobs.taken.keys().isdisjoint(("task", "attempt")):
+        other = jobs.submitted != jobs.submitted[first]
+        text = f"is there twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
+        hint = "name the column that numbers the rows of a job (task=COLUMN), or make each row a job (job=)"
+        jobs.refuse(other, "job", text, hint)
+    if not jobs.clock.strict:
+        return names
+    column, shared = jobs.taken["job"].column, np.bincount(job)[job] > 1
+    told = f"{shared.sum():,} rows share their value with others"
+    apart = jobs.started & jobs.started[first] & (jobs.start != jobs.start[first])
+    if jobs.taken.keys().isdisjoint(_PARTS) and not jobs.gangs and apart.any():
+        text = "but start at different times, so each is a job named ID_N; --column task=COLUMN joins them"
+        jobs.rows.note(column, f"{told} {text}")
+        number = pa.array(pd.Series(job).groupby(job).cumcount().to_numpy()).cast(pa.utf8())
+        return pc.if_else(shared, pc.binary_join_element_wise(names, number, "_"), names)
+    text = f"and are joined, so {len(job):,} rows are {nouns.count(int(job.max()) + 1, 'job', ',')}"
+    jobs.rows.note(column, f"{told} {text}; --column job= makes each row a job")
+    return names
+
+
+def parts(jobs: JobRows) -> Array:
+    """Number the parts of all jobs. Only attempts of the same part share a number."""
+    if "task" in jobs.taken:
+        task = codes(jobs.texts("task"))
+        part = jobs.job * (int(task.max()) + 1) + task
+    elif "attempt" in jobs.taken:
+        part = jobs.job
+    else:
+        return np.arange(len(jobs.rows))
+    key = part * (int(np.ptp(jobs.attempt)) + 1) + jobs.attempt
+    _, first, code = np.unique(key, return_index=True, return_inverse=True)
+    again = first[code] != np.arange(len(key))
+    text = f"is there twice, with the same task: first at {jobs.rows.place(int(first[code][again.argmax()]))}"
+    jobs.refuse(again, next(name for name in ("job", "task", "attempt") if name in jobs.taken), text)
+    return np.asarray(part)
+
+
+def from_first_attempt(attempt: Array, part: Array) -> Array:
+    """Count the attempts of each part from its lowest, whether the source begins at 0 or 1."""
+    return np.asarray(attempt - pd.Series(attempt).groupby(part).transform("min").to_numpy())
+
+
+def pod_numbers(job: Array, part: Array, pods: Array) -> tuple[Array, Array, Array]:
+    """Expand rows to pods. Return each job's pod count, and each pod's row and its index within its job."""
+    _, first, logical = np.unique(part, return_index=True, return_inverse=True)
+    size = pods[first]
+    # Pods are numbered within their job, in the order of the table.
+    order = np.lexsort((first, job[first]))
+    before = np.cumsum(size[order]) - size[order]
+    jobs = job[first][order]
+    begins = np.maximum.accumulate(np.where(np.append(True, jobs[1:] != jobs[:-1]), before, 0))
+    offset = np.empty_like(before)
+    offset[order] = before - begins
+    row = np.repeat(np.arange(len(job)), pods)
+    inside = np.arange(len(row)) - np.repeat(np.cumsum(pods) - pods, pods)
+    return np.bincount(job[first], size).astype(np.int64), row, offset[logical][row] + inside

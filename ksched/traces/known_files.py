@@ -1,0 +1,85 @@
+"""Recognize files that were given to the wrong command, and name the right one."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import NamedTuple
+
+from ksched.common.csv_files import opened
+from ksched.errors import InputError
+from ksched.traces.trace import MANIFEST
+
+SINFO_HINT = "export with: sinfo -N -o '%N|%R|%c|%m|%G|%f'"
+_TO_CSV = "ksched does not read it; convert it to CSV with the columns job, submit, start, end, nodes, cpu, memory, gpu"
+_NUMBER = r"-?[\d.]+"
+
+
+class _Kind(NamedTuple):
+    """A kind of file: a pattern for its beginning, what to do with it, and the inputs that accept it."""
+
+    title: str
+    pattern: str
+    hint: str
+    read_as: tuple[str, ...] = ()
+
+
+def _convert(name: str) -> str:
+    return f"run: ksched traces convert {name} --data FILE -o DIR"
+
+
+_KINDS = (
+    _Kind("a PBS or Torque accounting log", r"^\d\d/\d\d/\d{4} [\d:]{8};[A-Za-z];[^;]*;[^;]*=", _TO_CSV),
+    _Kind("the output of PBS qstat", r"^Job Id: \d|^Job [iI][dD] +(Name +User +Time Use|Username +Queue)", _TO_CSV),
+    _Kind("an LSF log (lsb.acct or lsb.events)", r'^"(JOB_[A-Z_2]+|MBD_START)" +"\d', _TO_CSV),
+    _Kind("the output of LSF bjobs or bacct", r"^JOBID +USER +STAT +QUEUE|^Job <\d[^>]*>,", _TO_CSV),
+    _Kind("a Grid Engine accounting file", r"^[\w.-]+(:[^:\n]*){4}:\d+:[^:\n]*:-?\d+(:\d{10,13}){3}:", _TO_CSV),
+    _Kind(
+        "a log in the Standard Workload Format (SWF)",
+        rf"\A(;.*\n|\s*\n)*[ \t]*\d+([ \t]+{_NUMBER}){{17}}|^; *Max(Jobs|Nodes|Procs):",
+        _convert("swf"),
+        ("swf",),
+    ),
+    _Kind("a slurm.conf or the output of scontrol show nodes", r"^NodeName=\S", f"for the nodes, {SINFO_HINT}"),
+    _Kind("the output of scontrol show jobs", r"^JobId=\d", "export the jobs with sacct -P, and import that"),
+    _Kind(
+        "Slurm sacct output",
+        r"(?i)\A(?=.*\bJobID(Raw)?\b)(?=.*\b(AllocTRES|ReqTRES|AllocCPUS|NNodes|Elapsed)\b)",
+        "run: ksched traces import FILE",
+        ("jobs",),
+    ),
+    _Kind(
+        "Slurm sinfo output",
+        r"\A(?!.*(?i:job|submit|start))(?=.*\b(NODELIST|HOSTNAMES)\b)",
+        "run: ksched traces import JOBS --nodes FILE",
+        ("nodes",),
+    ),
+    _Kind("a Kubernetes audit log", r'\A\s*\{.*"audit\.k8s\.io/', _convert("audit-log"), ("audit-log",)),
+    _Kind(
+        "Kubernetes objects, as kubectl prints them",
+        r'\A\s*\{(?s:.*)"apiVersion"\s*:|^apiVersion: +(?!kubescheduler)',
+        f"for nodes and pods, {_convert('kubectl')}",
+        ("kubectl", "audit-log", "simkube"),
+    ),
+    _Kind("a Batsim workload", r'\A\s*\{(?s:.*)"(nb_res|subtime)"\s*:', _convert("batsim"), ("batsim",)),
+    _Kind("an experiment file", r"^(axes|trace): *($|\{)", "run: ksched compare FILE", ("experiment",)),
+)
+
+
+def refuse_known_file(path: Path, expected: str) -> None:
+    """Raise InputError if a file is of a known kind other than the expected one.
+
+    Args:
+        path: A file or folder that exists.
+        expected: "jobs", "nodes", "trace", "experiment" or the name of a trace format.
+    """
+    if path.is_dir():
+        if expected in ("jobs", "nodes") and (path / MANIFEST).is_file():
+            hint = f"run: ksched compare {path}; for its nodes, ksched traces edit TRACE --nodes {path}"
+            raise InputError("is a trace already, not a table", where=str(path), hint=hint)
+        return
+    with opened(path) as file:
+        start = file.read(1 << 14).decode("utf-8-sig", "replace").replace("\r", "")
+    kind = next((kind for kind in _KINDS if re.search(kind.pattern, start, re.MULTILINE)), None)
+    if kind is not None and expected not in kind.read_as:
+        raise InputError(f"is {kind.title}", where=str(path), hint=kind.hint.replace("FILE", str(path)))
