@@ -19,8 +19,10 @@ from zlib import crc32
 
 from ksched.common.user_cache import cached_text
 from ksched.framework.configure.imported import Read, imported_sources, read_source
+from ksched.framework.configure.loaded_modules import changed_variables
 
 _OURS = ("ksched", "ksched_plugins")
+_FOLDERS = tuple(f"{name}/" for name in _OURS)
 
 
 @cache
@@ -61,7 +63,8 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
     """Hash the source of ``module`` in ``file`` and of all it imports from its own project and from ksched.
 
     The project is the top-level package, or the folder of a module that is in no package. When several plugins are
-    hashed at once, ``read`` may cache: their imports overlap.
+    hashed at once, ``read`` may cache: their imports overlap. Constants that this process has set to other values
+    count too. Raises InputError if it has imported an earlier version of the code.
     """
     root, top = _project(module, file)
 
@@ -71,8 +74,9 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
         return _folder_of_ours(name) if name in _OURS else root if top is None else None
 
     sources = imported_sources([file], root, folder_of, read, without=run_sources())
+    variables = changed_variables(root, {path: data for path, data in sources.items() if not path.startswith(_FOLDERS)})
     own = sources.pop(file.relative_to(root).as_posix(), b"")
-    return hashlib.sha256(own + _listing(sources)).hexdigest()
+    return hashlib.sha256(own + _listing(sources) + variables).hexdigest()
 
 
 def names_in_user_code(cls: type) -> set[str]:

@@ -18,7 +18,7 @@ import pickletools
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from importlib.util import find_spec
+from importlib.util import find_spec, resolve_name
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
@@ -30,6 +30,7 @@ from ksched.framework.configure.imported import Read
 from ksched.framework.configure.plugin_sources import source_digest
 
 _PYTHON = "{}.{}".format(*sys.version_info)
+_LIBRARIES = frozenset({"site-packages", "dist-packages"})
 _CACHED_FUNCTION = type(functools.cache(len))
 _DERIVED = ("__pydantic", "_abc_", "__signature__", "__slotnames__", "__firstlineno__", "__dict__", "__weakref__")
 """Prefixes of class attributes that are computed from the others, or that hold addresses and line numbers."""
@@ -51,19 +52,28 @@ class Identity(NamedTuple):
 
 def dump(plugin: object) -> tuple[str, bytes]:
     """Return the hash and the file content of a snapshot. Raise InputError if the object cannot be pickled."""
-    payload = io.BytesIO()
     try:
-        with _local_modules_by_value():
-            pickler = _Pickler(payload)
-            pickler.dump(plugin)
-            fingerprint = _Fingerprint(pickler)
-            digest = fingerprint.of(plugin).hex()
+        try:
+            return _dump(plugin, packages=True)
+        except Exception:  # a package may hold what cannot be pickled; it is then identified by its files
+            return _dump(plugin, packages=False)
     except Exception as error:
         raise InputError(
             f"cannot be copied for its runs: {type(error).__name__}: {error}",
             where=getattr(plugin, "__name__", type(plugin).__name__),
             hint="pass a class, and create files, locks and connections in its __init__, not in global variables",
         ) from error
+
+
+def _dump(plugin: object, *, packages: bool) -> tuple[str, bytes]:
+    payload = io.BytesIO()
+    with _local_modules_by_value(packages):
+        pickler = _Pickler(payload)
+        pickler.dump(plugin)
+        fingerprint = _Fingerprint(pickler)
+        digest = fingerprint.of(plugin).hex()
+    if packages:
+        pickle.loads(payload.getvalue())
     return digest, pickle.dumps((_PYTHON, digest, tuple(sorted(fingerprint.modules)), payload.getvalue()))
 
 
@@ -124,13 +134,18 @@ def _by_value(module: str) -> bool:
 
 
 @contextmanager
-def _local_modules_by_value() -> Iterator[None]:
-    """Copy from the user's single-file modules too: the file may have changed since it was imported."""
+def _local_modules_by_value(packages: bool) -> Iterator[None]:
+    """Copy from the user's modules too: their files and their variables may have changed since they were imported."""
+    projects: dict[str, list[ModuleType]] = {}
+    for name, module in list(sys.modules.items()):
+        if type(module) is ModuleType and module.__name__ == name and not _by_value(name):
+            projects.setdefault(name.partition(".")[0], []).append(module)
+    projects.pop("ksched_plugins", None)
     local = [
         module
-        for name, module in list(sys.modules.items())
-        if "." not in name and type(module) is ModuleType and module.__name__ == name and not _by_value(name)
-        if (file := _editable_file(name)) and file.name != "__init__.py"
+        for modules in projects.values()
+        if all(map(_is_editable, modules)) and (packages or not any(hasattr(one, "__path__") for one in modules))
+        for module in modules
     ]
     for module in local:
         cloudpickle.register_pickle_by_value(module)
@@ -141,6 +156,13 @@ def _local_modules_by_value() -> Iterator[None]:
             cloudpickle.unregister_pickle_by_value(module)
 
 
+def _is_editable(module: ModuleType) -> bool:
+    """Test for Python source of the user, or a folder of it without ``__init__.py``."""
+    if vars(module).get("__file__") is None and (folders := list(vars(module).get("__path__", ()))):
+        return not any(_LIBRARIES.intersection(Path(folder).parts) for folder in folders)
+    return _editable_file(module.__name__) is not None
+
+
 def _editable_file(module: str) -> Path | None:
     """Return the source file of a module of the user or of a shipped plugin; None for a library."""
     top = module.partition(".")[0]
@@ -148,7 +170,7 @@ def _editable_file(module: str) -> Path | None:
         return None
     with suppress(ImportError, ValueError):
         file = Path(getattr(find_spec(module), "origin", None) or "")
-        installed = {"site-packages", "dist-packages"}.intersection(file.parts)
+        installed = _LIBRARIES.intersection(file.parts)
         if file.suffix == ".py" and (top == "ksched_plugins" or not installed):
             return file
     return None
@@ -209,13 +231,24 @@ class _Fingerprint:
 
     def _function_parts(self, function: FunctionType) -> list[Any]:
         used = {}
-        for step in _instructions(function.__code__):
-            if step.opname == "IMPORT_NAME":
-                self._imported(step.argval)
+        steps = [step for step in _instructions(function.__code__) if step.opname != "EXTENDED_ARG"]
+        for number, step in enumerate(steps):
+            if step.opname == "IMPORT_NAME":  # after its level and its names
+                level, names = (before.argval for before in steps[number - 2 : number])
+                self._imported_late("." * level + step.argval, function.__globals__.get("__package__"), names or ())
             elif step.opname in ("LOAD_GLOBAL", "LOAD_NAME") and step.argval in function.__globals__:
                 used[step.argval] = function.__globals__[step.argval]
         defaults = function.__defaults__, function.__kwdefaults__
         return [function.__code__, defaults, function.__closure__, vars(function), used]
+
+    def _imported_late(self, module: str, package: str | None, names: tuple[str, ...]) -> None:
+        """Note an import inside a function, and those of its names that are modules."""
+        with suppress(ImportError, ValueError):
+            module = resolve_name(module, package)
+            top = find_spec(module.partition(".")[0])
+            self._imported(module)
+            for name in names if top is not None and (top.origin is None or _editable_file(top.name)) else ():
+                self._imported(f"{module}.{name}")
 
     def _imported(self, module: str | None) -> str | None:
         if module and _editable_file(module):

@@ -7,7 +7,9 @@ integration test test/integration/scheduler/extender. The HTTP ones talk to a se
 
 from __future__ import annotations
 
+import importlib
 import json
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -471,6 +473,7 @@ def test_the_source_of_a_function_is_part_of_a_runs_identity(tmp_path: Path, mon
     assert prefix in before
     assert before.keys() == load_configuration({}).source_hashes().keys() | {prefix}
     module.write_text("def ask(verb, args): return {'NodeNames': []}\n")
+    importlib.reload(sys.modules["my_extender"])
     after = configuration.source_hashes()
     assert {name for name in before if before[name] != after[name]} == {prefix}
 
