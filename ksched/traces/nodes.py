@@ -111,6 +111,16 @@ def later_nodes(trace: Trace) -> list[Node]:
     return [node for change in changes for node in change.objects if isinstance(node, Node)]
 
 
+def valid_label(text: str) -> str:
+    """Convert text to a label value: ``Tesla T4`` becomes ``Tesla-T4``."""
+    return label_text("-".join(text.split()))
+
+
+def partition_label(partition: str) -> str:
+    """Return the label key of a partition's nodes, for clusters whose partitions overlap."""
+    return f"partition.ksched.dev/{valid_label(partition)}"
+
+
 def _names(row: Row) -> list[str]:
     return [row["name"]] if row["count"] == 1 else [f"{row['name']}-{i}" for i in range(row["count"])]
 

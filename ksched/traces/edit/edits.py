@@ -14,7 +14,8 @@ from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.traces.edit.jobs import chosen, sampled
 from ksched.traces.edit.join import joined
-from ksched.traces.edit.machines import other_machines
+from ksched.traces.edit.machines import other_machines, resized
+from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, last_time, moved, row_of_workload
 from ksched.traces.edit.window import window
 from ksched.traces.schema import Manifest
@@ -42,6 +43,7 @@ def faster(tables: Tables, factor: float) -> Change:
 
 
 Names = Annotated[tuple[str, ...], BeforeValidator(lambda given: (given,) if isinstance(given, str) else given)]
+_ONE_OR_SEVERAL = BeforeValidator(lambda given: (given,) if isinstance(given, dict) else given)
 
 
 class TraceEdits(Options):
@@ -49,7 +51,8 @@ class TraceEdits(Options):
 
     ``join``: traces whose jobs are added. ``begin``, ``to``: a time window, shifted to 0, including jobs running at its
     start. ``where``: a job filter. ``sample``: the share of jobs to keep, drawn by ``seed``. ``load``: the arrival rate
-    multiplier. ``nodes``: a node count or node list.
+    multiplier. ``nodes``: a node count or node list. ``mark_nodes``: labels and taints. ``node_counts``: the count of
+    single kinds. ``mark_jobs``: labels, selectors and tolerations.
     """
 
     model_config = ConfigDict(populate_by_name=True)
@@ -70,10 +73,22 @@ class TraceEdits(Options):
         None, description="share of the jobs to keep: `10%`; larger samples contain smaller ones"
     )
     by: Literal["job", "user"] = Field("job", description="sampling unit: jobs, or users with all their jobs")
-    seed: int = Field(0, ge=0, description="random seed of the sample")
+    seed: int = Field(0, ge=0, description="random seed of the sample and of the marks")
     load: float = Field(1, gt=0, le=1e6, description="arrival rate multiplier")
     nodes: str | None = Field(
         None, description="`50` or `50%` of the nodes, kinds in proportion; or those of a list (CSV) or another trace"
+    )
+    mark_nodes: Annotated[tuple[NodeMark, ...], _ONE_OR_SEVERAL] = Field(
+        (), description="labels or taints for a share of the nodes: `{share: 30%, labels: disk=ssd}`, or a list of such"
+    )
+    node_counts: dict[str, str] = Field(
+        default_factory=dict,
+        description="new counts of some kinds of node: `{T4: 20, 'gpus == 0': 50%}`. A kind is a name, a GPU model, a "
+        "partition, `all`, or a filter with `name`, `cpu`, `memory`, `gpus`, `model`, `partition`, `zone`, `rack`, "
+        "`platform`, `labels`",
+    )
+    mark_jobs: Annotated[tuple[JobMark, ...], _ONE_OR_SEVERAL] = Field(
+        (), description="the same for jobs: `{share: 10%, node_selector: disk=ssd}`"
     )
 
     def located(self, folder: Path) -> TraceEdits:
@@ -100,6 +115,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
             raise InputError(f"{name}: no job is left", where=trace.where)
         if manifest.epoch_unix_us is not None:
             manifest = manifest.model_copy(update={"epoch_unix_us": manifest.epoch_unix_us + change.zero})
+        manifest = manifest.model_copy(update={"notes": (*manifest.notes, *change.notes)})
         said.append(f"{name}: {change.said}")
     if not said:
         return trace
@@ -129,6 +145,16 @@ def _steps(edits: TraceEdits, data: Path | None) -> Iterator[tuple[str, Callable
         yield f"load {edits.load:g}", lambda tables, _: faster(tables, edits.load)
     if edits.nodes is not None:
         yield f"nodes {Path(edits.nodes).name}", lambda tables, _: other_machines(tables, edits.nodes or "", data)
+    for number, mark in enumerate(edits.mark_nodes):
+        yield f"mark nodes {mark}", _step(marked_nodes, mark, [edits.seed, 1, number])
+    for kind, count in edits.node_counts.items():
+        yield f"count of {kind} nodes {count}", _step(resized, kind, count)
+    for number, job_mark in enumerate(edits.mark_jobs):
+        yield f"mark jobs {job_mark}", _step(marked_jobs, job_mark, [edits.seed, 2, number])
+
+
+def _step(edit: Callable[..., Change], *arguments: object) -> Callable[[Tables, Manifest], Change]:
+    return lambda tables, _: edit(tables, *arguments)
 
 
 def _join(source: str, data: Path | None, tables: Tables, manifest: Manifest) -> Change:

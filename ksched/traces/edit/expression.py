@@ -40,9 +40,9 @@ EXAMPLE = "for example user == ann and gpus >= 2"
 Array = np.ndarray[Any, np.dtype[Any]]
 
 
-def holds(text: str, columns: Mapping[str, Any]) -> Array:
+def holds(text: str, columns: Mapping[str, Any], of: str = "job") -> Array:
     """bool[rows]: where the expression holds. ``columns`` hold numbers, texts or sets of texts."""
-    reader = _Reader(text, columns)
+    reader = _Reader(text, columns, of)
     result = reader.either()
     if reader.next is not None:
         raise reader.fault("expected 'and', 'or' or the end")
@@ -52,8 +52,8 @@ def holds(text: str, columns: Mapping[str, Any]) -> Array:
 class _Reader:
     """Reads one token after the other: (text, whether it was quoted)."""
 
-    def __init__(self, text: str, columns: Mapping[str, Any]) -> None:
-        self._text, self._columns = text, columns
+    def __init__(self, text: str, columns: Mapping[str, Any], of: str) -> None:
+        self._text, self._columns, self._of = text, columns, of
         self._tokens: list[tuple[str, bool]] = []
         self._at = self._depth = 0
         end = 0
@@ -118,7 +118,7 @@ class _Reader:
         if name not in self._columns:
             guess = nearest(name, self._columns)
             hint = f"did you mean {guess}?" if guess else f"columns: {', '.join(self._columns)}"
-            raise InputError(f"{name} is not a job column", hint=hint)
+            raise InputError(f"{name} is not a {self._of} column", hint=hint)
         self._at += 1
         values = self._columns[name]
         negated = self._take("not") is not None

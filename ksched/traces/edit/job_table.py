@@ -34,7 +34,7 @@ def job_table(tables: Tables) -> dict[str, Any]:
     lasted = np.where(ran, column(pods, "run_us"), np.maximum(column(pods, "t_end") - started, 0)) / 1e6
     np.fmax.at(run, row[ran | ended], lasted[ran | ended])
     result: dict[str, Any] = {
-        name: _texts(workloads.column(name)) for name in ("user", "queue", "app", "name", "tenant")
+        name: texts_of(workloads.column(name)) for name in ("user", "queue", "app", "name", "tenant")
     }
     result |= {name: np.bincount(row, weights=values * each, minlength=n) for name, values in amounts.items()}
     result["pods"] = column(workloads, "n_pods").astype(np.float64)
@@ -67,7 +67,8 @@ def _names(codes: Array, values: type[EndState] | type[WorkloadKind]) -> Array:
     return np.asarray(names[codes])
 
 
-def _texts(values: pa.ChunkedArray) -> Array:
+def texts_of(values: pa.ChunkedArray) -> Array:
+    """Convert a text column to an object array, as filter expressions take it."""
     texts = np.empty(len(values), dtype=object)
     texts[:] = values.cast(pa.utf8()).to_pylist()
     return texts

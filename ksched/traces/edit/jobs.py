@@ -20,11 +20,16 @@ MOST_NAMED = 10
 
 def chosen(tables: Tables, expression: str) -> Change:
     """Keep the jobs that match ``expression``."""
+    return _kept(tables, matching_jobs(tables, expression))
+
+
+def matching_jobs(tables: Tables, expression: str) -> Array:
+    """Mark the workloads that match ``expression``; raise InputError if none does."""
     jobs = job_table(tables)
     found = holds(expression, jobs)
     if not found.any():
         raise InputError("no job matches", hint=_values(expression, jobs))
-    return _kept(tables, found)
+    return found
 
 
 def _values(expression: str, jobs: Mapping[str, Array]) -> str | None:
@@ -43,7 +48,7 @@ def sampled(tables: Tables, share: str, by: str, seed: int) -> Change:
 
     What a small share draws is part of what a larger one does.
     """
-    wanted = _share(share)
+    wanted = parse_share(share)
     workloads = tables["workloads"]
     if by == "user":
         if workloads.column("user").null_count == workloads.num_rows:
@@ -53,18 +58,23 @@ def sampled(tables: Tables, share: str, by: str, seed: int) -> Change:
     else:
         group = _together(workloads)
     groups = int(group.max()) + 1
+    return _kept(tables, (random_ranks(groups, seed) < max(round(groups * wanted), 1))[group])
+
+
+def random_ranks(count: int, seed: int | list[int]) -> Array:
+    """Return a seeded permutation of 0 to ``count`` - 1."""
     # Sorted uniform doubles rather than Generator.permutation, whose draws may change with numpy's releases.
-    place = np.argsort(np.argsort(np.random.Generator(np.random.PCG64(seed)).random(groups), kind="stable"))
-    return _kept(tables, (place < max(round(groups * wanted), 1))[group])
+    return np.argsort(np.argsort(np.random.Generator(np.random.PCG64(seed)).random(count), kind="stable"))
 
 
-def _share(text: str) -> float:
+def parse_share(text: str) -> float:
+    """Convert ``10%`` or ``0.1`` to a number; raise InputError unless it is above 0 and at most 1."""
     try:
         share = float(text.strip().removesuffix("%")) / (100 if text.strip().endswith("%") else 1)
     except ValueError:
         share = 0.0
     if not 0 < share <= 1:
-        raise InputError("is not a valid share of the jobs", hint="write for example 10% or 0.1")
+        raise InputError("is not a valid share of the jobs or nodes", hint="write for example 10% or 0.1")
     return share
 
 

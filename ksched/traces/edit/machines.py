@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -11,11 +12,15 @@ import pyarrow as pa
 
 from ksched.common import limits
 from ksched.errors import InputError
+from ksched.traces.edit.expression import holds
+from ksched.traces.edit.job_table import texts_of
 from ksched.traces.edit.tables import Array, Change, Tables, keep_nodes, with_column
+from ksched.traces.nodes import partition_label
 from ksched.traces.remarks import KINDS_REMOVED
 from ksched.traces.trace import column
 
 INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
+ALL_NODES = "all"
 _MOST_NAMED = 3
 
 
@@ -25,16 +30,57 @@ def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
     there = int(column(nodes, "count").sum())
     number = wanted.strip().removesuffix("%")
     if not number.replace(".", "", 1).isdigit():
-        other = _listed(wanted, data)
+        other, notes = _listed(wanted, data)
         # Another list has other kinds anyway, so only the GPU models that it lacks are named.
         gone = _gone(nodes.filter(pa.array(column(nodes, "gpu_count") > 0)), other, _gpu_models)
-        return Change(_on(tables, other), f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}")
+        said = f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}"
+        return Change(_on(tables, other), said, notes=notes)
+    return resized(tables, ALL_NODES, wanted)
+
+
+def resized(tables: Tables, kind: str, wanted: str) -> Change:
+    """Change the count of the nodes that ``kind`` selects to ``50`` or ``50%``, and keep the others."""
+    nodes, number = tables["nodes"], wanted.strip().removesuffix("%")
+    if not re.fullmatch(r"\d*\.?\d+\.?", number):
+        raise InputError("is not a number of nodes", hint="write for example 50 or 50%")
+    selected, counts = nodes_of_kind(nodes, kind), column(nodes, "count")
+    there, others = int(counts[selected].sum()), int(counts[~selected].sum())
     count = round(there * float(number) / 100) if wanted.strip().endswith("%") else int(float(number))
-    limits.NODES.check(count)
-    if count < 1:
+    limits.NODES.check(count + others)
+    if count + others < 1:
         raise InputError("leaves no node")
-    scaled = _scaled(tables, count)
+    scaled = _scaled(tables, selected, count)
     return Change(scaled, f"{count:,} instead of {there:,}{_gone(nodes, scaled['nodes'], _hardware)}")
+
+
+def nodes_of_kind(nodes: pa.Table, kind: str) -> Array:
+    """Mark the rows of ``nodes`` that a name, GPU model, partition or filter expression selects.
+
+    Raises:
+        InputError: The expression is invalid, or no node matches.
+    """
+    if kind == ALL_NODES:
+        return np.ones(len(nodes), dtype=bool)
+    named = {"name": "name", "model": "gpu_model"} | {name: name for name in ("partition", "zone", "rack", "platform")}
+    columns = {name: texts_of(nodes[source]) for name, source in named.items()}
+    columns |= {"cpu": column(nodes, "cpu_milli") / 1000, "gpus": column(nodes, "gpu_count").astype(np.float64)}
+    columns["memory"] = column(nodes, "memory_b").astype(np.float64)
+    labels = [
+        frozenset(text for key, value in pairs or () for text in (key, f"{key}={value}"))
+        for pairs in nodes["labels"].to_pylist()
+    ]
+    columns["labels"] = np.fromiter(labels, dtype=object)
+    if re.fullmatch(r"[\w.-]+", kind):
+        expression = f"name == {kind} or model == {kind} or partition == {kind} or labels == {partition_label(kind)}"
+    else:
+        expression = kind
+    selected = holds(expression, columns, of="node")
+    if not selected.any():
+        firsts = np.unique(_kinds(nodes), return_index=True)[1]
+        listed = ", ".join(map(_described, nodes.take(firsts[:_MOST_NAMED]).to_pylist()))
+        hint = f"write a name, GPU model, partition or filter such as 'gpus > 0'; the nodes include {listed}"
+        raise InputError(f"no node matches {kind!r}", hint=hint)
+    return selected
 
 
 def _gone(before: pa.Table, after: pa.Table, kinds_of: Callable[[pa.Table], list[str]]) -> str:
@@ -66,18 +112,20 @@ def _gpu_models(nodes: pa.Table) -> list[str]:
     return [repr(row["gpu_count"] and row["gpu_model"]) for row in nodes.select(["gpu_count", "gpu_model"]).to_pylist()]
 
 
-def _listed(name: str, data: Path | None) -> pa.Table:
+def _listed(name: str, data: Path | None) -> tuple[pa.Table, tuple[str, ...]]:
+    """Return the nodes of a file or a trace, and the notes on how the file was read."""
     if Path(name).is_file():
         from ksched.traces.jobs.clock import Clock
         from ksched.traces.jobs.node_list import node_table, read_nodes
+        from ksched.traces.jobs.notes import node_notes
         from ksched.traces.schema import NODES
         from ksched.traces.validate import conform
 
         table, taken = read_nodes(name, {}, {})
-        return conform(node_table(table.rows, taken, Clock(), 0), NODES, name)
+        return conform(node_table(table.rows, taken, Clock(), 0), NODES, name), tuple(node_notes(table, taken))
     from ksched.traces.sources import load_trace
 
-    return load_trace(name, data=data).nodes
+    return load_trace(name, data=data).nodes, ()
 
 
 def _on(tables: Tables, nodes: pa.Table) -> Tables:
@@ -86,15 +134,16 @@ def _on(tables: Tables, nodes: pa.Table) -> Tables:
     return {**none, "nodes": nodes}
 
 
-def _scaled(tables: Tables, wanted: int) -> Tables:
-    """Scale to ``wanted`` nodes, keeping each type's proportion (largest remainder)."""
+def _scaled(tables: Tables, selected: Array, wanted: int) -> Tables:
+    """Scale the ``selected`` rows to ``wanted`` nodes, keeping each type's proportion (largest remainder)."""
     nodes = tables["nodes"]
     count = column(nodes, "count").astype(np.int64)
-    kind = _kinds(nodes)
-    exact = np.bincount(kind, weights=count) * wanted / count.sum()
+    kind = np.full(len(count), -1)
+    kind[selected] = _kinds(nodes.filter(pa.array(selected)))
+    exact = np.bincount(kind[selected], weights=count[selected]) * wanted / count[selected].sum()
     share = np.floor(exact).astype(np.int64)
     share[np.argsort(share - exact, kind="stable")[: wanted - share.sum()]] += 1
-    new = np.zeros_like(count)
+    new = count.copy()
     more: list[tuple[int, int]] = []
     for number, left in enumerate(share.tolist()):
         rows = np.flatnonzero(kind == number)
@@ -110,7 +159,9 @@ def _scaled(tables: Tables, wanted: int) -> Tables:
         first = int(column(nodes, "node_id").max()) + 1
         added = with_column(added, "node_id", np.arange(first, first + len(more)))
         taken = set(nodes.column("name").to_pylist())
-        added = with_column(added, "name", [_free_name(name, taken) for name in added.column("name").to_pylist()])
+        added = with_column(
+            added, "name", [free_name(name, "more", taken) for name in added.column("name").to_pylist()]
+        )
         result["nodes"] = pa.concat_tables([kept, added]).unify_dictionaries()
     return result
 
@@ -121,9 +172,11 @@ def _kinds(nodes: pa.Table) -> Array:
     return np.array([numbers.setdefault(kind, len(numbers)) for kind in _hardware(nodes)])
 
 
-def _free_name(name: str, taken: set[str]) -> str:
-    number = 1
-    while f"{name}-more{number if number > 1 else ''}" in taken:
+def free_name(name: str, suffix: str, taken: set[str]) -> str:
+    """Derive a node name that is not ``taken``, and add it to them."""
+    free, number = f"{name}-{suffix}", 1
+    while free in taken:
         number += 1
-    taken.add(f"{name}-more{number if number > 1 else ''}")
-    return f"{name}-more{number if number > 1 else ''}"
+        free = f"{name}-{suffix}{number}"
+    taken.add(free)
+    return free

@@ -12,7 +12,8 @@ import pyarrow as pa
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.numbering import codes
-from ksched.traces.jobs.placement import gpu_resource, queue_labels, valid_label
+from ksched.traces.jobs.placement import gpu_resource, queue_labels
+from ksched.traces.nodes import valid_label
 from ksched.traces.rows import Array
 
 RESOURCES = ("cpu", "memory", "gpu")

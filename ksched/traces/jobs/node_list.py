@@ -14,11 +14,12 @@ from ksched.errors import InputError
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.cells import amounts, extended
 from ksched.traces.jobs.clock import Clock
-from ksched.traces.jobs.placement import parsed, renamed, valid_label, valid_node_name
+from ksched.traces.jobs.placement import parsed, renamed, valid_node_name
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usual_columns import NODE_COLUMNS, Taken, assign, usual_names
 from ksched.traces.load import concurrency
+from ksched.traces.nodes import valid_label
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import NODES
 

@@ -11,13 +11,14 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.errors import InputError
 from ksched.objects.core.tolerations import TAINT_EFFECTS, parse_taint, parse_toleration
 from ksched.objects.node_labels import PARTITION_LABEL, resolve_label
 from ksched.objects.selector_syntax import parse_selector
 from ksched.objects.validation.names import dns_subdomain, label_value, qualified_name
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.pod_metadata import label_text
+from ksched.traces.nodes import partition_label, valid_label
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import TEMPLATES
 
@@ -29,20 +30,10 @@ _EXAMPLES = {
 }
 
 
-def valid_label(text: str) -> str:
-    """Convert text to a label value: ``Tesla T4`` becomes ``Tesla-T4``."""
-    return label_text("-".join(text.split()))
-
-
 def valid_node_name(text: str) -> str:
     """Convert text to a DNS subdomain: ``GPU_01`` becomes ``gpu-01``."""
     name = text.lower()
     return name if dns_subdomain(name) is None else re.sub(r"[_.]", "-", valid_label(name))
-
-
-def partition_label(partition: str) -> str:
-    """Return the label key of a partition's nodes, for clusters whose partitions overlap."""
-    return f"partition.ksched.dev/{valid_label(partition)}"
 
 
 def gpu_resource(model: str) -> str:
@@ -84,6 +75,14 @@ def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
     text = pc.replace_substring(rows.text(taken.column), "|", ",")
     values, codes = rows.parse(taken.column, _PARSERS[name], text=text, hint=hint)
     return [*values, None], codes
+
+
+def parse_placement(name: str, text: str) -> list[Any]:
+    """Parse ``labels``, ``taints``, ``tolerations`` or a ``node_selector``; raise InputError if the text is invalid."""
+    try:
+        return list(_PARSERS[name](text))
+    except ValueError as error:
+        raise InputError(f"{name} {text!r} {error}", hint=f"write for example '{_EXAMPLES[name]}'") from None
 
 
 def pod_templates(

@@ -20,10 +20,10 @@ from ksched.traces.jobs.placement import (
     pod_templates,
     queue_labels,
     renamed,
-    valid_label,
     valid_node_name,
 )
 from ksched.traces.jobs.usual_columns import YES
+from ksched.traces.nodes import valid_label
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.rows import Array
 from ksched.traces.schema import CONSTRAINTS, PODS, USAGE, WORKLOADS, ConstraintOp, EndState, WorkloadKind

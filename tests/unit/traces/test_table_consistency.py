@@ -182,6 +182,7 @@ def test_the_notes_of_an_import_reach_evaluate_and_the_report(tmp_path, capsys):
     page = result.report(tmp_path, figures=False).read_text()
     assert all("ignored columns: priced" in text for text in (capsys.readouterr().err, repr(result), page))
     assert "cpus in cores" in page
+    assert "nodes, ignored columns: colour" in replayed(from_jobs(PLAIN), nodes=nodes).notes
 
 
 SACCT = "JobID|Submit|Eligible|Start|End|State|ReqTRES|AllocTRES\n"

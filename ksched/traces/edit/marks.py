@@ -1,0 +1,150 @@
+"""Give a share of a trace's nodes labels or taints, and a share of its jobs labels, selectors or tolerations."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+from pydantic import Field, model_validator
+
+from ksched.common.options import Options
+from ksched.objects.node_labels import NODE_LABELS, resolve_label
+from ksched.traces.edit.jobs import matching_jobs, parse_share, random_ranks
+from ksched.traces.edit.machines import ALL_NODES, free_name, nodes_of_kind
+from ksched.traces.edit.tables import Array, Change, Tables, row_of_workload, with_column
+from ksched.traces.pod_metadata import POD_LABELS
+from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
+from ksched.traces.trace import column
+
+_OPERATORS = {
+    "In": ConstraintOp.IN,
+    "NotIn": ConstraintOp.NOTIN,
+    "Exists": ConstraintOp.EXISTS,
+    "DoesNotExist": ConstraintOp.NOTEXISTS,
+    "Gt": ConstraintOp.GT,
+    "Lt": ConstraintOp.LT,
+}
+_SELECTION = {"share", "where"}
+
+
+class _Mark(Options):
+    share: str = Field("100%", description="how many of them, drawn by `seed`; larger shares contain smaller ones")
+    labels: str | None = Field(None, description="labels to set: `disk=ssd,team=a`")
+
+    @model_validator(mode="after")
+    def _check(self) -> _Mark:
+        changes = self.model_dump(exclude=_SELECTION)
+        if not any(changes.values()):
+            raise ValueError(f"give one of: {', '.join(changes)}")
+        return self
+
+    def parsed(self, name: str) -> list[Any]:
+        """Parse one of the texts in kubectl's syntax; empty if it is not given."""
+        from ksched.traces.jobs.placement import parse_placement  # it imports pandas, which runs do not need
+
+        return [] if (text := getattr(self, name)) is None else parse_placement(name, text)
+
+    def __str__(self) -> str:
+        given = self.model_dump(exclude={"share"}, exclude_none=True)
+        return ", ".join([self.share, *(f"{name} {text}" for name, text in given.items())])
+
+
+class NodeMark(_Mark):
+    """Labels and taints for some nodes."""
+
+    where: str | None = Field(None, description="the nodes to choose from, as in `node_counts`; default: all")
+    taints: str | None = Field(None, description="taints to set: `team=a:NoSchedule`")
+
+
+class JobMark(_Mark):
+    """Labels, a node selector and tolerations for the pods of some jobs, in addition to their own."""
+
+    where: str | None = Field(None, description="the jobs to choose from, as a job filter; default: all")
+    node_selector: str | None = Field(None, description="node labels to require: `disk=ssd,zone in (a,b),!spot`")
+    tolerations: str | None = Field(None, description="taints to tolerate: `team=a:NoSchedule,spot`")
+
+
+def _drawn(candidates: Array, share: str, seed: list[int]) -> Array:
+    """Choose a share of the candidates of a mask, and at least one."""
+    rows, chosen = np.flatnonzero(candidates), np.zeros_like(candidates)
+    chosen[rows[random_ranks(len(rows), seed) < max(round(len(rows) * parse_share(share)), 1)]] = True
+    return chosen
+
+
+def marked_nodes(tables: Tables, mark: NodeMark, seed: list[int]) -> Change:
+    """Apply a mark. A row of identical nodes of which only some are drawn becomes two rows."""
+    nodes, labels, taints = tables["nodes"], dict(mark.parsed("labels")), mark.parsed("taints")
+    count = column(nodes, "count")
+    row_of = np.repeat(np.arange(len(count)), count)
+    chosen = _drawn(nodes_of_kind(nodes, mark.where or ALL_NODES)[row_of], mark.share, seed)
+    rows, names = nodes.to_pylist(), set(nodes["name"].to_pylist())
+    events = tables["node_events"].to_pylist() if "node_events" in tables else []
+    fields = {label: name for name, label in NODE_LABELS.items()}
+    replaced = {(taint["key"], taint["effect"]) for taint in taints}
+    next_id = int(column(nodes, "node_id").max()) + 1
+    for position, drawn in zip(*np.unique(row_of[chosen], return_counts=True), strict=True):
+        row = rows[position]
+        if drawn < row["count"]:
+            row["count"] -= int(drawn)
+            events += [{**event, "node_id": next_id} for event in events if event["node_id"] == row["node_id"]]
+            row = {**row, "node_id": next_id, "name": free_name(row["name"], "marked", names), "count": int(drawn)}
+            rows.append(row)
+            next_id += 1
+        row |= {fields[key]: value for key, value in labels.items() if key in fields}  # columns override labels
+        row["labels"] = sorted((dict(row["labels"] or ()) | labels).items()) or None
+        kept = [taint for taint in row["taints"] or () if (taint["key"], taint["effect"]) not in replaced]
+        row["taints"] = [*kept, *taints] or None
+    result = {**tables, "nodes": pa.Table.from_pylist(rows, nodes.schema)}
+    if events:
+        result["node_events"] = pa.Table.from_pylist(events, tables["node_events"].schema)
+    return Change(result, f"{chosen.sum():,} of {len(chosen):,} nodes")
+
+
+def marked_jobs(tables: Tables, mark: JobMark, seed: list[int]) -> Change:
+    """Apply a mark to all pods of the drawn jobs."""
+    workloads = tables["workloads"]
+    candidates = np.ones(len(workloads), dtype=bool) if mark.where is None else matching_jobs(tables, mark.where)
+    chosen = _drawn(candidates, mark.share, seed)
+    of_pods, result = chosen[row_of_workload(tables)], dict(tables)
+    if labels := dict(mark.parsed("labels")):
+        texts = workloads["source_meta"].to_pylist()
+        for row in np.flatnonzero(chosen).tolist():
+            meta = json.loads(texts[row] or "{}")
+            texts[row] = json.dumps(meta | {POD_LABELS: meta.get(POD_LABELS, {}) | labels})
+        result["workloads"] = with_column(workloads, "source_meta", texts)
+    if requirements := mark.parsed("node_selector"):
+        known = {key for pairs in tables["nodes"]["labels"].to_pylist() for key, _ in pairs or ()}
+        added = [
+            {"key": resolve_label(key, known), "op": _OPERATORS[op].value, "values": list(values), "hard": True}
+            for key, op, values in requirements
+        ]
+        result |= _extended(result, CONSTRAINTS, of_pods, lambda rows: [*rows, *added])
+    if tolerations := mark.parsed("tolerations"):
+
+        def tolerating(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
+            spec = json.loads(rows[0]["spec"]) if rows else {}
+            return [{"spec": json.dumps(spec | {"tolerations": [*spec.get("tolerations", ()), *tolerations]})}]
+
+        result |= _extended(result, TEMPLATES, of_pods, tolerating)
+    return Change(result, f"{chosen.sum():,} of {len(chosen):,} jobs")
+
+
+def _extended(
+    tables: Tables, schema: TableSchema, chosen: Array, extend: Callable[[list[dict[str, Any]]], list[dict[str, Any]]]
+) -> Tables:
+    """Point the chosen pods to extended copies of the rows that they refer to in a table."""
+    key, pods = schema.columns[0].name, tables["pods"]
+    rows = tables[schema.name].to_pylist() if schema.name in tables else []
+    by_number: dict[int, list[dict[str, Any]]] = {}
+    for row in rows:
+        by_number.setdefault(row[key], []).append(row)
+    references, first = column(pods, key, -1).copy(), max(by_number, default=-1) + 1
+    distinct, codes = np.unique(references[chosen], return_inverse=True)
+    for number, old in enumerate(distinct.tolist(), first):
+        rows += [{**row, key: number} for row in extend(by_number.get(old, []))]
+    references[chosen] = first + codes
+    pods = with_column(pods, key, pa.array(references, mask=references < 0))
+    return {"pods": pods, schema.name: pa.Table.from_pylist(rows, schema.arrow())}
