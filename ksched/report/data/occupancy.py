@@ -93,7 +93,7 @@ def _crashes(run: RunTables) -> pd.DataFrame:
     if faults is None or not len(faults := faults[faults["kind"] == "node_crash"]):
         return pd.DataFrame()
     if "nodes" not in faults:
-        faults = faults.assign(nodes=_nodes_of_old_crashes(run, faults))
+        faults = faults.assign(nodes=pd.Series(_nodes_of_old_crashes(run, faults), faults.index))
     crashes = faults[["nodes", "t_begin_us", "t_end_us"]].explode("nodes").dropna(subset="nodes")
     return crashes.rename(columns={"nodes": "node", "t_begin_us": "t_scheduled_us"})
 
