@@ -12,6 +12,7 @@ import gzip
 import io
 import json
 import re
+import unicodedata
 import zlib
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -163,7 +164,7 @@ def _rows(
                 return
             if row and row[-1].endswith(END):
                 break
-            if not "".join(row).strip(" \t\xa0-"):
+            if not "".join(row).strip(" \t\xa0-`"):  # also a ruler, or the end of a Markdown code block
                 yield line, ()
             elif len(row) == width:
                 yield line, row
@@ -251,7 +252,7 @@ def _stripped(cells: pa.Array) -> pa.Array:
 
 def column_key(name: str) -> str:
     """Normalize a column name's case, spaces, hyphens and underscores between words."""
-    return re.sub(r"[\s_-]+", "_", name.strip().strip("\ufeff")).casefold()
+    return re.sub(r"[\s_-]+", "_", unicodedata.normalize("NFKC", name).strip().strip("\ufeff")).casefold()
 
 
 def is_zipped(path: Path) -> bool:

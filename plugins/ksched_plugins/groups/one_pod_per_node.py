@@ -61,7 +61,8 @@ class OnePodPerNode:
         job = pod.labels.get(ONE_PER_NODE_LABEL)
         if job is None:
             return False
-        is_tracked = pod.annotations.get(GANG) == job and cycle.others is not None  # dry runs reserve nothing
+        # An autoscaler's simulation neither enqueues nor reserves its pods.
+        is_tracked = pod.annotations.get(GANG) == job and pod.uid in self._waiting.get(job, {}).get(pod.info, ())
         is_placed = not is_tracked or job in self._reserved or cycle.objects.gangs.bound(pod)
         return bool(is_placed or self._larger_siblings(pod))
 
