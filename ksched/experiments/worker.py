@@ -125,6 +125,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         **({} if spec.external is None else {"reproducible": False}),
         "path": output.path,
         "path_reason": output.path_reason,
+        **({"uncached_plugins": list(output.uncached)} if output.uncached else {}),
         "notes": list(output.notes),
         **({"warnings": list(output.warnings)} if output.warnings else {}),
         "counts": {name: table.num_rows for name, table in sorted(output.tables.items())},

@@ -22,6 +22,7 @@ from ksched.framework.decide.evaluation import (
     DecidingPlugins,
     Evaluation,
     Filtered,
+    Found,
     Scored,
     ScoresOfRows,
     counts_of,
@@ -33,6 +34,7 @@ from ksched.framework.decide.plain import best
 from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
+from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.decisions import Decision, Outcome, Ranking, Tally
 from ksched.framework.events import EventToRegister
 from ksched.framework.extender_transport import ExtenderError
@@ -103,6 +105,10 @@ class Framework(ReleasedFramework):
         placing = self._at["place"]
         self.plan = BatchPlan(self, placing[0]) if placing else None
         """The plan of the Place plugin, if there is one."""
+        self.explains = True
+        """Whether a decision that finds a node also has its score, the number of feasible nodes and the rejections."""
+        self._searches_all = self.plan is None and not self._extending and profile.percentage_of_nodes_to_score >= 100
+        self._check: NodeLocalCheck | None = None
         self._enqueuing: PluginsBySpec = Memo()
         self.queue_sort_key: Callable[[PodView, int], Any] = partial(
             call_plugin, self._at["queueSort"][0], "queue_sort_key"
@@ -128,6 +134,11 @@ class Framework(ReleasedFramework):
             if hasattr(plugin, "expect"):
                 call_plugin(plugin, "expect", pods)
 
+    def verify_node_local(self) -> None:
+        """Let :meth:`schedule` test the declarations of the user's plugins now and then, and raise NotNodeLocal."""
+        check = NodeLocalCheck(self.deciding)
+        self._check = check if check.suspects else None
+
     # -- scheduling cycle -----------------------------------------------------------------------------------
 
     def new_cycle(self, pod: PodView, *, now: int = 0, attempt: int = 1, incarnation: int = 0) -> Cycle:
@@ -142,7 +153,7 @@ class Framework(ReleasedFramework):
             with ignoring_division_by_zero:
                 return self.schedule(pod, cycle, top=top)
         cycle = cycle or self.new_cycle(pod)
-        decision = Decision(pod, Outcome.UNSCHEDULABLE, cycle.now, cycle.attempt, self.table.n, 0)
+        decision = Decision(pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)
         if not self.table.n:
             return self._without_nodes(decision, cycle)
         evaluation = self.evaluation(pod, cycle)
@@ -150,8 +161,14 @@ class Framework(ReleasedFramework):
         if outcome.status is not None:
             cycle.failure = Failure(evaluation, None, None)
             return self._rejected_everywhere(decision, outcome.status)
+        is_checked = self._check is not None and self._check.is_due()
+        is_nominated, scored = bool(pod.nominated_node), None
+        if self._searches_all and not (is_checked or is_nominated or outcome.narrowing or self.nominator.concerns(pod)):
+            found = evaluation.search(needs_scores=self.explains)
+            if found is not None:
+                return self._conclude(decision, evaluation, found, top)
         try:
-            nominated = self.filter_nominated_node(evaluation) if pod.pod.status.nominated_node_name else None
+            nominated = self.filter_nominated_node(evaluation) if is_nominated else None
             if nominated is not None and nominated.count:
                 filtered = nominated
             else:
@@ -160,9 +177,11 @@ class Framework(ReleasedFramework):
                 text = f'running "{error.plugin}" filter plugin: {", ".join(error.reasons)}'
                 return self._rejected_everywhere(decision, Status.error(text).by(error.plugin))
             if filtered.count:
-                self._choose(decision, self._score(evaluation, filtered), cycle, top)
+                self._choose(decision, scored := self._score(evaluation, filtered), cycle, top)
         except ExtenderError as error:
             return self._rejected_everywhere(decision, Status.error(str(error)))
+        if is_checked and self._check is not None and filtered.rows is None:
+            self._check.check(evaluation, None if scored is None else scored.rows)
         counts = filtered.nodes_by_verdict
         own = None if nominated is None else nominated.rows
         if nominated is not None and own is not None and filtered.rows is not None and own[0] not in filtered.rows:
@@ -177,6 +196,22 @@ class Framework(ReleasedFramework):
             if outcome.narrowing:
                 self._count_excluded(decision, (*outcome.narrowing, *asked))
             decision.plugins |= {*asked}
+        return decision
+
+    def _conclude(self, decision: Decision, evaluation: Evaluation, found: Found, top: int) -> Decision:
+        """Complete a decision after one search of all nodes."""
+        first, scored = found
+        decision.evaluated = decision.nodes
+        if scored is None:
+            filtered = Filtered.of(None, first)
+            decision.tally = Tally(self.verdicts, filtered.nodes_by_verdict)
+            evaluation.cycle.failure = Failure(evaluation, filtered, None)
+        elif self.explains:
+            counts = counts_of(first)
+            decision.feasible, decision.tally = counts[PASSES], Tally(self.verdicts, counts)
+            self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible))
+        else:
+            self._choose(decision, scored, evaluation.cycle, 0)
         return decision
 
     def rejection(self, pod: PodView, cycle: Cycle) -> Decision | None:
@@ -219,7 +254,7 @@ class Framework(ReleasedFramework):
 
     def filter_nominated_node(self, evaluation: Evaluation) -> Filtered | None:
         """Filter only the pod's nominated node; return None if it has none (upstream: evaluateNominatedNode)."""
-        row = self.table.index.get(evaluation.pod.pod.status.nominated_node_name or "")
+        row = self.table.index.get(evaluation.pod.nominated_node)
         return None if row is None else self.filter_rows(evaluation, np.array([row], dtype=np.intp))
 
     def filter_rows(self, evaluation: Evaluation, rows: IntArray | None) -> Filtered:

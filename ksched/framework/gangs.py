@@ -11,8 +11,7 @@ from dataclasses import dataclass, field
 
 from ksched.objects import Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL
-from ksched.objects.machinery.meta import condition_of
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, DISRUPTION_TARGET, GANG, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, GANG, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
 from ksched.tables.pod_view import completion_index
 
@@ -110,8 +109,7 @@ class Gangs:
 
 def is_leaving(pod: Pod) -> bool:
     """Return whether the pod is being evicted or deleted."""
-    conditions = pod.status.conditions
-    disruption = condition_of(conditions, DISRUPTION_TARGET) if conditions else None
+    disruption = pod.status.disruption
     return pod.metadata.deletion_timestamp is not None or (disruption is not None and disruption.status == "True")
 
 

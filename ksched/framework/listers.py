@@ -45,9 +45,9 @@ class Listers:
             self.pod_groups = PodGroups()
         return self.pod_groups
 
-    def put(self, obj: KubeObject) -> None:
-        """Add an object or replace the one of the same kind, namespace and name."""
-        cls, key = type(obj), key_of(obj)
+    def put(self, obj: KubeObject, kind: type[KubeObject] | None = None) -> None:
+        """Add an object or replace the one of the same namespace, name and ``kind``, which defaults to its class."""
+        cls, key = kind or type(obj), key_of(obj)
         names = self._kinds.setdefault(cls, {}).setdefault(key[0], {})
         self._reindex(cls, key, names.get(key[1]), obj)
         names[key[1]] = obj

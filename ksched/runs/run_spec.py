@@ -81,6 +81,8 @@ class RunSpec:
     folder: Path | None = None
     """Directory that long tables are streamed to; None keeps them in memory."""
     trace_window: TraceWindow | None = None
+    uncached: tuple[str, ...] = ()
+    """The plugins that are to run without the cache although they declare ``node_local``."""
 
     @property
     def external(self) -> ExternalScheduler | None:
@@ -109,6 +111,8 @@ class RunOutput:
     path: Literal["direct", "full"] = "full"
     """Whether the run took the direct path or the full model."""
     path_reason: str = ""
+    uncached: tuple[str, ...] = ()
+    """The plugins whose ``node_local`` proved false."""
 
 
 Simulate = Callable[[RunSpec, Progress], RunOutput]

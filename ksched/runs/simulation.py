@@ -16,11 +16,12 @@ from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
 from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.metering import Meter
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
-from ksched.runs.direct.store import NeedsFullModel
+from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
 from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
@@ -52,11 +53,21 @@ def simulate(
     (:mod:`ksched.sim.event_log`), or a folder for one named by the run's id.
     """
     log = events / spec.run_id if events is not None and events.is_dir() else events
+    try:
+        return _simulate(spec, progress, profile_plugins, log)
+    except NotNodeLocal as error:
+        spec, warning = replace(spec, uncached=(*spec.uncached, error.plugin)), error.message
+    output = simulate(spec, progress, profile_plugins=profile_plugins, events=events)
+    warning += "; the run was repeated without caching its results. Remove node_local = True"
+    return replace(output, warnings=(warning, *output.warnings), uncached=output.uncached or spec.uncached)
+
+
+def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
     setup = _setup(spec)
     reason = "the kernel's events are logged" if log is not None else next(full_model_reasons(setup), None)
     if reason is None:
         try:
-            with rare_collections():
+            with rare_collections(), watching_for_handovers():
                 output = _complete(Simulation(spec, progress, setup=setup, direct=True), profile_plugins)
             return replace(output, path="direct", path_reason="the control plane is ideal and nothing observes it")
         except NeedsFullModel as error:
@@ -75,9 +86,13 @@ def setup_of(spec: RunSpec) -> Setup:
     """Load what the cluster of a run is built from."""
     assert spec.scheduler is not None
     trace, options = trace_of(spec), spec.config["replay"]
+    scheduler = spec.scheduler.load()
+    if spec.uncached:
+        profiles = tuple(replace(profile, uncached=frozenset(spec.uncached)) for profile in scheduler.profiles)
+        scheduler = replace(scheduler, profiles=profiles)
     return Setup(
         ClusterOptions.model_validate(spec.config["cluster"]).located(spec.experiment_folder or Path()),
-        spec.scheduler.load(),
+        scheduler,
         spec.seed,
         references=spec.strategies,
         nodes=lambda: (*cluster_nodes(trace, max_pods=options["max_pods"]), *later_nodes(trace)),
@@ -93,6 +108,11 @@ def _complete(simulation: Simulation, profile_plugins: bool) -> RunOutput:
         simulation.scheduler.on_decision.append(meter.decided)
     if not meters:
         simulation.retry_in_bulk()
+    for scheduler in simulation.cluster.schedulers:
+        for framework in scheduler.frameworks.values():
+            framework.verify_node_local()
+        if not simulation.recorder.keeps_decisions:
+            scheduler.omit_explanations()
     with ignoring_division_by_zero, noting_unknown_names() as unknown:
         simulation.run()
     warnings = simulation.warnings(unknown.values())
@@ -128,7 +148,13 @@ class Simulation:
         is_unlimited = setup.is_timed and not model.rate_limit and spec.external is None
         requests = RequestRate(configuration.rate_limit if is_unlimited else None, model.instances)
         self.recorder = Recorder(
-            cluster, table, shapes(trace), probes, spec.folder, counted="decisions" in options, requests=requests
+            cluster,
+            table,
+            shapes(trace),
+            probes,
+            spec.folder,
+            decisions=options.get("decisions", "all"),
+            requests=requests,
         )
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)

@@ -25,6 +25,17 @@ def readonly(array: npt.NDArray[S]) -> npt.NDArray[S]:
     return view
 
 
+class RowViews(list[Any]):
+    """A memoryview of each row of an array. Single elements are read and written faster there."""
+
+    def __init__(self, array: AnyArray) -> None:
+        super().__init__(row.data for row in array)
+        self._array = array
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return RowViews, (self._array,)  # a memoryview cannot be copied
+
+
 def grown(array: npt.NDArray[S], capacity: int, fill: int = 0) -> npt.NDArray[S]:
     """Return a copy of ``array`` whose last axis holds ``capacity`` entries, new ones set to ``fill``."""
     larger = np.full((*array.shape[:-1], capacity), fill, dtype=array.dtype)

@@ -12,7 +12,7 @@ from typing import cast
 import numpy as np
 
 from ksched.objects import GpuRequest, NodeDevices
-from ksched.tables.arrays import Int32Array, Int64Array, IntArray, grown, readonly
+from ksched.tables.arrays import Int32Array, Int64Array, IntArray, RowViews, grown, readonly
 from ksched.tables.interning import Interner
 from ksched.tables.memo import Memo
 
@@ -100,10 +100,10 @@ class DeviceColumns:
         self.model_ids: Int32Array = np.zeros(capacity, dtype=np.int32)
 
     def _set_free(self, array: Int64Array) -> None:
-        self._free, self.free = array, readonly(array)
+        self._free, self.free, self._free_slots = array, readonly(array), RowViews(array)
 
     def _set_holders(self, array: Int32Array) -> None:
-        self._holders, self.holders = array, readonly(array)
+        self._holders, self.holders, self._holder_counts = array, readonly(array), RowViews(array)
 
     def _set_summary(self, array: Int64Array) -> None:
         self._summary, self._summary_view = array, readonly(array)
@@ -140,28 +140,22 @@ class DeviceColumns:
         self._free[:count, row] = WHOLE
         self._free[count:, row] = NO_DEVICE
         self._holders[:, row] = 0
-        self._lists[row] = free = [WHOLE] * count
-        self._free_changed(row, free)
-
-    def _free_changed(self, row: int, free: list[int]) -> None:
-        self._unsummarized[row] = free
+        self._unsummarized[row] = self._lists[row] = [WHOLE] * count
         self._states.pop(row, None)
 
     def hold(self, row: int, request: GpuRequest | None, devices: tuple[int, ...], sign: int) -> None:
         """Allocate (sign +1) or release (-1) a pod's share of ``devices`` on ``row``."""
         if request is None or not devices:
             return
-        free = self._list(row)
-        taken = 0
+        free, slots, milli, taken = self._lists.get(row) or self._list(row), self._free_slots, request.milli, 0
         for device in devices:
             if device < len(free):
                 taken += 1
-                free[device] -= sign * request.milli
-                self._free[device, row] = free[device]
+                slots[device][row] = free[device] = free[device] - sign * milli
         if taken:
-            holder = taken if request.milli == WHOLE else 0, row
-            self._holders[holder] = self._holders.item(holder) + sign
-        self._free_changed(row, free)
+            self._holder_counts[taken if milli == WHOLE else 0][row] += sign
+        self._unsummarized[row] = free
+        self._states.pop(row, None)
 
     def free_on(self, row: int) -> list[int]:
         """Return the free milli of each device of a row."""
@@ -203,6 +197,8 @@ class DeviceColumns:
     def fullest_fitting(self, row: int, request: GpuRequest) -> tuple[int, ...]:
         """Return the ``request.count`` fullest devices with ``request.milli`` free each; () if there are too few."""
         free, milli = self._list(row), request.milli
+        if milli == WHOLE and request.count == 1:
+            return (free.index(WHOLE),) if WHOLE in free else ()
         fitting = [device for device, amount in enumerate(free) if amount >= milli]
         fitting.sort(key=free.__getitem__)
         return tuple(fitting[: request.count]) if len(fitting) >= request.count else ()

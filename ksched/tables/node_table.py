@@ -16,8 +16,18 @@ from typing import NamedTuple, Protocol
 
 import numpy as np
 
-from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Node, Pod, allocatable_amounts, node_devices
-from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, StrArray, grown, readonly
+from ksched.objects import (
+    CPU,
+    EPHEMERAL_STORAGE,
+    MEMORY,
+    PODS,
+    GpuRequest,
+    Node,
+    Pod,
+    allocatable_amounts,
+    node_devices,
+)
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, grown, readonly
 from ksched.tables.changes import ChangeLog
 from ksched.tables.devices import DeviceColumns
 from ksched.tables.domains import Domains, domains_of
@@ -58,6 +68,8 @@ _FIXED_RESOURCES = (PODS, CPU, MEMORY, EPHEMERAL_STORAGE)
 _NONZERO = 2
 """Rows of ``held`` before those of the resources."""
 _POD_SLOTS = _NONZERO + _FIXED_RESOURCES.index(PODS)
+_new_tuple = tuple.__new__
+"""Builds a named tuple without a call of Python code."""
 
 
 class PlacedPod(NamedTuple):
@@ -65,6 +77,14 @@ class PlacedPod(NamedTuple):
 
     pod: PodView
     devices: tuple[int, ...]
+
+
+class _Contribution(NamedTuple):
+    """What a pod adds to the first rows of ``held``: as an array, as a state's ``step``, and as (row, amount)."""
+
+    held: Int64Array
+    step: int
+    amounts: list[tuple[int, int]]
 
 
 class Served(Protocol):
@@ -152,7 +172,7 @@ class NodeTable:
         self._fork: Fork | None = None
         self._set_allocatable(np.zeros((len(_FIXED_RESOURCES), capacity), dtype=np.int64))
         self._set_held(np.zeros((_NONZERO + len(_FIXED_RESOURCES), capacity), dtype=np.int64))
-        self._held_by: Memo[SpecInfo, tuple[Int64Array, int]] = Memo()
+        self._held_by: Memo[SpecInfo, _Contribution] = Memo()
 
     # -- arrays behind views --------------------------------------------------------------------------------
 
@@ -162,6 +182,7 @@ class NodeTable:
 
     def _set_held(self, array: Int64Array) -> None:
         self._held, self.held = array, readonly(array)
+        self._held_rows = RowViews(array)
         self.nonzero, self.requested = self.held[:_NONZERO], self.held[_NONZERO:]
         self._neighbours.clear()
 
@@ -356,12 +377,10 @@ class NodeTable:
         if uid in self._node_of:
             raise ValueError(f"pod {pod.key} ({uid}) is already on node {self._node_of[uid]}")
         row = self.index.get(node_name)
-        status = pod.pod.status
-        if status.container_statuses or status.init_container_statuses or status.resources is not None:
-            pod.count_as_reported()
+        pod.count_as_reported()
         if devices is None:
-            devices = self._devices_of(pod, row)
-        placed = PlacedPod(pod, devices)
+            devices = () if pod.gpu is None else self._devices_of(pod, pod.gpu, row)
+        placed = _new_tuple(PlacedPod, (pod, devices))
         fork = self._fork
         if fork is not None:
             fork.before(node_name)
@@ -375,13 +394,9 @@ class NodeTable:
             if fork is None or not fork.quiet:
                 self._usage.touch(row)
 
-    def _devices_of(self, pod: PodView, row: int | None) -> tuple[int, ...]:
-        if pod.gpu is None:
-            return ()
+    def _devices_of(self, pod: PodView, request: GpuRequest, row: int | None) -> tuple[int, ...]:
         named = pod.device_indices
-        if named or row is None:
-            return named
-        return self.devices.fullest_fitting(row, pod.gpu)
+        return named if named or row is None else self.devices.fullest_fitting(row, request)
 
     def remove_pod(self, uid: str) -> PlacedPod:
         """Stop counting a pod; KeyError if it is on no node."""
@@ -440,13 +455,15 @@ class NodeTable:
     def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
         pod, devices = placed
         info = pod.info
-        held, step = self._held_by.get(info) or self._contribution(info)
-        column = self._held[: len(held), row]
+        _, step, amounts = self._held_by.get(info) or self._contribution(info)
+        held = self._held_rows
         if sign > 0:
-            column += held
+            for resource, amount in amounts:
+                held[resource][row] += amount
             self.states.by_row[row] += step
         else:
-            column -= held
+            for resource, amount in amounts:
+                held[resource][row] -= amount
             self.states.by_row[row] -= step
         self.priorities[info.priority] += sign
         if info.host_ports:
@@ -523,7 +540,7 @@ class NodeTable:
         """Return what a pod adds to the resource state of its node."""
         return self._contribution(pod.info)[1]
 
-    def _contribution(self, info: SpecInfo) -> tuple[Int64Array, int]:
+    def _contribution(self, info: SpecInfo) -> _Contribution:
         found = self._held_by.get(info)
         if found is None:
             rows = {_NONZERO + self.resource_row(resource): value for resource, value in info.requests.items()}
@@ -532,7 +549,8 @@ class NodeTable:
             held[:_NONZERO] = nonzero[CPU], nonzero[MEMORY]
             held[list(rows)] = list(rows.values())
             held[_POD_SLOTS] += 1
-            found = self._held_by[info] = held, packed(held.tolist())
+            amounts = [(row, amount) for row, amount in enumerate(held.tolist()) if amount]
+            found = self._held_by[info] = _Contribution(held, packed(held.tolist()), amounts)
         return found
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:

@@ -220,6 +220,11 @@ class PodView:
         return self.pod.metadata.deletion_timestamp is not None
 
     @property
+    def nominated_node(self) -> str:
+        """The node that its status nominates after a preemption; "" if there is none."""
+        return self.pod.status.nominated_node_name or ""
+
+    @property
     def annotations(self) -> Mapping[str, str]:
         """The pod's annotations."""
         return self.pod.metadata.annotations
@@ -261,7 +266,7 @@ class PodView:
 
     def count_as_reported(self) -> None:
         """Count a running pod with the resources its status reports, if it does: they differ while it is resized."""
-        reported = resized_requests(self.pod)
+        reported = resized_requests(self.pod) if self.pod.status.reports_resources else None
         if reported is not None:
             requests, nonzero = reported
             self.info = replace(self.info, requests=requests, held_nonzero=nonzero, held_without_sidecars=nonzero)

@@ -34,6 +34,9 @@ _UNRECORDED = -1
 class FailureSink(Protocol):
     """The recorder of attempts that fail in bulk. They are not passed to ``Scheduler.on_decision``."""
 
+    needs_rejections: bool
+    """Whether it records how many nodes each attempt rejected, and why."""
+
     @property
     def attempts(self) -> int:
         """The number of attempts recorded so far, in bulk or not."""
@@ -166,9 +169,10 @@ class BulkRetries:
         slot = self._queue.slot_of(pod.metadata.uid or "")
         if slot == NO_SLOT:
             return
-        condition = condition_of(pod.status.conditions, "PodScheduled")
-        message = condition.message if condition is not None and condition.reason == "Unschedulable" else None
-        self._members.reported[slot] = hash(message)
+        if self._scheduler.cluster.stores_conditions:
+            condition = condition_of(pod.status.conditions, "PodScheduled")
+            message = condition.message if condition is not None and condition.reason == "Unschedulable" else None
+            self._members.reported[slot] = hash(message)
         if pod.status.nominated_node_name or pod.metadata.deletion_timestamp is not None:
             self._members.unsign(slot)
 

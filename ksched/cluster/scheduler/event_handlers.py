@@ -25,8 +25,7 @@ from ksched.framework.gangs import is_leaving, tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.protocols import has_method
 from ksched.objects import Node, Pod, pod_requests
-from ksched.objects.machinery.meta import condition_of
-from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, GANG
+from ksched.objects.wellknown import FINISHED, GANG
 from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
 from ksched.tables.affinity_terms import terms_of
@@ -68,10 +67,7 @@ def pod_change(old: Pod, new: Pod) -> Action:
 def affects_eviction_order(old: Pod, new: Pod) -> bool:
     """Return whether a bound pod's start time or DisruptionTarget changed: the order of eviction depends on both."""
     before, after = old.status, new.status
-    return before.start_time != after.start_time or (
-        before.conditions is not after.conditions
-        and condition_of(before.conditions, DISRUPTION_TARGET) != condition_of(after.conditions, DISRUPTION_TARGET)
-    )
+    return before.start_time != after.start_time or before.disruption != after.disruption
 
 
 def affects_table(old: Pod, new: Pod) -> bool:

@@ -259,7 +259,7 @@ class GroupCycles:
         if signature in trial.hopeless:
             same = trial.hopeless[signature].of(queued.pod, cycle.attempt)
             return Attempt(framework, cycle, queued, same, "", scheduler.bindings.post)
-        decision = framework.schedule(queued.pod, cycle, top=scheduler.config.candidates)
+        decision = framework.schedule(queued.pod, cycle, top=scheduler.candidates)
         attempt = Attempt(framework, cycle, queued, decision, decision.node or "", scheduler.bindings.post)
         if decision.outcome is Outcome.UNSCHEDULABLE and trial.post_filters:
             tried = self._steps.post_filter(attempt)

@@ -193,7 +193,7 @@ class Scheduler:
         self.cluster = cluster = as_port(client)
         if self.config.rate_limit:
             cluster.limit_rate(kernel, configuration.rate_limit)
-        self._candidates = self.config.candidates
+        self.candidates = self.config.candidates
         self._decision_time = Sampler(self.config.decision, streams, "scheduler/decision")
         self._busy = False
         self._wakeup: Timer | None = None
@@ -237,6 +237,12 @@ class Scheduler:
         if self._decision_time.is_zero and not self.recorders:
             self.retries = BulkRetries(self, self._kernel, sink)
         return self.retries
+
+    def omit_explanations(self) -> None:
+        """Leave scores, candidates and rejections out of the decisions that find a node."""
+        self.candidates = 0
+        for framework in self.frameworks.values():
+            framework.explains = False
 
     def close(self) -> None:
         """Release all references (:meth:`ksched.cluster.cluster.Cluster.close`)."""
@@ -408,7 +414,7 @@ class Scheduler:
                 return
             framework, cycle = self.cycle_of(queued)
             cycle.others = self._others
-            decision = framework.schedule(queued.pod, cycle, top=self._candidates)
+            decision = framework.schedule(queued.pod, cycle, top=self.candidates)
         else:
             framework, cycle, decision = considered
         attempt = Attempt(framework, cycle, queued, decision, decision.node or "", self.bindings.post)
@@ -616,7 +622,11 @@ class Scheduler:
         reason = "SchedulerError" if is_error or attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
         if attempt.cycle.awaits_admission:
             reason = "SchedulingGated"
-        if not attempt.announced and _is_reported(current, reason, message, nominated):
+        if (
+            self.cluster.stores_conditions
+            and not attempt.announced
+            and _is_reported(current, reason, message, nominated)
+        ):
             return
         if in_cycle and self.config.rate_limit:
             self._awaited_writes += 1

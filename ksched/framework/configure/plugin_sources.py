@@ -6,12 +6,9 @@ unless every run executes them. Other distributions are treated as fixed, like t
 
 from __future__ import annotations
 
-import ast
 import hashlib
 import os
-import sys
 from collections.abc import Mapping
-from contextlib import suppress
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
@@ -77,36 +74,6 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
     variables = changed_variables(root, {path: data for path, data in sources.items() if not path.startswith(_FOLDERS)})
     own = sources.pop(file.relative_to(root).as_posix(), b"")
     return hashlib.sha256(own + _listing(sources) + variables).hexdigest()
-
-
-def names_in_user_code(cls: type) -> set[str]:
-    """Collect the attributes, imported names and string constants in a class's module and its imports.
-
-    Only the class's own project is searched, and nothing for a class that ksched ships.
-    """
-    snapshot = getattr(cls, "__snapshot__", None)
-    if snapshot is None:
-        return _names_in_module(cls.__module__)
-    return set(snapshot.names).union(*map(_names_in_module, snapshot.modules))
-
-
-def _names_in_module(module: str) -> set[str]:
-    file = getattr(sys.modules.get(module), "__file__", None)
-    if file is None or module.partition(".")[0] in _OURS:
-        return set()
-    root, top = _project(module, Path(file))
-
-    def folder_of(name: str) -> Path | None:
-        return root if top in (name, None) and name not in _OURS else None
-
-    names = set()
-    for path, source in imported_sources([Path(file)], root, folder_of, read_source).items():
-        with suppress(SyntaxError):  # in a module that is never imported
-            for node in ast.walk(ast.parse(source)) if path.endswith(".py") else ():
-                match node:
-                    case ast.Attribute(attr=name) | ast.alias(name=name) | ast.Constant(value=str(name)):
-                        names.add(name)
-    return names
 
 
 def _listing(sources: Mapping[str, bytes]) -> bytes:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.documents import Document, validated
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError, PluginError, nearest
 from ksched.framework.configure import configuration, registry
 from ksched.framework.configure.configuration import (
     ClientRateLimit,
@@ -60,6 +60,8 @@ class Profile:
     """Scheduler behaviour of the configured Kubernetes version."""
     listed: Mapping[str, tuple[Enabled, ...]] = field(default_factory=dict)
     """``points`` plus the plugins that implement a point only in kube-scheduler."""
+    uncached: frozenset[str] = frozenset()
+    """The plugins whose ``node_local`` has proved false, and is ignored."""
 
     def __post_init__(self) -> None:
         """Add the filter that enforces a plan's nodes, if a job policy hands out capacity or restricts nodes."""
@@ -78,12 +80,18 @@ class Profile:
 
     def instances(self) -> dict[str, Any]:
         """Create one new instance per plugin by name; InputError if arguments are wrong."""
-        return {
+        instances = {
             plugin.name: plugin.make(
                 self.args.get(plugin.name), features=self.features, where=self._where_args(plugin.name)
             )
             for plugin in self.plugins()
         }
+        for name in self.uncached & instances.keys():
+            try:
+                object.__setattr__(instances[name], "node_local", False)
+            except AttributeError:
+                raise PluginError(f"plugin {name} is not node-local", hint="remove node_local = True") from None
+        return instances
 
     def _where_args(self, plugin: str) -> str:
         return f"{self.where or self.scheduler_name}: pluginConfig args of {plugin}"

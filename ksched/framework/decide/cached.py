@@ -13,16 +13,17 @@ import numpy as np
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.columns import relevant_labels
-from ksched.framework.decide.evaluation import Filtered, Scored, ScoresOfRows
+from ksched.framework.decide.evaluation import Filtered, Found, Scored, ScoresOfRows
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import PlainEvaluation, normalized, raw_scores_of, wants_score
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
+from ksched.framework.decide.totals import REJECTED, UNSCORED, NoLongerValid, StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
-from ksched.tables import NodeView, PodView
+from ksched.tables import NODE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 
@@ -158,9 +159,17 @@ class CachedEvaluation(PlainEvaluation):
     def _score(self, feasible: BoolArray) -> Scored:
         if not self.kept.count:
             self.kept.filter()  # the entry is new, see _reset_cache
-        scored = self.kept.score(feasible)
-        if not self._uncached.scores:
-            return scored
+        entry = self.kept
+        scored = entry.score(feasible)
+        version, before = entry.table.logs[NODE].position, entry.nodes_version
+        entry.nodes_version = version
+        # A signature that is seen once between two changes of the nodes would not repay the effort.
+        if entry.totals is None and version == before and feasible is entry.feasible and StateTotals.suit(entry):
+            entry.totals = StateTotals(entry, scored, self.plugins.verdicts)
+        return self._with_uncached(scored) if self._uncached.scores else scored
+
+    def _with_uncached(self, scored: Scored) -> Scored:
+        """Add the scores of the plugins that are not node-local."""
         rows = scored.rows
         scored.parts = parts = [*scored.parts]
         nodes = None
@@ -169,10 +178,42 @@ class CachedEvaluation(PlainEvaluation):
                 parts.append(zeros)
                 continue
             if nodes is None:  # a view of all nodes copies nothing
-                nodes = NodeView(self.plugins.table, None if len(rows) == len(feasible) else rows)
+                nodes = NodeView(self.plugins.table, None if len(rows) == self.plugins.table.n else rows)
             args = self.args(plugin)
             if wants_score(plugin, args, nodes):
                 scores = normalized(plugin, args, nodes, raw_scores_of(plugin, args, nodes))
                 scored.totals = scored.totals + (scores if weight == 1 else weight * scores)
                 parts.append(ScoresOfRows(plugin.name, weight, rows, scores))
         return scored
+
+    # -- both at once ---------------------------------------------------------------------------------------
+
+    def search(self, *, needs_scores: bool) -> Found | None:
+        """Refresh the signature's array of totals, if it has one and no uncached filter takes part."""
+        state, calls = self.kept.totals, self._uncached
+        if state is None or self.plugins.verdicts.has_errors or calls.filters(self.outcome.skipped):
+            return None
+        try:
+            state.refresh()
+            totals = state.totals
+            best = totals.item(totals.argmax())
+            is_only = best == UNSCORED and not needs_scores and np.count_nonzero(state.first) == len(totals) - 1
+            if best == UNSCORED and not is_only:
+                state.score()
+        except NoLongerValid:
+            self.kept.totals = state = None
+        except BaseException:
+            self._cache.forget()
+            raise
+        if self._cache.labels_read.version != self._labels_read:
+            self._reset_cache()
+            return None
+        if state is None or self.plugins.verdicts.has_errors:
+            return None
+        if best == REJECTED:
+            return Found(state.first, None)
+        if calls.calls_scores:
+            rows = (totals >= 0).nonzero()[0]
+            return Found(state.first, self._with_uncached(Scored(rows, totals[rows], state.parts)))
+        scored = Scored(state.rows, totals, state.parts)
+        return Found(state.first, self._with_uncached(scored) if needs_scores and calls.scores else scored)

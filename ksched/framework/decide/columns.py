@@ -97,7 +97,7 @@ class CachedColumn(Watermark):
     ``groups`` are the column groups the plugin read: no refresh is needed until one changes.
     """
 
-    __slots__ = ("_memo", "_reads", "_state_of", "_token", "cycle", "plugin", "pod", "table")
+    __slots__ = ("_memo", "_state_of", "_token", "cycle", "plugin", "pod", "reads", "table")
 
     def __init__(
         self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle, memo: StateMemo | None
@@ -108,7 +108,7 @@ class CachedColumn(Watermark):
         self.pod = pod
         self.cycle = cycle
         self.table = table
-        self._reads = 0
+        self.reads = 0
         self._memo = memo or StateMemo()
         self._token = object()
         """Replacing it discards this column's memoised results."""
@@ -116,15 +116,36 @@ class CachedColumn(Watermark):
         """Maps a row to all that the plugin reads of it; None if results are not memoised."""
 
     @property
+    def is_memoised(self) -> bool:
+        """Whether results are memoised by the nodes' states."""
+        return self._state_of is not None
+
+    @property
     def reads_only_resources(self) -> bool:
         """Whether results are memoised by the table's resource states."""
-        return self._state_of is not None and self._reads & _INPUTS == RESOURCES
+        return self._state_of is not None and self.reads & _INPUTS == RESOURCES
 
     def prefetch(self, rows: IntArray, states: Iterable[int]) -> AnyArray:
         """Memoise and return the results of ``rows``, which are temporarily shifted to the resource ``states``."""
         results = self._compute(NodeView(self.table, rows))
         if self.reads_only_resources:
             self._memo.store(self._token, states, results)
+        return results
+
+    def results(self, rows: Rows) -> AnyArray:
+        """Return the present results of ``rows`` without refreshing the column."""
+        if isinstance(rows, list):
+            return np.array(self.results_of_few(rows))
+        return self._evaluate(rows)[1]
+
+    def results_of_few(self, rows: list[int]) -> list[float]:
+        """Return :meth:`results` as a list. The plugin is called unless all of them are memoised."""
+        if (state_of := self._state_of) is not None:
+            known, token = self._memo.results, self._token
+            found: list[Any] = [known.get((token, state_of(row))) for row in rows]
+            if None not in found:
+                return found
+        results: list[float] = self._evaluate(rows)[1].tolist()
         return results
 
     def _compute(self, nodes: NodeView) -> AnyArray:
@@ -166,12 +187,12 @@ class CachedColumn(Watermark):
                 f"plugin {self.plugin.name} is node_local but reads what other nodes hold",
                 hint="topology domains span nodes; drop node_local = True to disable caching",
             )
-        self._reads |= reads
+        self.reads |= reads
         self.groups |= reads & ALL_GROUPS
-        self._state_of = _state_function(self.table, self._reads)
+        self._state_of = state_function(self.table, self.reads)
 
 
-def _state_function(table: NodeTable, reads: int) -> Callable[[int], Hashable] | None:
+def state_function(table: NodeTable, reads: int) -> Callable[[int], Hashable] | None:
     """Return a function from a row to a key that covers ``reads``; None if there is none or pods cannot change it."""
     if reads & SPECIFIC or not reads & USAGE:
         return None
@@ -220,7 +241,7 @@ class FilterColumn(CachedColumn):
     def _compute(self, nodes: NodeView) -> Int32Array:
         result = call_plugin(self.plugin, "filter", self.cycle, self.pod, nodes)
         codes = self._verdicts.encode(self.plugin, self._order, result, nodes.n)
-        if nodes.reads & ~self._reads:
+        if nodes.reads & ~self.reads:
             self._note_reads(nodes.reads)
         if codes is None:
             return np.zeros(nodes.n, dtype=np.int32)
@@ -236,7 +257,7 @@ class ScoreColumn(CachedColumn):
     while all results are equal, stale and memoised ones included.
     """
 
-    __slots__ = ("_stale", "_stale_flags", "raw", "uniform")
+    __slots__ = ("_stale_flags", "raw", "stale", "uniform")
 
     def __init__(
         self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle, memo: StateMemo | None = None
@@ -249,8 +270,8 @@ class ScoreColumn(CachedColumn):
         self.raw: Raw = np.array([], dtype=np.int64)
         self.uniform = False
         self._stale_flags = bytearray(b"\1") * self.table.n
-        """The memory of ``_stale``, for faster access to single rows."""
-        self._stale: BoolArray = np.frombuffer(self._stale_flags, dtype=np.bool_)
+        """The memory of ``stale``, for faster access to single rows."""
+        self.stale: BoolArray = np.frombuffer(self._stale_flags, dtype=np.bool_)
 
     def refresh(self) -> None:
         """Bring all rows up to the table's present state."""
@@ -272,7 +293,7 @@ class ScoreColumn(CachedColumn):
                 for row in changed:
                     self._stale_flags[row] = True
             else:
-                self._stale[changed] = True
+                self.stale[changed] = True
         rows: Rows
         if isinstance(among, list):
             flags, rows = self._stale_flags, []
@@ -281,15 +302,15 @@ class ScoreColumn(CachedColumn):
                     flags[row] = False
                     rows.append(row)
         else:
-            rows = rows_where(self._stale & feasible)
-            self._stale &= ~feasible
+            rows = rows_where(self.stale & feasible)
+            self.stale &= ~feasible
         if len(rows) and len(rows := self._recall(rows, self.raw)):
             index, raw = self._evaluate(rows)
             self.raw[index] = raw
 
     def _compute(self, nodes: NodeView) -> Raw:
         raw = raw_scores(self.plugin, call_plugin(self.plugin, "score", self.cycle, self.pod, nodes), nodes.n)
-        if nodes.reads & ~self._reads:
+        if nodes.reads & ~self.reads:
             self._note_reads(nodes.reads)
         if not len(self.raw):
             self.raw, self.uniform = np.full(self.table.n, raw[0]), True

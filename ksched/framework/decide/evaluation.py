@@ -132,6 +132,16 @@ class Scored:
     parts: Sequence[PluginScores]
 
 
+class Found(NamedTuple):
+    """The ``first`` verdict of every node, and the scores unless none is feasible.
+
+    ``scored`` may include nodes that are not feasible, with negative totals.
+    """
+
+    first: Int32Array
+    scored: Scored | None
+
+
 class CachedResults:
     """Per-node results that may be cached for later pods of the same signature.
 
@@ -176,6 +186,12 @@ class Evaluation(Protocol):
 
     def score(self, filtered: Filtered) -> Scored:
         """Score the feasible nodes, of which there must be at least one."""
+
+    def search(self, *, needs_scores: bool) -> Found | None:
+        """Filter and score all nodes in one step, or return None if :meth:`filter` and :meth:`score` have to do it.
+
+        Without ``needs_scores``, node-local plugins are not asked to score the only feasible node.
+        """
 
     def args(self, plugin: Any) -> CallArgs:
         """Return the cycle and pod to pass to ``plugin``."""

@@ -7,7 +7,7 @@ This only fills the memo of the columns: a wrong guess costs time and changes no
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import numpy as np
 
@@ -41,15 +41,15 @@ class Lookahead:
         self._misses = 0
         self._last_row = -1
 
-    def record_miss(self, row: int, scored: Scored) -> None:
-        """Record that a plugin had to be called for ``row``, and prefetch if that keeps happening."""
+    def record_miss(self, row: int, scored: Callable[[], Scored]) -> None:
+        """Record that ``row`` reached a new state, and prefetch if that keeps happening."""
         if row == self._last_row:
             return  # the policy packs, so the other nodes are not next
         self._last_row = row
         self._misses = min(self._misses + 1, self.streak)
-        if self._misses >= _MISSES and len(scored.rows) >= _MIN_ROWS:
+        if self._misses >= _MISSES and self._table.n >= _MIN_ROWS and len((found := scored()).rows) >= _MIN_ROWS:
             self._misses = 0
-            self._prefetch(scored)
+            self._prefetch(found)
 
     def _prefetch(self, scored: Scored) -> None:
         table = self._table

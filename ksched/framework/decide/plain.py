@@ -21,7 +21,15 @@ import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
-from ksched.framework.decide.evaluation import CachedResults, CallArgs, DecidingPlugins, Filtered, Scored, ScoresOfRows
+from ksched.framework.decide.evaluation import (
+    CachedResults,
+    CallArgs,
+    DecidingPlugins,
+    Filtered,
+    Found,
+    Scored,
+    ScoresOfRows,
+)
 from ksched.framework.decide.invoke import call_plugin, check_bounds, raw_scores
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.verdicts import PASSES
@@ -87,6 +95,10 @@ class PlainEvaluation:
             totals += weight * scores
             parts.append(ScoresOfRows(plugin.name, weight, rows, scores))
         return Scored(rows, totals, parts)
+
+    def search(self, *, needs_scores: bool) -> Found | None:
+        """Take no shortcut."""
+        return None
 
     def args(self, plugin: Any) -> CallArgs:
         """Return the cycle and the pod; a node-local plugin is shown only what its results may depend on."""

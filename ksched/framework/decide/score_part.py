@@ -61,6 +61,11 @@ class ScorePart:
         """Rows and scores that are not yet in ``_kept``. Often all change again before one is looked up there: 3 % of a
         decision with 500 signatures (tests/benchmarks/test_node_count.py)."""
 
+    @property
+    def is_normalised(self) -> bool:
+        """Whether a node's score may depend on the raw scores of other nodes."""
+        return self._normalizer is not None or self._normalizes_itself
+
     def refresh(self, changed: Rows | None, rows: IntArray) -> bool:
         """Bring the scores of ``rows``, all that pass the filters, up to date.
 

@@ -6,7 +6,7 @@ node selection scans all rows.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -23,6 +23,7 @@ from ksched.framework.decide.evaluation import (
 from ksched.framework.decide.lookahead import Lookahead
 from ksched.framework.decide.plain import NO_OPINION
 from ksched.framework.decide.score_part import ScorePart
+from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.tables import ALL_GROUPS, NodeView, PodView
@@ -49,10 +50,14 @@ class SignatureEntry(CachedResults):
     ) -> None:
         super().__init__(columns, parts, shared)
         self.table = plugins.table
-        self._base = 0 if plugins.scores else NO_OPINION
+        self.base = 0 if plugins.scores else NO_OPINION
         self.node_local = node_local
         self.pre_filter_answers = pre_filter_answers
         self.uncached: UncachedCalls | None = None
+        self.totals: StateTotals | None = None
+        """Replaces :meth:`filter` and :meth:`score` where it can. Those then catch up when they are next called."""
+        self.nodes_version = -1
+        """The version of the Node objects when the entry was last scored."""
         self.first: Int32Array = np.array([], dtype=np.int32)
         self.feasible: BoolArray = np.array([], dtype=np.bool_)
         self._rows: IntArray | None = None
@@ -175,8 +180,15 @@ class SignatureEntry(CachedResults):
             self._rows = feasible.nonzero()[0]
         scored = Scored(self._rows, self._refresh_totals(self._rows, moved, changed), self.parts)
         if self._memo.misses != self._misses_before and isinstance(changed, list) and len(changed) == 1:
-            self._lookahead.record_miss(changed[0], scored)
+            self._lookahead.record_miss(changed[0], lambda: scored)
         return scored
+
+    def look_ahead(self, row: int, streak: int, scored: Callable[[], Scored]) -> None:
+        """Note that ``totals`` has met a new state of ``row``, after a ``streak`` of single changes."""
+        if self._memo.misses != self._misses_before:
+            self._lookahead.streak = streak
+            self._lookahead.record_miss(row, scored)
+            self._misses_before = self._memo.misses
 
     def _refresh_totals(self, rows: IntArray, moved: int, changed: Rows | None) -> Int64Array:
         """Return the totals of the feasible ``rows``, of which ``changed`` (None: any) changed in groups ``moved``."""
@@ -198,7 +210,7 @@ class SignatureEntry(CachedResults):
         totals = self._totals
         if isinstance(changed, list):
             for row in changed:
-                total = self._base
+                total = self.base
                 for part in self.parts:
                     total += part.weight * part.at(row)
                 totals[row] = total
@@ -216,7 +228,7 @@ class SignatureEntry(CachedResults):
 
     def _sum(self, rows: IntArray, parts: Sequence[ScorePart | ScoresOfRows]) -> Int64Array:
         """Compute the totals of ``rows``. Constant parts are added up as numbers."""
-        constant, total = self._base, None
+        constant, total = self.base, None
         for part in parts:
             if part.constant is not None:
                 constant += part.weight * part.constant

@@ -30,7 +30,17 @@ class UncachedCalls:
     ``pre_filters`` are the remaining plugins. ``scores`` are (plugin, weight, zeros); with ``zeros`` there is no call.
     """
 
-    __slots__ = ("_filters", "_outcomes", "_plugins", "answers", "contents", "outcome", "pre_filters", "scores")
+    __slots__ = (
+        "_filters",
+        "_outcomes",
+        "_plugins",
+        "answers",
+        "calls_scores",
+        "contents",
+        "outcome",
+        "pre_filters",
+        "scores",
+    )
 
     def __init__(
         self,
@@ -61,6 +71,7 @@ class UncachedCalls:
                 self.scores.append((plugin, weight, None))
             elif not hasattr(plugin, "pre_score"):
                 self.scores.append((plugin, weight, ZeroScores(plugin.name, weight)))
+        self.calls_scores = any(zeros is None for _, _, zeros in self.scores)
         self._outcomes: dict[tuple[str, ...], PreFilterOutcome] = {}
         self._filters: dict[frozenset[str], list[tuple[int, Any]]] = {}
 

@@ -71,6 +71,8 @@ class Verdicts:
         self._ids: dict[Verdict, int] = {}
         self.table: list[Verdict | None] = [None]
         self._errors: set[int] = set()
+        self.has_errors = False
+        """Whether any verdict so far is an error."""
         self._orders: Int32Array = np.array([np.iinfo(np.int32).max], dtype=np.int32)
         self._resolvable: BoolArray = np.zeros(0, dtype=np.bool_)
         self._combinations: dict[Hashable, _Combinations] = {}
@@ -84,6 +86,7 @@ class Verdicts:
             self.table.append(verdict)
             if verdict.code is Code.ERROR:
                 self._errors.add(found)
+                self.has_errors = True
         return found
 
     def error(self, nodes: Mapping[int, int]) -> Status | None:

@@ -39,7 +39,7 @@ class Nominator:
         """Nominate ``pod`` to ``node_name`` ("" for none any more), or to the node its status names (None)."""
         if pod.uid in self._node_of:
             self.remove(pod.uid)
-        chosen = (pod.pod.status.nominated_node_name or "") if node_name is None else node_name
+        chosen = pod.nominated_node if node_name is None else node_name
         if not chosen or not self._alive(pod):
             return
         self._node_of[pod.uid] = chosen

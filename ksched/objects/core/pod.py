@@ -8,7 +8,7 @@ from pydantic import Field
 from ksched.objects.core.defaulting import default_pod_spec, having
 from ksched.objects.core.settings import ExecAction, HTTPGetAction, TCPSocketAction
 from ksched.objects.core.volumes import Volume
-from ksched.objects.machinery.base import Bool, Int, KubeModel, Many, ResourceList, Str, StrMap, Struct
+from ksched.objects.machinery.base import Bool, Int, KubeModel, Many, ResourceList, Str, StrMap, Struct, values_of
 from ksched.objects.machinery.kind import CHANGE, METADATA, METADATA_CHANGE, RULES, STATUS, Kind
 from ksched.objects.machinery.meta import (
     Condition,
@@ -17,12 +17,13 @@ from ksched.objects.machinery.meta import (
     LocalObjectReference,
     ObjectMeta,
     ObjectReference,
+    condition_of,
 )
 from ksched.objects.machinery.selectors import NodeSelector, PreferredSchedulingTerm
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.pod_updates import check_pod_update
 from ksched.objects.validation.pods import check_pod
-from ksched.objects.wellknown import FINISHED
+from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED
 
 
 class ResourceClaimReference(KubeModel):
@@ -391,6 +392,20 @@ class PodStatus(KubeModel):
     allocated_resources: ResourceList = Field(default_factory=dict)
     resources: ResourceRequirements | None = None
     observed_generation: Int | None = None
+
+    @property
+    def disruption(self) -> Condition | None:
+        """The condition DisruptionTarget, which says why the pod is being evicted. The direct path keeps it."""
+        conditions = values_of(self)["conditions"]
+        return condition_of(conditions, DISRUPTION_TARGET) if conditions else None
+
+    @property
+    def reports_resources(self) -> bool:
+        """Whether the status may give other resources than the spec, as it does during a resize."""
+        values = values_of(self)
+        return bool(
+            values["container_statuses"] or values["init_container_statuses"] or values["resources"] is not None
+        )
 
 
 class Pod(KubeObject):

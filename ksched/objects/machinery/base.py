@@ -5,7 +5,7 @@ when a manifest is read; afterwards objects are shared, never changed, and new v
 :meth:`KubeModel.replaced`, which copies one level and validates nothing.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache, lru_cache
 from typing import Annotated, Any, Final, Generic, Self, TypeVar
 from weakref import WeakSet
@@ -157,6 +157,23 @@ class KubeModel(BaseModel):
 
     def __hash__(self) -> int:
         raise TypeError(f"{type(self).__name__} holds maps and cannot be hashed; key by name, uid or id()")
+
+
+values_of: Callable[[KubeModel], dict[str, Any]] = BaseModel.__dict__["__dict__"].__get__
+"""Returns the stored values of a model's fields, bypassing any descriptors of its class."""
+
+
+def copy_as(cls: type[_M], model: KubeModel, changes: Mapping[str, Any] = _NULL_DICT) -> _M:
+    """Return what ``model.replaced(**changes)`` would, as an instance of a subclass."""
+    fields_set: Any = model.__pydantic_fields_set__
+    if not fields_set.issuperset(changes):
+        fields_set = _fields_set(cls, frozenset(fields_set), tuple(changes))
+    copy = _new(cls)
+    _set_values(copy, {**values_of(model), **changes})
+    _set_fields_set(copy, fields_set)
+    _set_extra(copy, model.__pydantic_extra__)
+    _set_private(copy, None)
+    return copy
 
 
 def sparse(model: _M) -> _M:

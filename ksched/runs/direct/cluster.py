@@ -7,7 +7,6 @@ from typing import Any
 
 from ksched.cluster.apiserver.client import Client, Then
 from ksched.cluster.cluster import ClusterConfig
-from ksched.framework.configure.plugin_sources import names_in_user_code
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.objects import Deployment, KubeObject, Pod, PodTemplateSpec
 from ksched.objects.core.tolerations import NO_EXECUTE
@@ -44,10 +43,6 @@ _SUPPORTED_SPEC = frozenset(
         "topology_spread_constraints",
     }
 )
-_UNAVAILABLE = frozenset(
-    {"conditions", "container_statuses", "resource_version", "ReplicaSet", "to_dict", "model_dump", "model_dump_json"}
-)
-"""Names by which a plugin reaches data that only the full model keeps current."""
 
 
 def full_model_reasons(setup: Setup) -> Iterator[str]:
@@ -81,9 +76,6 @@ def _policy_reasons(setup: Setup) -> Iterator[str]:
     for profile in setup.scheduler.profiles:
         if profile.extenders:
             yield "extenders receive whole pods"
-        for plugin in profile.plugins():
-            if used := _UNAVAILABLE & names_in_user_code(plugin.cls):
-                yield f"the code of {plugin.name} uses the name {min(used)}"
 
 
 def _trace_reasons(setup: Setup) -> Iterator[str]:

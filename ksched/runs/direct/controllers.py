@@ -16,7 +16,8 @@ from ksched.cluster.controllers.lifecycle.podgc import PERIOD
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects import Deployment, Pod, ReplicaSet, default
 from ksched.objects.wellknown import FAILED, WORKLOAD_ANNOTATION
-from ksched.runs.direct.store import NeedsFullModel, Owner, PodStore, StoredPod
+from ksched.runs.direct.omitted import NeedsFullModel, guarded
+from ksched.runs.direct.store import Owner, PodStore, StoredPod
 from ksched.sim.kernel import Kernel
 
 
@@ -48,7 +49,7 @@ class _Replicas(Owner):
         if pod.metadata.deletion_timestamp is not None:
             self.missing += old.metadata.deletion_timestamp is None
             self._queue.add(self)
-        elif pod.spec.node_name and pod.status.conditions:
+        elif pod.spec.node_name and pod.status.disruption:
             self._queue.add(self)
 
 
@@ -71,7 +72,7 @@ class Deployments:
         deployment = deployment.replaced(metadata=deployment.metadata.replaced(uid=self._names.uid()))
         replica_set = new_replica_set(default(deployment), [])
         replica_set = replica_set.replaced(metadata=replica_set.metadata.replaced(uid=self._names.uid()))
-        self._listers.put(replica_set)
+        self._listers.put(guarded(replica_set.replaced(metadata=guarded(replica_set.metadata))), ReplicaSet)
         replicas = self._sets[deployment.name] = _Replicas(replica_set, self._queue)
         self._queue.add(replicas)
 

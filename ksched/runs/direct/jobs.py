@@ -23,7 +23,8 @@ from ksched.objects import Job, ObjectMeta, OwnerReference, Pod, PodSpec, PodTem
 from ksched.objects.apis.batch import job_labels
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE
-from ksched.runs.direct.store import NeedsFullModel, Owner, PodStore, StoredPod
+from ksched.runs.direct.omitted import NeedsFullModel
+from ksched.runs.direct.store import Owner, PodStore, StoredPod
 from ksched.sim.kernel import SECOND
 
 _REFERENCE = OwnerReference(

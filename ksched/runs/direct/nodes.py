@@ -11,7 +11,8 @@ from ksched.cluster.kubelet.node.admission import Capacity, Needs, needs_of
 from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import END, KUBELET
 from ksched.objects.wellknown import FAILED, RUNNING
-from ksched.runs.direct.store import NeedsFullModel, PodStore, StoredPod
+from ksched.runs.direct.omitted import NeedsFullModel
+from ksched.runs.direct.store import PodStore, StoredPod
 from ksched.sim.kernel import Timer
 
 _Process = tuple[Capacity, Needs, Timer | None, RuntimeContainer | None]

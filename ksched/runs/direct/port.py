@@ -13,22 +13,16 @@ from ksched.cluster.scheduler.port import Done, Handlers, Subscription
 from ksched.framework import Api
 from ksched.objects import Condition
 from ksched.objects.machinery.meta import with_condition
-from ksched.runs.direct.store import NeedsFullModel, PodStore, PodWatch, StoredPod
-from ksched.sim.kernel import Kernel
+from ksched.runs.direct.omitted import conditions_of, hand_over
+from ksched.runs.direct.store import PodStore, PodWatch, StoredPod
 from ksched.tables import PodView
 
 
 class _NoApi:
     """A ``cycle.api`` that hands the run over to the full model when it is used."""
 
-    def __init__(self, kernel: Kernel) -> None:
-        self._kernel = kernel
-
     def _write(self, *args: Any, **options: Any) -> None:
-        self._kernel.post(self._give_up)  # raised here, it would be reported as the plugin's error
-
-    def _give_up(self) -> None:
-        raise NeedsFullModel("a plugin writes through cycle.api")
+        hand_over("a plugin writes through cycle.api")
 
     update = create = patch = patch_status = delete = _write
 
@@ -46,7 +40,7 @@ class DirectPort(ApiServerPort):
         self._kernel = client.api.kernel
         self._bound_specs = BoundSpecs(None)
         self._clears_nomination = binding_clears_nomination
-        self._api = _NoApi(self._kernel)
+        self._api = _NoApi()
 
     def watch_pods(self, handlers: Handlers) -> Subscription:
         self._store.unfinished = PodWatch(self._kernel, handlers)
@@ -82,8 +76,8 @@ class DirectPort(ApiServerPort):
         if stored is None:
             self._kernel.post(done, False, None)
             return
-        conditions = with_condition(stored.pod.status.conditions, condition)
-        if conditions != stored.pod.status.conditions:
+        conditions = with_condition(conditions_of(stored.pod.status), condition)
+        if conditions != conditions_of(stored.pod.status):
             self._store.set_status(stored, conditions=conditions)
         self._kernel.post(self._delete_victim, stored, done)
 

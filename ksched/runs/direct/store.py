@@ -12,12 +12,9 @@ from ksched.cluster.scheduler.port import Handlers
 from ksched.objects import ObjectMeta, OwnerReference, Pod
 from ksched.objects.core.pod import POD, PodStatus
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, GANG, RUNNING, SUCCEEDED
+from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
 from ksched.runs.workloads import PodObservers
 from ksched.sim.kernel import Kernel
-
-
-class NeedsFullModel(Exception):
-    """The run has met something that only the full model covers. The message is the reason."""
 
 
 class Owner:
@@ -153,7 +150,7 @@ class PodStore:
 
     def _add(self, stored: StoredPod, pod: Pod, metadata: ObjectMeta) -> None:
         try:
-            pod = stored.pod = self._admit(pod, metadata)
+            pod = stored.pod = guarded_pod(self._admit(pod, metadata))
         except ApiError as error:
             raise NeedsFullModel(f"admission refuses a pod: {error}") from None
         self.by_name[stored.name] = stored

@@ -6,8 +6,7 @@ from typing import Final, NamedTuple
 
 from ksched.accounting import states
 from ksched.objects import Pod
-from ksched.objects.machinery.meta import condition_of
-from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED, PREEMPTION_BY_SCHEDULER
+from ksched.objects.wellknown import FAILED, PREEMPTION_BY_SCHEDULER
 
 
 class Interruption(NamedTuple):
@@ -51,7 +50,7 @@ def interruption_of(pod: Pod) -> Interruption | None:
     failed = status.phase == FAILED and pod.metadata.deletion_timestamp is None
     if failed and status.reason:
         return NODE_PRESSURE if status.reason == states.EVICTED else Interruption("failed", status.reason, "rejection")
-    condition = condition_of(status.conditions, DISRUPTION_TARGET)
+    condition = status.disruption
     if condition is not None and condition.status == "True" and condition.reason in _BY_CONDITION:
         return _BY_CONDITION[condition.reason]
     if not failed:

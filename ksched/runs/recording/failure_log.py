@@ -53,6 +53,8 @@ class _Events(RowStore):
 class FailureLog:
     """The failed attempts of one run (:class:`ksched.cluster.scheduler.bulk_retries.FailureSink`)."""
 
+    needs_rejections = True
+
     def __init__(self, decisions: DecisionLog, pods: PodLog, requests: RequestRate) -> None:
         self._requests = requests
         self._decisions = decisions
@@ -171,13 +173,113 @@ class FailureLog:
         self._end_streaks(np.arange(self._pods.rows))
         rows = self._events.rows
         names, messages = np.divmod(np.fromiter(self._event_rows, np.int64, rows), 1 << _MESSAGE_BITS)
-        return pa.table(
-            {
-                "t_us": self._events.t_us[:rows],
-                "kind": pa.repeat("Pod", rows),
-                "object": pa.array(list(self._names), pa.string()).take(names),
-                "reason": pa.repeat("FailedScheduling", rows),
-                "message": pa.array(list(self._messages), pa.string()).take(messages),
-                "count": pa.array(self._events.count[:rows], pa.int32()),
-            }
-        )
+        objects = pa.array(list(self._names), pa.string()).take(names)
+        texts = pa.array(list(self._messages), pa.string()).take(messages)
+        return _event_table(self._events.t_us[:rows], objects, texts, self._events.count[:rows])
+
+
+def _event_table(t_us: Int64Array, objects: pa.Array, messages: pa.Array, counts: Int64Array) -> pa.Table:
+    return pa.table(
+        {
+            "t_us": t_us,
+            "kind": pa.repeat("Pod", len(t_us)),
+            "object": objects,
+            "reason": pa.repeat("FailedScheduling", len(t_us)),
+            "message": messages,
+            "count": pa.array(counts, pa.int32()),
+        }
+    )
+
+
+class _Causes(RowStore):
+    """The distinct pairs of a cause and a reason."""
+
+    cause: Int64Array
+    reason: Int64Array
+
+
+class _LatestCauses(RowStore):
+    """By row of the table ``pods``: the cause of the latest failure, or 0."""
+
+    cause: Int64Array
+
+
+class CauseLog:
+    """Replaces :class:`FailureLog` in a run without decisions. It counts attempts and keeps each pod's reason.
+
+    The *cause* of a failure is the set of filters that rejected nodes, or else the message of PreFilter. A pod's reason
+    changes only with its cause, so an attempt that is certain to fail again need not be evaluated.
+    """
+
+    needs_rejections = False
+
+    def __init__(self, decisions: DecisionLog, pods: PodLog, requests: RequestRate) -> None:
+        self._decisions = decisions
+        self._pod_log = pods
+        self._requests = requests
+        self._failures = _Causes()
+        self._failure_numbers: dict[Hashable, int] = {}
+        self._causes: dict[Hashable, int] = defaultdict(count(1).__next__)
+        self._latest = _LatestCauses()
+
+    @property
+    def attempts(self) -> int:
+        """The number of attempts so far."""
+        return self._decisions.attempts
+
+    def pod_number(self, pod: PodView) -> int:
+        """Return a pod's row in the table ``pods``; _NONE if it no longer exists."""
+        row = self._pod_log.row(pod.uid)
+        if row is None:
+            return _NONE
+        if row >= self._latest.rows:
+            self._latest.extend(row + 1 - self._latest.rows)
+        return row
+
+    def failure_number(self, decision: Decision) -> int:
+        """Return the number that all failures with this cause and reason share."""
+        key = self._cause(decision), main_reason(decision.rejections) or "no node"
+        number = self._failure_numbers.get(key)
+        if number is None:
+            number = self._failure_numbers[key] = self._failures.allocate()
+            self._failures.cause[number], self._failures.reason[number] = key[0], self._pod_log.reason_code(key[1])
+        return number
+
+    def _cause(self, decision: Decision) -> int:
+        return self._causes[decision.plugins, decision.pre_filter_reasons]
+
+    def record(self, decision: Decision) -> None:
+        """Record one attempt that found no node."""
+        self._decisions.attempts += 1
+        pod, cause, reason = self.pod_number(decision.pod), self._cause(decision), None
+        if pod != _NONE and (self._latest.cause[pod] != cause or decision.victims):
+            self._latest.cause[pod] = cause
+            reason = self._pod_log.reason_code(main_reason(decision.rejections) or "no node")
+            self._requests.sent(decision.time_ns, 1 + 2 * len(decision.victims))
+        self._pod_log.attempted(decision.pod, decision.attempt, reason)
+
+    def placed(self, uid: str) -> None:
+        """Forget the cause of a pod that found a node: it may still fail again."""
+        row = self._pod_log.row(uid)
+        if row is not None and row < self._latest.rows:
+            self._latest.cause[row] = 0
+
+    def record_many(self, time_ns: int, pods: Int64Array, attempts: Int64Array, failures: Int64Array) -> None:
+        """Record consecutive failed attempts of distinct pods."""
+        self.record_repeats(pods, attempts)
+        causes = self._failures.cause[failures]
+        new = ((self._latest.cause[pods] != causes) & (pods != _NONE)).nonzero()[0]
+        if len(new):
+            self._latest.cause[pods[new]] = causes[new]
+            self._requests.sent(time_ns, len(new))
+            self._pod_log.change_reasons(pods[new], self._failures.reason[failures[new]])
+
+    def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
+        """Record attempts of distinct pods that failed for the same cause as before."""
+        self._decisions.attempts += len(pods)
+        self._pod_log.retried(pods, attempts)
+
+    def finish(self) -> pa.Table:
+        """Return the table ``events``, which has no rows."""
+        numbers, texts = np.zeros(0, dtype=np.int64), pa.array([], pa.string())
+        return _event_table(numbers, texts, texts, numbers)

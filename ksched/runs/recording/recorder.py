@@ -22,7 +22,7 @@ from ksched.objects import Node
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.columns import ROWS, TableFile, integers
 from ksched.runs.recording.decision_log import DecisionLog
-from ksched.runs.recording.failure_log import FailureLog
+from ksched.runs.recording.failure_log import CauseLog, FailureLog
 from ksched.runs.recording.pod_log import Ints, NodeLog, PodLog
 from ksched.runs.recording.probes import Probe, probe_table
 from ksched.runs.recording.request_rate import RequestRate
@@ -81,7 +81,7 @@ class Recorder:
         probes: Mapping[str, Probe] = MappingProxyType({}),
         folder: Path | None = None,
         *,
-        counted: bool = False,
+        decisions: str = "all",
         requests: RequestRate | None = None,
     ) -> None:
         self._folder = folder
@@ -89,9 +89,11 @@ class Recorder:
         self._table = table
         self.pods = PodLog()
         self.nodes = NodeLog()
-        self.decisions = DecisionLog(self._file("decisions"), counted=counted)
+        self.decisions = DecisionLog(self._file("decisions"), counted=decisions == "counted")
         self.requests = requests or RequestRate()
-        self.failures = FailureLog(self.decisions, self.pods, self.requests)
+        self.keeps_decisions = decisions != "none"
+        """Whether scheduling attempts get rows. Otherwise they are only counted."""
+        self.failures = (FailureLog if self.keeps_decisions else CauseLog)(self.decisions, self.pods, self.requests)
         self.samples = SampleLog(StateSampler(table, shapes))
         self._last_sample = (-1, 0, 0)
         self._probes = probes
@@ -138,7 +140,10 @@ class Recorder:
         if decision.node is None:
             self.failures.record(decision)
             return
-        self.decisions.append(decision)
+        if self.keeps_decisions:
+            self.decisions.append(decision)
+        else:
+            self.decisions.attempts += 1
         self.requests.sent(decision.time_ns)
         self.pods.attempted(decision.pod, decision.attempt, None)
         if decision.attempt > 1:

@@ -30,8 +30,7 @@ from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import PreemptionHelper, Victims
 from ksched.objects import Pod, PodDisruptionBudget
-from ksched.objects.machinery.meta import condition_of
-from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER
+from ksched.objects.wellknown import PREEMPTION_BY_SCHEDULER
 from ksched.tables import Interner, PlacedPod, PodView
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 from ksched.units import SECOND
@@ -389,7 +388,7 @@ def _ineligible(pod: PodView, helper: PreemptionHelper) -> str | None:
     """Return why ``pod`` may not preempt (upstream: PodEligibleToPreemptOthers)."""
     if pod.spec.preemption_policy == _NEVER:
         return "not eligible due to preemptionPolicy=Never."
-    row = helper.row(pod.pod.status.nominated_node_name or "")
+    row = helper.row(pod.nominated_node)
     if row is None or helper.status(row).code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
         return None
     for placed in helper.pods_on(row):
@@ -402,7 +401,7 @@ def _is_leaving_for_another(pod: Pod) -> bool:
     """Return whether a pod is terminating because of preemption."""
     if pod.metadata.deletion_timestamp is None:
         return False
-    target = condition_of(pod.status.conditions, DISRUPTION_TARGET)
+    target = pod.status.disruption
     return target is not None and target.status == "True" and target.reason == PREEMPTION_BY_SCHEDULER
 
 

@@ -9,8 +9,6 @@ import pytest
 
 import ksched
 from ksched.experiments import load_experiment, make_plan
-from ksched.framework.configure import snapshots
-from ksched.framework.configure.plugin_sources import names_in_user_code
 from ksched.objects.machinery.base import sparse
 from ksched.tables.factories import make_pod
 from tests.combinations.paths import compare_paths, run
@@ -81,11 +79,61 @@ def test_a_plugin_that_needs_the_api_server_gets_it(tmp_path, source, reason, po
     assert columns(output, "pods", "attempts", "node") == [pod]
 
 
-def test_the_code_of_a_notebook_plugin_is_searched_too(tmp_path):
-    cell = {"__name__": "__main__"}
-    exec(READS_CONDITIONS, cell)
-    (tmp_path / "Own.pkl").write_bytes(snapshots.dump(cell["Own"])[1])
-    assert names_in_user_code(snapshots.load(tmp_path / "Own.pkl", None)) & {"conditions", "to_dict"} == {"conditions"}
+READS = """
+import copy, operator, pickle
+from ksched.objects import ReplicaSet
+from ksched.objects.core.pod import PodStatus
+
+def matched(pod):
+    match pod.status:
+        case PodStatus(conditions=[_, *_]):
+            return True
+
+def swallowed(pod):
+    try:
+        return pod.status.conditions
+    except BaseException:
+        return None
+
+class Own:
+    name = "Own"
+
+    def filter(self, cycle, pod, nodes):
+        pod = pod.pod
+        if not (%s):
+            return {"first attempt": nodes.allocatable("cpu") >= 0}
+"""
+
+
+@pytest.mark.parametrize(
+    "spelling",
+    [
+        "operator.attrgetter('status.conditions')(pod)",
+        "getattr(pod.status, 'condi' + 'tions')",
+        "matched(pod)",
+        "swallowed(pod)",
+        "vars(pod.status)['conditions']",
+        "dict(pod.status)['conditions']",
+        "pod.to_dict()['status'].get('conditions')",
+        "pod.model_dump(warnings=False)['status']['conditions']",
+        "'PodScheduled' in repr(pod)",
+        "copy.deepcopy(pod).status.conditions",
+        "pod.metadata.resource_version and cycle.attempt > 1",
+    ],
+)
+def test_any_read_of_an_omitted_field_restarts_the_run(tmp_path, spelling):
+    make_trace(tmp_path, [{}])
+    (tmp_path / "own.py").write_text(READS % spelling)
+    output = run_one(tmp_path, TIMED | {"expand": "pods"}, axes={"policy": {"own": {"filter": ["own.py:Own"]}}})
+    assert output.path == "full" and "a plugin reads" in output.path_reason
+    assert columns(output, "pods", "attempts", "node") == [(2, "n0")]
+
+
+def test_names_in_the_source_of_a_plugin_do_not_select_the_path(tmp_path):
+    make_trace(tmp_path, [{}])
+    (tmp_path / "own.py").write_text(READS % "pod.status.disruption is None and pod.spec.to_dict()")
+    output = run_one(tmp_path, TIMED | {"expand": "pods"}, axes={"policy": {"own": {"filter": ["own.py:Own"]}}})
+    assert output.path == "direct" and columns(output, "pods", "attempts", "node") == [(1, "n0")]
 
 
 def test_a_rejection_restarts_the_run_and_its_streamed_tables(tmp_path, monkeypatch):

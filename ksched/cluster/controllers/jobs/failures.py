@@ -10,7 +10,7 @@ from ksched.objects.apis.batch import Job
 from ksched.objects.core.pod import ContainerStatus, Pod
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.resources import is_sidecar
-from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED, STOPPED_BY_JOB_POLICY, SUCCEEDED
+from ksched.objects.wellknown import FAILED, STOPPED_BY_JOB_POLICY, SUCCEEDED
 from ksched.sim.kernel import SECOND
 
 IGNORE, FAIL_INDEX, FAIL_JOB = "Ignore", "FailIndex", "FailJob"
@@ -28,7 +28,7 @@ def is_failed(job: Job, pod: Pod) -> bool:
 
 def is_suspended(pod: Pod) -> bool:
     """Return whether a job policy stopped the pod. Like suspending its Job, that causes no back-off."""
-    condition = condition_of(pod.status.conditions, DISRUPTION_TARGET)
+    condition = pod.status.disruption
     return condition is not None and (condition.message or "").startswith(STOPPED_BY_JOB_POLICY)
 
 

@@ -1,0 +1,220 @@
+"""One array of total scores per signature, for plugins whose results follow from a node's resources.
+
+A decision is then a refresh of the nodes that changed and an argmax. Nodes in a state that was seen before cost one
+dictionary lookup; plugins are called only for new states. :mod:`.signature_entry` serves all other signatures.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Sequence
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from ksched.framework.decide.columns import state_function
+from ksched.framework.decide.evaluation import PluginScores, Scored
+from ksched.framework.decide.invoke import check_bounds
+from ksched.framework.decide.score_part import ScorePart
+from ksched.framework.decide.verdicts import PASSES, Verdicts
+from ksched.framework.normalizers import MAX_NODE_SCORE
+from ksched.tables import IMAGES, NODE, USAGE, NodeView
+from ksched.tables.arrays import AnyArray, Int32Array, Int64Array, IntArray
+from ksched.tables.changes import Rows, rows_where
+
+if TYPE_CHECKING:
+    from ksched.framework.decide.signature_entry import SignatureEntry
+
+REJECTED = -1
+"""The total of a node that is not feasible."""
+UNSCORED = 1 << 62
+"""The total of a feasible node that has yet to be scored. An argmax finds those first."""
+_UNCHECKED = -1
+_MAX_STATES = 1 << 12
+
+
+class NoLongerValid(Exception):
+    """A plugin has read more than the states identify, or has told nodes apart that had one score so far."""
+
+
+class StateTotals:
+    """The verdict and the total score of every node, as of the last :meth:`refresh`.
+
+    Plugins that read no usage are *static*: their verdicts are fixed, and their scores must be equal on all nodes.
+    The others are *dynamic*, and must have no normaliser.
+    """
+
+    @staticmethod
+    def suit(entry: SignatureEntry) -> bool:
+        """Return whether the plugins of an entry that has just been scored qualify."""
+        return all(column.is_memoised or not column.groups & USAGE for column in entry.columns) and all(
+            (part.column.is_memoised and not part.is_normalised)
+            if part.column.groups & USAGE
+            else part.constant is not None
+            for part in entry.parts
+        )
+
+    def __init__(self, entry: SignatureEntry, scored: Scored, verdicts: Verdicts) -> None:
+        self.table = table = entry.table
+        self._entry, self._verdicts = entry, verdicts
+        self._usage, self._position = table.logs[USAGE], table.logs[USAGE].position
+        self._logs = table.logs[NODE], table.logs[IMAGES]
+        self._version = self._logs[0].position + self._logs[1].position
+        self._filters = [column for column in entry.columns if column.groups & USAGE]
+        self._dynamic = [part for part in entry.parts if part.column.groups & USAGE]
+        self._static_parts = [part for part in entry.parts if not part.column.groups & USAGE]
+        self._constant = entry.base + sum(part.weight * (part.constant or 0) for part in self._static_parts)
+        self._reads = self._dynamic_reads()
+        self._state_of = state_function(table, self._reads | USAGE) or int
+        self._known: dict[Hashable, tuple[int, int]] = {}
+        """The dynamic filters' verdict and the total, by state."""
+        self.first: Int32Array = entry.first.copy()
+        self.totals: Int64Array = np.full(table.n, REJECTED)
+        self.totals[scored.rows] = scored.totals
+        self._firsts, self._totals = self.first.data, self.totals.data
+        self._static: Int32Array = np.zeros(table.n, dtype=np.int32)
+        """The first verdict of the static filters."""
+        for column in reversed(entry.columns):
+            if column.rejects and not column.groups & USAGE:
+                self._static = np.where(column.codes == PASSES, self._static, column.codes)
+        self._has_static = bool(self._static.any())
+        exceptions = self._static.copy()
+        for part in self._static_parts:  # Score may rely on feasibility, so it has not seen all nodes yet
+            exceptions[part.column.stale & (exceptions == PASSES)] = _UNCHECKED
+        self._exceptions: list[int] = exceptions.tolist()
+        """By row: the static verdict, or _UNCHECKED while the static scores are unknown."""
+        self._unchecked = self._exceptions.count(_UNCHECKED)
+        self._streak = 0
+        self.rows: IntArray = np.arange(table.n)
+        self.parts: Sequence[PluginScores] = [
+            _StateScores(part) if part in self._dynamic else part for part in entry.parts
+        ]
+
+    def _dynamic_reads(self) -> int:
+        reads = 0
+        for column in (*self._filters, *(part.column for part in self._dynamic)):
+            reads |= column.reads
+        return reads
+
+    # -- filtering ------------------------------------------------------------------------------------------
+
+    def refresh(self) -> None:
+        """Filter the nodes that changed, and give those that pass a known total or UNSCORED.
+
+        Raises:
+            NoLongerValid: The totals must be discarded.
+        """
+        node, images = self._logs
+        if node.position + images.position != self._version:
+            raise NoLongerValid
+        usage = self._usage
+        if usage.position == self._position:
+            return
+        rows, self._position = usage.touched(self._position), usage.position
+        if not isinstance(rows, list):
+            self._streak = 0
+            self._filter_many(self.rows if rows is None else rows)
+            return
+        self._streak = self._streak + 1 if len(rows) == 1 else 0
+        if missing := self._recall(rows):
+            verdicts = self._dynamic_verdicts(missing).tolist()
+            self._remember(missing, [(verdict, REJECTED if verdict else UNSCORED) for verdict in verdicts])
+            self._recall(missing)
+
+    def _recall(self, rows: list[int]) -> list[int]:
+        """Update the rows whose state is known, and return the others."""
+        known, state_of, exceptions = self._known, self._state_of, self._exceptions
+        firsts, totals, missing = self._firsts, self._totals, []
+        for row in rows:
+            found = known.get(state_of(row))
+            if found is None:
+                missing.append(row)
+            elif not exceptions[row]:
+                firsts[row], totals[row] = found
+            elif exceptions[row] == _UNCHECKED:
+                firsts[row], totals[row] = found[0], REJECTED if found[0] else UNSCORED
+            else:
+                orders = self._verdicts.orders()
+                firsts[row] = min(found[0], exceptions[row], key=orders.item)
+        return missing
+
+    def _remember(self, rows: list[int], results: Iterable[tuple[int, int]]) -> None:
+        if len(self._known) > _MAX_STATES:
+            self._known.clear()
+        self._known.update(zip(map(self._state_of, rows), results, strict=True))
+
+    def _filter_many(self, rows: IntArray) -> None:
+        first = self._dynamic_verdicts(rows)
+        if self._has_static:
+            orders, static = self._verdicts.orders(), self._static[rows]
+            first = np.where(orders[static] < orders[first], static, first)
+        self.first[rows] = first
+        self.totals[rows] = np.where(first, REJECTED, UNSCORED)
+
+    def _dynamic_verdicts(self, rows: Rows) -> AnyArray:
+        first = None
+        for column in self._filters:
+            codes = column.results(rows)
+            first = codes if first is None else np.where(first, first, codes)
+        if self._dynamic_reads() != self._reads:
+            raise NoLongerValid
+        return np.zeros(len(rows), dtype=np.int32) if first is None else first
+
+    # -- scoring --------------------------------------------------------------------------------------------
+
+    def score(self) -> None:
+        """Score the UNSCORED nodes, of which there must be one.
+
+        Raises:
+            NoLongerValid: The totals must be discarded.
+        """
+        is_unscored = self.totals == UNSCORED
+        rows = rows_where(is_unscored)
+        if self._unchecked:
+            self._check_static(is_unscored, rows if isinstance(rows, list) else rows.tolist())
+        totals = np.full(len(rows), self._constant)
+        for part in self._dynamic:
+            raw = part.column.results(rows)
+            if not (raw.item(raw.argmin()) >= 0 and raw.item(raw.argmax()) <= MAX_NODE_SCORE):
+                check_bounds(part.plugin, raw, raw, NodeView(self.table, rows))
+            scores = raw.astype(np.int64, copy=False)
+            totals += scores if part.weight == 1 else part.weight * scores
+        if self._dynamic_reads() != self._reads:
+            raise NoLongerValid
+        self.totals[rows] = totals
+        if isinstance(rows, list):
+            self._remember(rows, [(PASSES, total) for total in totals.tolist()])
+            if self._streak:
+                self._entry.look_ahead(rows[0], self._streak, self._feasible)
+
+    def _check_static(self, mask: AnyArray, rows: list[int]) -> None:
+        """Make sure that the static scores hold for nodes that are feasible for the first time."""
+        exceptions = self._exceptions
+        if not (new := [row for row in rows if exceptions[row] == _UNCHECKED]):
+            return
+        for part in self._static_parts:
+            if part.column.stale[new].any():
+                part.column.refresh_where(mask)
+            if part.column.groups & USAGE or not part.column.uniform:
+                raise NoLongerValid
+        for row in new:
+            exceptions[row] = PASSES
+        self._unchecked -= len(new)
+
+    def _feasible(self) -> Scored:
+        rows = (self.totals >= 0).nonzero()[0]
+        return Scored(rows, self.totals[rows], self.parts)
+
+
+class _StateScores:
+    """:class:`~.evaluation.PluginScores` of a dynamic plugin, which are looked up only for a record."""
+
+    __slots__ = ("_column", "name", "weight")
+
+    def __init__(self, part: ScorePart) -> None:
+        self.name, self.weight, self._column = part.name, part.weight, part.column
+
+    def of(self, rows: IntArray) -> AnyArray:
+        return self._column.results(rows).astype(np.int64)
+
+    def of_few(self, rows: list[int]) -> Iterable[int]:
+        return map(int, self._column.results_of_few(rows))

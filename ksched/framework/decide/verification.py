@@ -1,0 +1,108 @@
+"""Check during a run that a user's plugin is as node-local as it declares.
+
+At some decisions its cached results are compared with a new call for all nodes, and with calls for single nodes. The
+first catches a plugin that keeps state or has too narrow a signature, the second one that relates nodes to each other.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+
+from ksched.errors import PluginError
+from ksched.framework.decide.evaluation import DecidingPlugins, Evaluation
+from ksched.framework.decide.plain import PlainEvaluation, raw_scores_of, wants_score
+from ksched.tables import NodeView
+from ksched.tables.arrays import AnyArray, IntArray
+
+_SHIPPED = ("ksched", "ksched_plugins")
+_FIRST_DECISIONS = 24
+"""These are all checked. Afterwards the gaps grow by an eighth each time, up to _LONGEST_GAP."""
+_LONGEST_GAP = 500
+
+
+class NotNodeLocal(PluginError):
+    """The result of ``plugin`` for a node depends on more than that node and the pod's signature."""
+
+    def __init__(self, plugin: str, method: str, node: str) -> None:
+        super().__init__(
+            f"plugin {plugin} declares node_local = True, but its {method} for node {node} depends on other nodes or "
+            "on earlier calls",
+            hint="remove node_local = True",
+        )
+        self.plugin = plugin
+
+
+class NodeLocalCheck:
+    """Checks the node-local plugins that ksched does not ship; those are covered by its tests."""
+
+    def __init__(self, plugins: DecidingPlugins) -> None:
+        self._plugins = plugins
+        deciding = [*plugins.pre_filters, *(one for _, one in plugins.filters), *(one for one, _ in plugins.scores)]
+        self.suspects: dict[str, Any] = {
+            plugin.name: plugin
+            for plugin in deciding
+            if plugin.name in plugins.node_local and type(plugin).__module__.partition(".")[0] not in _SHIPPED
+        }
+        self._decisions = 0
+        self._next = 1
+
+    def is_due(self) -> bool:
+        """Count a decision, and return whether it is to be checked."""
+        self._decisions = count = self._decisions + 1
+        if count < self._next:
+            return False
+        self._next = count + (1 if count < _FIRST_DECISIONS else min(count // 8, _LONGEST_GAP))
+        return True
+
+    def check(self, evaluation: Evaluation, scored: IntArray | None) -> None:
+        """Check an evaluation that has filtered all nodes and then scored the rows ``scored``, if any.
+
+        Raises:
+            NotNodeLocal: A plugin's results differ.
+        """
+        if evaluation.cache_key() is not None:
+            for plugin in self.suspects.values():
+                self._check(plugin, evaluation, scored)
+
+    def _check(self, plugin: Any, evaluation: Evaluation, scored: IntArray | None) -> None:
+        plugins, table, kept = self._plugins, self._plugins.table, evaluation.kept
+        alone = replace(
+            plugins,
+            pre_filters=[one for one in plugins.pre_filters if one is plugin],
+            filters=[each for each in plugins.filters if each[1] is plugin],
+        )
+        fresh = PlainEvaluation(alone, evaluation.pod, evaluation.cycle)
+        fresh.pre_filter()
+        if alone.filters:
+            rows, first = np.arange(table.n), fresh.filter().first
+            codes = [column.codes for column in kept.columns if column.plugin is plugin and column.rejects]
+            self._compare(plugin, "filter", rows, first, codes[0] if codes else np.zeros_like(first))
+            for place in _telling(first):
+                self._compare(plugin, "filter", rows[place], first[place], fresh.filter(rows[place]).first)
+        if scored is None or all(one is not plugin for one, _ in plugins.scores):
+            return
+        args, nodes = fresh.args(plugin), NodeView(table, scored)
+        cached = [part.column.raw for part in kept.parts if part.plugin is plugin]
+        if wants_score(plugin, args, nodes) != bool(cached):
+            raise NotNodeLocal(plugin.name, "pre_score", table.node_names[scored[0]])
+        if cached:
+            raw = raw_scores_of(plugin, args, nodes)
+            self._compare(plugin, "score", scored, raw, cached[0][scored])
+            for place in _telling(raw):
+                single = raw_scores_of(plugin, args, NodeView(table, scored[place]))
+                self._compare(plugin, "score", scored[place], raw[place], single)
+
+    def _compare(self, plugin: Any, method: str, rows: IntArray, expected: AnyArray, found: AnyArray) -> None:
+        # Vectorised floating-point functions may round differently for arrays of different lengths.
+        is_float = "f" in (expected.dtype.kind, found.dtype.kind)
+        agrees = np.isclose(found, expected, rtol=1e-9, atol=1e-12, equal_nan=True) if is_float else found == expected
+        if not agrees.all():
+            raise NotNodeLocal(plugin.name, method, self._plugins.table.node_names[rows[agrees.argmin()]])
+
+
+def _telling(results: AnyArray) -> list[slice]:
+    """Select single results to compute again: the extremes show a dependence on the other nodes soonest."""
+    return [slice(place, place + 1) for place in {int(results.argmin()), int(results.argmax()), len(results) - 1}]
