@@ -63,6 +63,11 @@ class SchedulerCache:
             self.table.remove_pod(uid)
         self.table.add_pod(PodView(pod), node_name)
 
+    def confirm(self, pod: PodView) -> None:
+        """Confirm the assumption of a pod whose view already shows it as bound."""
+        del self._assumed[pod.uid]
+        self.table.renewed.touch(self.table.index[pod.node_name])
+
     def update_pod(self, pod: Pod) -> None:
         """Apply a change that affects the table's columns (labels, requests, deletion)."""
         placed = self.table.remove_pod(_uid(pod))

@@ -352,7 +352,7 @@ _refuse(
     (
         *("name", "uid", "key", "pod", "annotations", "workload", "index", "owner", "job", "device_indices"),
         *("label_key", "terminating", "deadline_s", "requested_run_s", "estimated_run_s", "gang", "gang_min"),
-        *("start_unit", "nominated_node"),
+        *("start_unit", "nominated_node", "node_name", "is_leaving"),
     ),
     "its results are shared by all pods with the same signature",
 )

@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 
 from ksched.objects import Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, GANG, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import GANG, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
-from ksched.tables.pod_view import completion_index
 
 _Key = tuple[str, str | None]
 """The namespace and name of a gang."""
@@ -41,11 +40,11 @@ class Gangs:
 
     def succeeded(self, pod: PodView) -> int:
         """Return how many members of the pod's gang have succeeded."""
-        return len(self._succeeded.get(_key(pod.pod), ()))
+        return len(self._succeeded.get(_key(pod), ()))
 
     def leaving(self, pod: PodView) -> Set[str]:
         """Return the uids of the pods of its gang that still exist but are being evicted or deleted."""
-        live = self._live.get(_key(pod.pod))
+        live = self._live.get(_key(pod))
         return frozenset() if live is None else live.leaving
 
     def count_staying(self, pod: PodView, uids: Collection[str]) -> int:
@@ -55,36 +54,36 @@ class Gangs:
 
     def bound(self, pod: PodView) -> Set[str]:
         """Return the uids of the pods of its gang that are bound, by whichever scheduler."""
-        live = self._live.get(_key(pod.pod))
+        live = self._live.get(_key(pod))
         return frozenset() if live is None else live.bound
 
-    def pending(self, pod: Pod) -> list[str]:
+    def pending(self, pod: Pod | PodView) -> list[str]:
         """Return the uids of the pods of its gang that are not bound."""
-        live = self._live.get(_key(pod))
+        live = self._live.get(_key(_view(pod)))
         return [] if live is None else list(live.pending)
 
-    def put(self, pod: Pod) -> None:
+    def put(self, pod: PodView) -> None:
         """Record a pod that was added or updated."""
         self.version += 1
-        key, uid = _key(pod), pod.metadata.uid or pod.key
+        key, uid = _key(pod), pod.uid
         live = self._live.get(key) or self._live.setdefault(key, _LivePods())
         succeeded = self._succeeded.get(key)
-        if pod.spec.node_name:
+        if pod.node_name:
             live.bound.add(uid)
             live.pending.pop(uid, None)
         else:
             live.pending[uid] = None
             if succeeded:
                 succeeded.discard(_member(pod))  # it has to run again
-        if is_leaving(pod) or (succeeded and _member(pod) in succeeded):
+        if pod.is_leaving or (succeeded and _member(pod) in succeeded):
             live.leaving.add(uid)
         else:
             live.leaving.discard(uid)
 
-    def remove(self, pod: Pod) -> None:
+    def remove(self, pod: PodView) -> None:
         """Forget a pod that has ended or was deleted."""
         self.version += 1
-        key, uid = _key(pod), pod.metadata.uid or pod.key
+        key, uid = _key(pod), pod.uid
         live = self._live.get(key)
         if live is None:
             return
@@ -96,21 +95,15 @@ class Gangs:
             if not _is_from_trace(pod):
                 self._succeeded.pop(key, None)
 
-    def record_success(self, pod: Pod) -> None:
+    def record_success(self, pod: PodView) -> None:
         """Count a pod that has succeeded, before or after it is removed."""
         self.version += 1
-        key, uid = _key(pod), pod.metadata.uid or pod.key
+        key, uid = _key(pod), pod.uid
         live = self._live.get(key)
         if live is not None or _is_from_trace(pod):
             self._succeeded.setdefault(key, set()).add(_member(pod))
         if live is not None and (uid in live.bound or uid in live.pending):
             live.leaving.add(uid)  # or it would count twice
-
-
-def is_leaving(pod: Pod) -> bool:
-    """Return whether the pod is being evicted or deleted."""
-    disruption = pod.status.disruption
-    return pod.metadata.deletion_timestamp is not None or (disruption is not None and disruption.status == "True")
 
 
 def tracked_gang(pod: Pod) -> str | None:
@@ -119,16 +112,18 @@ def tracked_gang(pod: Pod) -> str | None:
     return meta.annotations.get(GANG) or meta.labels.get(POD_GROUP_LABEL) or None
 
 
-def _key(pod: Pod) -> _Key:
-    meta = pod.metadata
-    return meta.namespace or DEFAULT_NAMESPACE, meta.annotations.get(GANG) or tracked_gang(pod)
+def _view(pod: Pod | PodView) -> PodView:
+    return pod if isinstance(pod, PodView) else PodView(pod)
 
 
-def _member(pod: Pod) -> _Member:
-    annotations = pod.metadata.annotations
-    return annotations.get(WORKLOAD_ANNOTATION) or pod.key, completion_index(annotations)
+def _key(pod: PodView) -> _Key:
+    return pod.namespace, pod.annotations.get(GANG) or pod.labels.get(POD_GROUP_LABEL) or None
 
 
-def _is_from_trace(pod: Pod) -> bool:
+def _member(pod: PodView) -> _Member:
+    return pod.workload, pod.index
+
+
+def _is_from_trace(pod: PodView) -> bool:
     """Return whether the pod is from a trace, where gang names are never reused."""
-    return WORKLOAD_ANNOTATION in pod.metadata.annotations
+    return WORKLOAD_ANNOTATION in pod.annotations

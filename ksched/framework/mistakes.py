@@ -16,6 +16,7 @@ import numpy as np
 
 from ksched.errors import InputError, PluginError, PluginWarning, nearest
 from ksched.framework import protocols
+from ksched.framework.cycle import NodeLocalPod
 from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeView, PodView
 
@@ -149,7 +150,7 @@ def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | 
 def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: Exception) -> PluginError:
     """Build the error for a plugin whose ``method(*args)`` raised ``error``."""
     pod = next((arg for arg in args if isinstance(arg, PodView)), None)
-    of_pod = f" for pod {pod.pod.metadata.namespace}/{pod.pod.metadata.name}" if type(pod) is PodView else ""
+    of_pod = f" for pod {pod.key}" if pod is not None and not isinstance(pod, NodeLocalPod) else ""
     return PluginError(
         f"plugin {plugin.name}: {method}{of_pod} raised {type(error).__name__}: {error}{_last_line(plugin, error)}",
         hint=_hint(error, method),

@@ -597,6 +597,11 @@ def had_point(cls: type, point: str) -> bool:
     return any(hasattr(vars(base).get(POINTS[point]), "is_retired") for base in cls.__mro__)
 
 
+def serves_only_gangs(plugin: object) -> bool:
+    """Return whether a plugin's own class declares that its hooks do nothing for a pod that is in no gang."""
+    return "only_gangs" in vars(type(plugin))
+
+
 def has_method(plugin: object, method: str) -> bool:
     """Return whether a plugin (class or instance) has a method of the contract."""
     found = getattr(plugin, method, None)

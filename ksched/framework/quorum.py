@@ -14,7 +14,7 @@ _NO_GROUP = "waiting for pods's {} {!r} to appear in scheduling queue"
 
 def quorum(objects: Listers, pod: PodView) -> int:
     """Return the minimum size of the pod's gang less the members that have succeeded; at least 1."""
-    name = GroupName.of(pod.pod)
+    name = GroupName.of(pod)
     if name is not None and not isinstance(policy := group_policy(objects, name), str):
         least = 1 if policy.gang is None else policy.gang.min_count or 1
     elif (group := coscheduling_group(objects, pod)) is not None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property, partial
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.errors import ApiError
@@ -21,6 +21,11 @@ from ksched.runs.source import Source
 from ksched.runs.workloads import PodObservers, WorkloadClient
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.traces.pod_templates import with_images
+
+if TYPE_CHECKING:
+    from ksched.runs.jobs.ledger import JobLedger
+    from ksched.runs.recording.pod_log import PodLog
+    from ksched.traces.replay import Arrival
 
 FeatureT = TypeVar("FeatureT", bound=Feature[Any])
 ObjectT = TypeVar("ObjectT", bound=KubeObject)
@@ -101,6 +106,10 @@ class AssembledCluster(Cluster):
     def workload_client(self, client: Client) -> WorkloadClient:
         """Wrap a client for writing the workloads of a trace."""
         return WorkloadClient(client, self.processes)
+
+    def row_client(self, ledger: JobLedger, pods: PodLog) -> Callable[[Arrival], bool] | None:
+        """Return a function that submits an arrival without objects and says whether it could; None if none can."""
+        return None
 
     def feature(self, cls: type[FeatureT]) -> FeatureT | None:
         """Find a feature by class; None if it is not enabled."""

@@ -107,6 +107,9 @@ class Driver:
 
     def _submit(self, arrival: Arrival, then: Then | None = None) -> None:
         self.client.submit(arrival, then or _must_succeed)
+        self._count_submission()
+
+    def _count_submission(self) -> None:
         self._submitted += 1
         if self._submitted % 64 == 0 or self._submitted == self._total:
             self.progress(self._submitted, len(self.replay))
@@ -135,10 +138,11 @@ class Timestamp(Driver):
         self._estimates = learned_estimates(cluster.setup.trace(), self.options, cluster.seed)
         if self._estimates is not None:
             ledger.on_completed.append(self._estimates.completed)
+        self._submit_rows = cluster.row_client(ledger, self.recorder.pods)
         if self.node_changes:
             NodeChanges(cluster, ledger, self.node_changes)
         if self.replay.awaited:
-            ledger.on_closed.append(lambda replica: self._dependencies.replica_ended(replica.arrival.workload_id))
+            ledger.on_closed.append(lambda arrival: self._dependencies.replica_ended(arrival.workload_id))
         last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
         self._end = RunEnd(cluster, cluster.features, ledger, self._stop, horizon=horizon, last_node_change=last_change)
         self._dependencies = Dependencies(self.replay, self.kernel, self._release, self._end)
@@ -172,6 +176,9 @@ class Timestamp(Driver):
             arrival = self._estimates.annotated(arrival)
         if arrival.censored:
             self.recorder.pods.cut_off.update((arrival.workload, index) for index in arrival.indexes)
+        if self._submit_rows is not None and self._submit_rows(arrival):
+            self._count_submission()
+            return
         self._ledger.submit(arrival)
         if arrival.delete_ns is None:
             self._submit(arrival)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from statistics import NormalDist
 from typing import Any, Literal
 
@@ -109,7 +108,7 @@ def _estimated(arrival: Arrival, seconds: float | None, estimates: Estimates, se
     if seconds is None or arrival.run_ns.count(None) == len(arrival.run_ns):
         return arrival
     text = seconds_text(round(estimates.of(seconds, arrival.workload_id, seed) * 1e6))
-    return replace(arrival, objects=tuple(with_pods(obj, lambda pod: _annotated(pod, text)) for obj in arrival.objects))
+    return arrival.with_objects(tuple([with_pods(obj, lambda pod: _annotated(pod, text)) for obj in arrival.objects]))
 
 
 def _annotated(pod: Any, text: str) -> dict[str, Any]:

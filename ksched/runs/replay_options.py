@@ -96,11 +96,11 @@ class ReplayOptions(Options):
         return options
 
 
-def make_replay(trace: Trace, options: dict[str, Any], seed: int, *, job_templates: bool = False) -> Replay:
-    """Build the replay that resolved options describe. ``job_templates``: see :func:`timestamp`."""
+def make_replay(trace: Trace, options: dict[str, Any], seed: int, *, rows: bool = False) -> Replay:
+    """Build the replay that resolved options describe. ``rows``: see :func:`timestamp`."""
     claims = claims_gpus(options)
     if options["mode"] == "timestamp":
-        replay = timestamp(trace, expand=options["expand"], claims=claims, job_templates=job_templates)
+        replay = timestamp(trace, expand=options["expand"], claims=claims, rows=rows)
         if "estimates" in options:
             return with_estimates(replay, trace, Estimates.model_validate(options["estimates"]), seed)
         return replay

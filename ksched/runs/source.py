@@ -68,15 +68,14 @@ def release_trace(trace: Trace) -> None:
 def setup_source(setup: Setup, *, direct: bool) -> Source:
     """Return the objects of the trace that a run replays, for the direct path or the full model."""
     assert setup.replay is not None
-    job_templates = direct and setup.replay.get("expand") == "workloads"
-    return trace_source(setup.trace(), json.dumps(setup.replay, sort_keys=True), setup.seed, job_templates)
+    return trace_source(setup.trace(), json.dumps(setup.replay, sort_keys=True), setup.seed, direct and setup.is_timed)
 
 
 @lru_cache(maxsize=1)
-def trace_source(trace: Trace, options: str, seed: int, job_templates: bool = False) -> Source:
+def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> Source:
     """Build the objects of a trace. They are immutable, so runs that differ only in policy share them."""
     named = json.loads(options)
-    replay = make_replay(trace, named, seed, job_templates=job_templates)
+    replay = make_replay(trace, named, seed, rows=rows)
     nodes = cluster_nodes(trace, max_pods=named["max_pods"], ranks=replay.node_ranks)
     at_start: Sequence[KubeObject] = nodes
     changes = node_changes(trace, max_pods=named["max_pods"]) if replay.mode == "timestamp" else []

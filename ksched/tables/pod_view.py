@@ -104,6 +104,9 @@ class PodView:
 
     __slots__ = ("_label_key", "_start_unit", "gpu", "info", "key", "name", "namespace", "pod", "uid", "workload")
 
+    is_current = False
+    """Whether the view is certain to show the pod as it is now, so that the scheduler need not look it up."""
+
     def __init__(self, pod: Pod) -> None:
         self.pod = pod
         spec, meta = pod.spec, pod.metadata
@@ -126,7 +129,7 @@ class PodView:
     @property
     def index(self) -> int:
         """The completion index, 0 where absent."""
-        return completion_index(self.pod.metadata.annotations)
+        return completion_index(self.annotations)
 
     @property
     def labels(self) -> Mapping[str, str]:
@@ -137,7 +140,7 @@ class PodView:
     def label_key(self) -> tuple[tuple[str, str], ...]:
         """The labels as a sorted tuple: equal for pods that no label selector can distinguish."""
         if self._label_key is None:
-            self._label_key = tuple(sorted(self.pod.metadata.labels.items()))
+            self._label_key = tuple(sorted(self.labels.items()))
         return self._label_key
 
     @property
@@ -163,7 +166,7 @@ class PodView:
     @property
     def model(self) -> str | None:
         """The program or network that it runs, None where unknown."""
-        return self.pod.metadata.annotations.get(MODEL)
+        return self.annotations.get(MODEL)
 
     def _origin(self, key: str) -> str | None:
         value = self.labels.get(key)
@@ -171,22 +174,22 @@ class PodView:
 
     def _texts(self) -> Mapping[str, str]:
         """Return the full values of the labels that had to be shortened or sanitized."""
-        return self.pod.metadata.annotations
+        return self.annotations
 
     @property
     def deadline_s(self) -> float | None:
         """The deadline in seconds on the clock of ``cycle.now`` (which is in ns); None if there is none."""
-        return _number(self.pod.metadata.annotations.get(DEADLINE))
+        return _number(self.annotations.get(DEADLINE))
 
     @property
     def requested_run_s(self) -> float | None:
         """The run time its user asked for, in seconds, None where unknown."""
-        return _number(self.pod.metadata.annotations.get(REQUESTED_RUN))
+        return _number(self.annotations.get(REQUESTED_RUN))
 
     @property
     def estimated_run_s(self) -> float | None:
         """The estimated run time in seconds, as configured by ``replay: {estimates: ...}``; None if unset."""
-        estimate = self.pod.metadata.annotations.get(ESTIMATED_RUN)
+        estimate = self.annotations.get(ESTIMATED_RUN)
         if estimate is None:
             note("estimate", "estimated_run_s")
         return _number(estimate)
@@ -200,7 +203,7 @@ class PodView:
     def start_unit(self) -> tuple[str, str]:
         """A key that pods share if they start together: namespace and job for a gang, else namespace and uid."""
         if self._start_unit is None:
-            self._start_unit = self.namespace, self.uid if gang_name(self.pod) is None else job_name(self.pod)
+            self._start_unit = self.namespace, self.uid if self.gang is None else self.job
         return self._start_unit
 
     @property
@@ -211,13 +214,23 @@ class PodView:
     @property
     def gang_min(self) -> int:
         """The number of gang members that must start together; 1 without a gang."""
-        least = self.pod.metadata.annotations.get(GANG_MIN)
+        least = self.annotations.get(GANG_MIN)
         return int(least) if least and least.isdecimal() else 1
 
     @property
     def terminating(self) -> bool:
         """Whether the pod is being deleted."""
         return self.pod.metadata.deletion_timestamp is not None
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether the pod is being evicted or deleted."""
+        return is_leaving(self.pod)
+
+    @property
+    def node_name(self) -> str:
+        """The node that the pod is bound to; "" if it has none yet."""
+        return self.pod.spec.node_name or ""
 
     @property
     def nominated_node(self) -> str:
@@ -330,6 +343,12 @@ def _is_bound_copy(spec: PodSpec, pending: PodSpec) -> bool:
     """Return whether two specs differ only in their node. ``spec`` may store only its set fields."""
     expected = vars(pending) | {"node_name": spec.node_name}
     return spec.model_fields_set >= pending.model_fields_set and vars(spec).items() <= expected.items()
+
+
+def is_leaving(pod: Pod) -> bool:
+    """Return whether the pod is being evicted or deleted."""
+    disruption = pod.status.disruption
+    return pod.metadata.deletion_timestamp is not None or (disruption is not None and disruption.status == "True")
 
 
 def pairing_id(annotations: Mapping[str, str], key: str) -> str:

@@ -36,6 +36,7 @@ LABELS = {"app": APP_LABEL, "user": USER_LABEL, "tenant": TENANT_LABEL, "queue":
 """Columns of ``workloads`` that become labels of the pods."""
 POD_LABELS = "pod_labels"
 """The key of further labels in ``workloads.source_meta``."""
+Rows = np.ndarray[tuple[int], np.dtype[np.int64]]
 _NO_LABEL_TEXT = re.compile(r"[^A-Za-z0-9_.-]+")
 
 
@@ -46,7 +47,7 @@ class PodMetadata:
     in which its pods are there together. ``siblings`` int64[workloads] is how many pods a replay creates of each.
     """
 
-    def __init__(self, trace: Trace, mode: ReplayMode, siblings: np.ndarray[tuple[int], np.dtype[np.int64]]) -> None:
+    def __init__(self, trace: Trace, mode: ReplayMode, siblings: Rows) -> None:
         workloads = trace.workloads
         self._columns = [
             (key, _Texts(workloads.column(name)))
@@ -70,22 +71,29 @@ class PodMetadata:
         self._gang_min = least if mode != "inflate" and (least > 1).any() else None
         self._apart = column(workloads, "one_per_node", False) & (mode != "inflate")
 
-    def labels(self, workload: int, name: str) -> dict[str, str]:
-        """Return the read-only labels of the pods of the workload called ``name``."""
-        shared = self._named(workload)[0]
-        return shared | {ONE_PER_NODE_LABEL: name} if self._apart.item(workload) else shared
+    def of_many(self, workloads: Rows, names: Sequence[str]) -> list[tuple[dict[str, str], dict[str, str]]]:
+        """Return the labels and annotations of the pods of the ``workloads`` with these ``names``.
 
-    def annotations(self, workload: int, name: str) -> dict[str, str]:
-        """Build the annotations of the pods of the workload called ``name``."""
-        told = dict(self._named(workload)[1])
-        if self._models is not None and (model := self._models.of(workload)):
-            told[MODEL] = model
+        The labels are shared and read-only; the annotations are new.
+        """
+        rows, sets = workloads.tolist(), self._sets
+        named = [sets.get(n) or self._named(row) for n, row in zip(self._set_of[workloads].tolist(), rows, strict=True)]
+        annotations = [own.copy() for _, own in named]
+        if self._models is not None:
+            for own, model in zip(annotations, map(self._models.of, rows), strict=True):
+                if model:
+                    own[MODEL] = model
         for key, times, known in self._times:
-            if known.item(workload):
-                told[key] = seconds_text(times.item(workload))
-        if self._gang_min is not None and (least := self._gang_min.item(workload)) > 1:
-            told |= {GANG: name, GANG_MIN: str(least)}
-        return told
+            for own, time, is_known in zip(annotations, times[workloads].tolist(), known[workloads], strict=True):
+                if is_known:
+                    own[key] = seconds_text(time)
+        if self._gang_min is not None:
+            for position in (self._gang_min[workloads] > 1).nonzero()[0].tolist():
+                annotations[position] |= {GANG: names[position], GANG_MIN: str(self._gang_min.item(rows[position]))}
+        labels = [shared for shared, _ in named]
+        for position in self._apart[workloads].nonzero()[0].tolist():
+            labels[position] = labels[position] | {ONE_PER_NODE_LABEL: names[position]}
+        return list(zip(labels, annotations, strict=True))
 
     def _named(self, workload: int) -> tuple[dict[str, str], dict[str, str]]:
         """Return the labels, and annotations for texts that are not valid label values."""

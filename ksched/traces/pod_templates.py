@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Any
 
 from ksched.objects import Deployment, Job, Pod, PodSpec, PodTemplateSpec
-from ksched.traces.replay import Arrival, Replay
+from ksched.traces.replay import Arrival, PodRows, Replay
 
 _WORKLOADS = (Job, Deployment)
 
 
 def with_pods(obj: Any, change: Callable[[Any], Mapping[str, Any]]) -> Any:
     """The object with other pods: ``change`` gives the new fields of a Pod or of a template for pods."""
-    if type(obj) in (Pod, PodTemplateSpec):
+    if type(obj) in (PodRows, Pod, PodTemplateSpec):
         return obj.replaced(**change(obj))
     if type(obj) in _WORKLOADS:
         template = obj.spec.template

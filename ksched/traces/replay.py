@@ -43,9 +43,57 @@ _TEMPLATE = PodTemplateSpec.model_construct(
 )
 
 Array = np.ndarray[Any, np.dtype[Any]]
-_Contents = Iterator[tuple[str, tuple[Any, ...]]]
-"""The workload annotation and the objects of some arrivals."""
+_Contents = Iterator[tuple[str, "PodRows", bool]]
+"""The workload annotation and the pods of some arrivals, and whether they belong to a service."""
+_Converter = Callable[[str, "PodRows", int], tuple[Any, ...]]
+"""Makes the ``objects`` of an arrival from its workload annotation, its pods and their number."""
 Expand = Literal["workloads", "pods"]
+
+
+class RowMetadata(NamedTuple):
+    """The labels and annotations of :class:`PodRows`."""
+
+    labels: dict[str, str]
+    annotations: dict[str, str]
+
+    def replaced(self, *, annotations: dict[str, str]) -> RowMetadata:
+        """Return a copy with other annotations."""
+        return RowMetadata(self.labels, annotations)
+
+
+class PodRows(NamedTuple):
+    """The pods of an arrival without Kubernetes objects. It can be read and changed like a pod template.
+
+    They belong to a Job unless they are bare. ``indexes`` are those of bare pods; None for a workload's only pod.
+    """
+
+    metadata: RowMetadata
+    spec: PodSpec
+    is_bare: bool
+    indexes: list[int] | None
+
+    def replaced(self, *, metadata: RowMetadata | None = None, spec: PodSpec | None = None) -> PodRows:
+        """Return a copy with other metadata or another spec."""
+        return PodRows(metadata or self.metadata, self.spec if spec is None else spec, self.is_bare, self.indexes)
+
+    def bare_name(self, workload: str, position: int) -> str:
+        """Return the name of one of the bare pods."""
+        return workload if self.indexes is None else f"{workload}-{self.indexes[position]}"
+
+    def bare_pod(self, workload: str, position: int) -> Pod:
+        """Build one of the bare pods."""
+        labels, annotations = self.metadata
+        if self.indexes is not None:
+            annotations = annotations | {COMPLETION_INDEX: str(self.indexes[position])}
+        name, blank = self.bare_name(workload, position), _blank_pod()
+        metadata = blank.metadata.replaced(name=name, labels=labels, annotations=annotations)
+        return blank.replaced(metadata=metadata, spec=self.spec)
+
+
+@cache
+def _blank_pod() -> Pod:
+    metadata = {"name": "x", "namespace": DEFAULT_NAMESPACE, "labels": {}, "annotations": {}}
+    return Pod.model_validate({"metadata": metadata, "spec": _TEMPLATE.spec})
 
 
 @dataclass(slots=True)  # immutable by convention: a frozen one takes five times as long to build
@@ -62,7 +110,7 @@ class Arrival:
 
     time_ns: int
     objects: tuple[Any, ...]
-    """Pods, or one Deployment, Job or pod template of a Job."""
+    """Pods, or one Deployment, Job, pod template of a Job or :class:`PodRows`."""
     run_ns: tuple[int | None, ...]
     delete_ns: int | None
     workload: str
@@ -71,10 +119,18 @@ class Arrival:
     after: tuple[int, ...] = ()
     groups: tuple[KubeObject, ...] = ()
 
+    def with_objects(self, objects: tuple[Any, ...]) -> Arrival:
+        """Return a copy with other objects."""
+        rest = self.run_ns, self.delete_ns, self.workload, self.censored, self.workload_id, self.after, self.groups
+        return Arrival(self.time_ns, objects, *rest)
+
     @property
     def indexes(self) -> Sequence[int]:
         """The number of each pod within ``workload``, in the order of ``run_ns``."""
-        if type(self.objects[0]) is Pod:
+        first = self.objects[0]
+        if type(first) is PodRows and first.indexes is not None:
+            return first.indexes
+        if type(first) is Pod:
             return [int(pod.metadata.annotations.get(COMPLETION_INDEX, 0)) for pod in self.objects]
         return range(len(self.run_ns))
 
@@ -156,13 +212,13 @@ class Replay:
 
 
 def timestamp(
-    trace: Trace, *, expand: Expand = "workloads", claims: bool = False, job_templates: bool = False
+    trace: Trace, *, expand: Expand = "workloads", claims: bool = False, job_templates: bool = False, rows: bool = False
 ) -> Replay:
     """Everything at the trace's own times, counted from its first submission.
 
     Jobs become Jobs that are removed when finished, services Deployments that are deleted at their end; with
     ``expand="pods"`` all become bare Pods. With ``claims`` pods claim their GPUs. With ``job_templates`` a Job
-    arrives as its pod template alone.
+    arrives as its pod template alone. With ``rows`` Jobs and bare pods arrive as :class:`PodRows`.
 
     Attempts of a logical pod are one pod, submitted with the first and otherwise like the last. It runs as long as the
     longest of them: what was evicted or failed is no further work, but shows how long the pod runs if it is left alone.
@@ -186,7 +242,7 @@ def timestamp(
         "timestamp",
         len(groups),
         len(work.rows),
-        lambda: chain.from_iterable(groups.chunks(bare=expand == "pods", job_templates=job_templates)),
+        lambda: chain.from_iterable(groups.chunks(bare=expand == "pods", job_templates=job_templates, rows=rows)),
         awaited={workload: count for workload, count in pods if workload in awaited},
         last_ns=groups.last_ns,
         think_ns=dict(zip(work.workload_id[think > 0].tolist(), think[think > 0].tolist(), strict=True)),
@@ -304,7 +360,7 @@ class _LogicalPods:
         self._names = trace.workloads.column("name")
         self._listed: list[str] | None = None
         self.metadata = PodMetadata(trace, mode, self.siblings)
-        self._blank: dict[tuple[int, bool], Pod] = {}
+        self._specs: dict[tuple[int, bool], PodSpec] = {}
         self._lasting: dict[int, tuple[str, Pod]] = {}
 
     def workload_name(self, workload: int) -> str:
@@ -330,33 +386,29 @@ class _LogicalPods:
         return name if self.siblings.item(workload) == 1 else f"{name}-{self.index[row]}"
 
     def spec(self, shape: int, is_service: bool) -> PodSpec:
-        return self.shapes.spec(shape, "Always" if is_service else "Never", claims=self._claims)
+        spec = self._specs.get((shape, is_service))
+        if spec is None:
+            policy = "Always" if is_service else "Never"
+            spec = self._specs[shape, is_service] = self.shapes.spec(shape, policy, claims=self._claims)
+        return spec
 
-    def _blank_pod(self, row: int, workload: int) -> Pod:
-        """A pod of the row's spec whose metadata are still to be filled in."""
-        key = (self.shapes.code.item(row), self.service.item(workload))
-        blank = self._blank.get(key)
-        if blank is None:
-            meta = {"name": "x", "namespace": DEFAULT_NAMESPACE, "labels": {}, "annotations": {}}
-            blank = self._blank[key] = Pod.model_validate({"metadata": meta, "spec": self.spec(*key)})
-        return blank
-
-    def pod(self, i: int, name: str | None = None, workload_name: str | None = None) -> tuple[str, Pod]:
+    def pod(self, i: int, name: str | None = None) -> tuple[str, Pod]:
         """(workload annotation, Pod) of logical pod ``i``; ``name`` makes it a clone with a workload of its own."""
         row = self.rows.item(i)
         workload = self.workload_row.item(row)
-        pairing = name or workload_name or self.workload_name(workload)
-        annotations = self.metadata.annotations(workload, pairing)
+        pairing = name or self.workload_name(workload)
+        ((labels, annotations),) = self.metadata.of_many(self.workload_row[row : row + 1], [pairing])
         annotations[WORKLOAD_ANNOTATION] = pairing
         if name is None and self.siblings.item(workload) > 1:
             annotations[COMPLETION_INDEX] = str(self.index[row])
-        blank = self._blank_pod(row, workload)
+        blank = _blank_pod()
         metadata = blank.metadata.replaced(
             name=name or self._pod_name(pairing, workload, row),
-            labels=self.metadata.labels(workload, pairing),
+            labels=labels,
             annotations=annotations,
         )
-        return pairing, blank.replaced(metadata=metadata)
+        spec = self.spec(self.shapes.code.item(row), self.service.item(workload))
+        return pairing, blank.replaced(metadata=metadata, spec=spec)
 
     def lasting_pod(self, i: int) -> tuple[str, Pod]:
         """The same without a name, made once and kept: for pods of which all orders have most."""
@@ -437,49 +489,67 @@ class _Submissions:
         time, lasts = (np.maximum(ns, 0).astype(np.uint64) for ns in (self._time, self._lasts))
         return int((time + lasts).max(initial=0))
 
-    def chunks(self, *, bare: bool, job_templates: bool) -> Iterator[list[Arrival]]:
+    def chunks(self, *, bare: bool, job_templates: bool, rows: bool) -> Iterator[list[Arrival]]:
         """Build the arrivals a chunk at a time, which bounds their memory and keeps this code in the CPU caches."""
         chunk_of = np.cumsum(self._stop - self._start) // _CHUNK
         for begin, end in pairwise([*np.flatnonzero(np.diff(chunk_of, prepend=-1)).tolist(), len(self)]):
             chunk = slice(begin, end)
-            yield self._arrivals(chunk, self._bare_pods(chunk) if bare else self._controllers(chunk, job_templates))
+            contents = self._templates(chunk, bare=bare)
+            yield self._arrivals(chunk, contents, _as_rows if rows else _as_templates if job_templates else _as_objects)
 
-    def _arrivals(self, chunk: slice, contents: _Contents) -> list[Arrival]:
+    def _arrivals(self, chunk: slice, contents: _Contents, convert: _Converter) -> list[Arrival]:
         arrivals, after = [], self.dependencies.after
         numbers = self.work.workload_id[self._workload[chunk]].tolist()
         columns = (self._start, self._stop, self._time, self._lasts, self._completes, self._censored)
         groups = zip(contents, numbers, *(values[chunk].tolist() for values in columns), strict=True)
-        for (name, objects), number, start, stop, time, lasts, completes, censored in groups:
-            run = tuple(self._run[start:stop].tolist()) if completes else _ENDLESS * (stop - start)
+        for (name, pods, is_service), number, start, stop, time, lasts, completes, censored in groups:
+            size = stop - start
+            run = _ENDLESS * size if not completes else (lasts,) if size == 1 else tuple(self._run[start:stop].tolist())
             delete = None if completes or lasts < 0 else time + lasts
+            objects = (_deployment(name, pods, size),) if is_service and not pods.is_bare else convert(name, pods, size)
             arrivals.append(Arrival(time, objects, run, delete, name, censored, number, after.get(number, ())))
         return arrivals
 
-    def _bare_pods(self, chunk: slice) -> _Contents:
-        names = self.work.workload_names(self._workload[chunk])
-        for name, start, stop in zip(names, self._start[chunk].tolist(), self._stop[chunk].tolist(), strict=True):
-            yield name, tuple([self.work.pod(i, None, name)[1] for i in self._members[start:stop].tolist()])
-
-    def _controllers(self, chunk: slice, job_templates: bool) -> _Contents:
+    def _templates(self, chunk: slice, *, bare: bool) -> _Contents:
         work, workloads = self.work, self._workload[chunk]
-        sizes, shapes = self._stop[chunk] - self._start[chunk], work.shapes.code[self._row[chunk]]
-        columns = (workloads, shapes, work.service[workloads], self._part[chunk], sizes)
-        groups = zip(work.workload_names(workloads), *(values.tolist() for values in columns), strict=True)
-        for name, workload, shape, is_service, part, size in groups:
-            labels, annotations = work.metadata.labels(workload, name), work.metadata.annotations(workload, name)
-            if part:
-                annotations[JOB_ANNOTATION] = name
+        names, shapes = work.workload_names(workloads), work.shapes.code[self._row[chunk]]
+        columns = (shapes, work.service[workloads], self._part[chunk], work.siblings[workloads])
+        columns += (self._start[chunk], self._stop[chunk])
+        groups = zip(names, work.metadata.of_many(workloads, names), *(each.tolist() for each in columns), strict=True)
+        for name, (labels, written), shape, is_service, part, siblings, start, stop in groups:
+            if part and not bare:
+                written[JOB_ANNOTATION] = name
                 name = f"{name}-part-{part}"
-            annotations[WORKLOAD_ANNOTATION] = name
-            metadata = _TEMPLATE.metadata.replaced(labels=labels, annotations=annotations)
-            template = _TEMPLATE.replaced(metadata=metadata, spec=work.spec(shape, is_service))
-            if is_service:
-                yield name, (_deployment(name, template, size),)
-            else:
-                yield name, (template if job_templates else _job(name, template, size),)
+            written[WORKLOAD_ANNOTATION] = name
+            indexes = work.index[work.rows[self._members[start:stop]]].tolist() if bare and siblings > 1 else None
+            yield (
+                name,
+                PodRows(RowMetadata(labels, written), work.spec(shape, is_service), bare, indexes),
+                is_service,
+            )
 
 
-def _deployment(name: str, template: PodTemplateSpec, replicas: int) -> Deployment:
+def _as_rows(name: str, pods: PodRows, size: int) -> tuple[Any, ...]:
+    return (pods,)
+
+
+def _as_objects(name: str, pods: PodRows, size: int) -> tuple[Any, ...]:
+    if pods.is_bare:
+        return tuple([pods.bare_pod(name, position) for position in range(size)])
+    return (_job(name, _template(pods), size),)
+
+
+def _as_templates(name: str, pods: PodRows, size: int) -> tuple[Any, ...]:
+    return _as_objects(name, pods, size) if pods.is_bare else (_template(pods),)
+
+
+def _template(pods: PodRows) -> PodTemplateSpec:
+    metadata = _TEMPLATE.metadata.replaced(labels=pods.metadata.labels, annotations=pods.metadata.annotations)
+    return _TEMPLATE.replaced(metadata=metadata, spec=pods.spec)
+
+
+def _deployment(name: str, pods: PodRows, replicas: int) -> Deployment:
+    template = _template(pods)
     labels, selected = template.metadata.labels, {WORKLOAD_ANNOTATION: name}
     spec = {
         "replicas": replicas,

@@ -126,7 +126,7 @@ class BulkRetries:
             queued.pod.info is first.pod.info
             and queued.errors == first.errors
             and queued.pod.key != self.exempt
-            and not queued.pod.pod.status.nominated_node_name
+            and not queued.pod.nominated_node
             for queued in group
         )
         signature = None
@@ -145,7 +145,7 @@ class BulkRetries:
         is_repeatable = (
             decision.outcome is Outcome.UNSCHEDULABLE
             and decision.plugins
-            and not (decision.nominated_node or pod.pod.status.nominated_node_name)
+            and not (decision.nominated_node or pod.nominated_node)
             and nominator.node_of(pod.uid) is None
             # Signatures do not cover the labels that the terms of nominated pods select.
             and not any(other.info.pod_affinity for node in nominator.nodes() for other in nominator.pods_on(node))
@@ -160,7 +160,8 @@ class BulkRetries:
         """Complete the columns of a pod that has joined a cohort."""
         pod = queued.pod
         self._members.record[queued.slot] = self._sink.pod_number(pod)
-        self.pod_updated(pod.pod)
+        if not pod.is_current:
+            self.pod_updated(pod.pod)
         if pod.gang is not None:
             self._gangs.setdefault(pod.start_unit, []).append(pod.uid)
 

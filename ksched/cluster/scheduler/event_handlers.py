@@ -21,9 +21,9 @@ from ksched.framework.events import (
     UNSCHEDULED_POD_DELETE,
 )
 from ksched.framework.framework import Framework
-from ksched.framework.gangs import is_leaving, tracked_gang
+from ksched.framework.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
-from ksched.framework.protocols import has_method
+from ksched.framework.protocols import has_method, serves_only_gangs
 from ksched.objects import Node, Pod, pod_requests
 from ksched.objects.wellknown import FINISHED, GANG
 from ksched.sim.kernel import Kernel
@@ -108,29 +108,31 @@ class GangMembers:
         self._gangs = scheduler.objects.gangs
         self._successes: Subscription | None = None
 
-    def put(self, pod: Pod) -> None:
+    def put(self, pod: PodView) -> None:
         """Record a member that was added or updated."""
         self._changed(pod)
         self._gangs.put(pod)
-        if self._successes is None and GANG in pod.metadata.annotations:
-            self._successes = self._scheduler.cluster.watch_succeeded_pods(Handlers(self._succeeded))
+        if self._successes is None and GANG in pod.annotations:
+            handlers = Handlers(lambda succeeded: self.succeeded(PodView(succeeded)))
+            self._successes = self._scheduler.cluster.watch_succeeded_pods(handlers)
 
-    def remove(self, pod: Pod) -> None:
+    def remove(self, pod: PodView) -> None:
         """Record a member that has ended or was deleted."""
         self._changed(pod)
         self._gangs.remove(pod)
         interrupted = self._successes is not None and self._successes.is_lost
-        if (interrupted or self._scheduler.pods.is_lost) and pod.spec.node_name and not is_leaving(pod):
+        if (interrupted or self._scheduler.pods.is_lost) and pod.node_name and not pod.is_leaving:
             # The pod may be deleted before the watch resumes. If it did fail, its replacement corrects this.
-            self._succeeded(pod)
+            self.succeeded(pod)
 
-    def _changed(self, pod: Pod) -> None:
+    def _changed(self, pod: PodView) -> None:
         scheduler = self._scheduler
         if scheduler.retries is not None and scheduler.queue.members.pods:
-            scheduler.retries.gang_changed(PodView(pod))
+            scheduler.retries.gang_changed(pod)
 
-    def _succeeded(self, pod: Pod) -> None:
-        if GANG not in pod.metadata.annotations:
+    def succeeded(self, pod: PodView) -> None:
+        """Count a member that has succeeded."""
+        if GANG not in pod.annotations:
             return
         self._changed(pod)
         self._gangs.record_success(pod)
@@ -154,6 +156,7 @@ class EventHandlers:
         self._cache, self._queue, self._nominator = scheduler.cache, scheduler.queue, scheduler.nominator
         plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.plugins.values()]
         self._accounting = [plugin for plugin in plugins if has_method(plugin, "pod_gone")]
+        self._accounting_alone = [plugin for plugin in self._accounting if not serves_only_gangs(plugin)]
         self._instances = scheduler.config.instances
         self._instance = instance
         self._gangs = GangMembers(scheduler)
@@ -189,7 +192,7 @@ class EventHandlers:
 
     def pod_added(self, pod: Pod) -> None:
         if tracked_gang(pod):
-            self._gangs.put(pod)
+            self._gangs.put(PodView(pod))
         is_held = self._jobs is not None and self._responsible(pod) and self._jobs.add(PodView(pod))
         if pod.spec.node_name:
             self._cache.add_pod(pod)
@@ -204,9 +207,9 @@ class EventHandlers:
     def pod_updated(self, old: Pod, new: Pod) -> None:
         gang = tracked_gang(new)
         if old.metadata.labels is not new.metadata.labels and tracked_gang(old) not in (None, gang):
-            self._gangs.remove(old)
+            self._gangs.remove(PodView(old))
         if gang:
-            self._gangs.put(new)
+            self._gangs.put(PodView(new))
         if self._jobs is not None and self._jobs.update(old, new):
             return
         if not new.spec.node_name:
@@ -251,9 +254,9 @@ class EventHandlers:
         self._scheduler.reject_waiting(uid, "removed")
         self._progress.version += 1
         if tracked_gang(pod):
-            self._gangs.remove(pod)
+            self._gangs.remove(PodView(pod))
         if self._jobs is not None:
-            self._jobs.remove(pod)
+            self._jobs.remove(PodView(pod))
         for plugin in self._accounting:
             call_plugin(plugin, "pod_gone", PodView(pod), self._kernel.now)
         if pod.spec.node_name:
@@ -267,6 +270,46 @@ class EventHandlers:
             self._nominator.remove(uid)
             if self._queue.awaits(UNSCHEDULED_POD_DELETE):
                 self.moved(UNSCHEDULED_POD_DELETE, pod, None)
+
+    # -- pods that are rows: one view that is always current, and never nominated, gated or interrupted ----------
+
+    def row_added(self, pod: PodView) -> None:
+        """Do :meth:`pod_added` for a pending pod."""
+        if pod.gang is not None:
+            self._gangs.put(pod)
+        if pod.info.scheduler_name in self._scheduler.frameworks and (self._jobs is None or not self._jobs.add(pod)):
+            self._progress.version += 1
+            self._queue.add(pod, self._kernel.now)
+            self._scheduler.wake()
+
+    def row_bound(self, pod: PodView) -> None:
+        """Do :meth:`pod_updated` for a pod that has been bound to the node on which it is assumed."""
+        if pod.gang is not None:
+            self._gangs.put(pod)
+        if self._jobs is not None:
+            self._jobs.bound(pod.uid, pod.node_name)
+        self._progress.version += 1
+        self._queue.delete(pod.uid)
+        self._cache.confirm(pod)
+        new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
+        self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
+
+    def row_succeeded(self, pod: PodView) -> None:
+        """Do :meth:`pod_gone` for a pod that has succeeded."""
+        self._progress.version += 1
+        if pod.gang is not None:
+            self._gangs.remove(pod)
+        if self._jobs is not None:
+            self._jobs.remove(pod)
+        for plugin in self._accounting_alone if pod.gang is None else self._accounting:
+            # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
+            call_plugin(plugin, "pod_gone", pod if serves_only_gangs(plugin) else PodView(pod.pod), self._kernel.now)
+        self._cache.table.remove_pod(pod.uid)
+        self.moved(ASSIGNED_POD_DELETE, pod.pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None, None)
+        if pod.gang is not None:
+            self._gangs.succeeded(pod)
+
+    # -- the queue ------------------------------------------------------------------------------------------
 
     def moved(
         self, event: ClusterEvent, old: object, new: object, *, check: Callable[[PodView, Any], bool] | None = None

@@ -21,7 +21,6 @@ from ksched.cluster.scheduler.workloads import ClusterWorkloads
 from ksched.errors import PluginError
 from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.decide.invoke import call_plugin
-from ksched.framework.gangs import is_leaving
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
 from ksched.framework.jobs.plan import Change
 from ksched.framework.jobs.planner import Leaving, Planner
@@ -134,17 +133,22 @@ class JobLevel:
                 self.touch(job)
             return uid not in job.queued
         elif not old.spec.node_name:
+            self.bound(uid, node)
+        return False
+
+    def bound(self, uid: str, node: str) -> None:
+        """Note that a pod has been bound."""
+        if (job := self._store.by_pod.get(uid)) is not None:
             if uid not in job.queued or job in self._stalled or not self.planner.allocates:
                 self.touch(job)
             job.nodes[uid] = node
             job.queued.pop(uid, None)
-        return False
 
-    def remove(self, pod: Pod) -> None:
+    def remove(self, pod: PodView) -> None:
         """Forget a pod that has finished or was deleted."""
-        uid = pod.metadata.uid or ""
+        uid = pod.uid
         if (job := self._store.by_pod.get(uid)) is not None:
-            interrupted = is_leaving(pod)
+            interrupted = pod.is_leaving
             if job.submitted and not interrupted and uid in job.nodes and uid not in job.workers:
                 job.vacated.append(job.nodes[uid])
                 self._vacating[job] = None

@@ -211,7 +211,7 @@ class Scheduler:
         planning = [framework for framework in self.frameworks.values() if framework.profile.points.get("jobs")]
         self.jobs = JobLevel(self, kernel, planning) if planning else None
         awaited = {interest.event.resource for interests in events.values() for interest in interests}
-        self._events = handlers = EventHandlers(self, kernel, instance=instance, has_hints=hints)
+        self.events = handlers = EventHandlers(self, kernel, instance=instance, has_hints=hints)
         cluster.watch_objects(self.objects, self.cache.table.namespaces, handlers.moved, awaited)
         self.nodes = cluster.watch_nodes(Handlers(handlers.node_added, handlers.node_updated, handlers.node_deleted))
         self.pods = cluster.watch_pods(pod_handlers(handlers, self.objects.pod_groups))
@@ -248,7 +248,7 @@ class Scheduler:
         """Release all references (:meth:`ksched.cluster.cluster.Cluster.close`)."""
         self.cluster.close()
         parts = (*self.frameworks.values(), self.cache.table, self.queue, self.bindings, self._held)
-        for part in (*parts, *filter(None, [self.jobs]), self._events, self):
+        for part in (*parts, *filter(None, [self.jobs]), self.events, self):
             vars(part).clear()
 
     def _pause_or_resume(self) -> None:
@@ -395,6 +395,9 @@ class Scheduler:
         return self.frameworks[pod.info.scheduler_name].pre_enqueue(pod)
 
     def still_wanted(self, pod: PodView) -> bool:
+        """Return whether the pod exists and is not being deleted."""
+        if pod.is_current:
+            return True
         current = self.known(pod)
         if current is None:
             return False
@@ -602,12 +605,13 @@ class Scheduler:
         ``is_error``: an error ended the attempt after a node was chosen.
         """
         pod = attempt.pod
-        current = self.known(pod)
-        if current is None or current.metadata.uid != pod.uid or current.spec.node_name:
-            self.queue.done(pod.uid)
-            return
-        if current is not pod.pod:
-            attempt.queued.pod = PodView(current)
+        if not pod.is_current:
+            current = self.known(pod)
+            if current is None or current.metadata.uid != pod.uid or current.spec.node_name:
+                self.queue.done(pod.uid)
+                return
+            if current is not pod.pod:
+                attempt.queued.pod = PodView(current)
         queued, now = attempt.queued, self._kernel.now
         self.progress.record_failure(attempt, plugins, now, contended=self.is_contended(pod))
         self.stalls.record_failure(attempt, plugins, message, self.progress.version)
@@ -625,7 +629,7 @@ class Scheduler:
         if (
             self.cluster.stores_conditions
             and not attempt.announced
-            and _is_reported(current, reason, message, nominated)
+            and _is_reported(queued.pod.pod, reason, message, nominated)
         ):
             return
         if in_cycle and self.config.rate_limit:

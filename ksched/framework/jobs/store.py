@@ -13,10 +13,9 @@ from ksched.framework.jobs.capacity import Capacity, Placement
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
 from ksched.framework.quorum import quorum
-from ksched.objects import CPU, Node, Pod
-from ksched.objects.job_identity import job_name
+from ksched.objects import CPU, Node
 from ksched.objects.scaling import SUBMITTED_SIZE, WORKER_OF, ScalingCurve
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, ESTIMATED_RUN
+from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, FloatArray, IntArray
 from ksched.units import SECOND
@@ -181,9 +180,9 @@ class JobStore:
             known[job.name] = Successor(job.name, max(job.estimate_s, before.estimate_s), job.pods + before.pods)
             self.dependency_count += 1
 
-    def gang_of(self, pod: Pod) -> Job | None:
+    def gang_of(self, pod: PodView) -> Job | None:
         """Find the job of a gang's pod, which may have ended."""
-        return self._by_key.get((pod.metadata.namespace or DEFAULT_NAMESPACE, job_name(pod)))
+        return self._by_key.get((pod.namespace, pod.job))
 
     def _create(self, key: Hashable, pod: PodView, now: int) -> Job:
         slot = self._free_slots.pop() if self._free_slots else len(self.by_slot)

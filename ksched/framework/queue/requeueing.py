@@ -26,6 +26,10 @@ class Interest:
                 self.hints[plugin] = given if hints and len(given) == len(matching) else ()
         self.ignoring = frozenset(registered.keys() - self.hints.keys())
         """The plugins that registered for other events only."""
+        self.reading = frozenset(
+            plugin for plugin, given in self.hints.items() if not all(isinstance(hint, OnlyPods) for hint in given)
+        )
+        """The plugins whose hints may read the event's objects."""
 
     def helps(self, pod: PodView, plugins: frozenset[str], old: Any, new: Any) -> bool:
         """Return whether the event may help a pod that ``plugins`` rejected."""
@@ -89,6 +93,11 @@ class MissedEvents:
 
     def __len__(self) -> int:
         return len(self._events)
+
+    @property
+    def is_recording(self) -> bool:
+        """Whether any pod is in flight."""
+        return bool(self._since)
 
     def note(self, event: ClusterEvent, old: Any, new: Any) -> None:
         """Record an event if any pod is in flight."""

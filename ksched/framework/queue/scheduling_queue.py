@@ -310,6 +310,17 @@ class SchedulingQueue:
             self._retry(moving, now)
         return count
 
+    def reads_objects(self, event: ClusterEvent) -> bool:
+        """Return whether :meth:`move` may look at the objects of an event. If not, they need not be built."""
+        if self._missed is not None and self._missed.is_recording:
+            return True
+        if not (self._parked.size or self._gated.size):
+            return False
+        reading = self._interests[event].reading
+        return self._missed is None or not (
+            reading.isdisjoint(self._parked.seen) and reading.isdisjoint(self._gated.seen)
+        )
+
     def awaits(self, event: ClusterEvent) -> bool:
         """Return whether any plugin has registered for the event."""
         return bool(self._interests[event].hints)

@@ -132,11 +132,14 @@ class Pool(SubQueue):
         super().__init__(place)
         self._sequence: OrderedDict[Entry, int] = OrderedDict()
         self._by_plugin: dict[str, dict[str, QueuedPod]] = {}
+        self.seen: set[str] = set()
+        """The plugins that have rejected any entry so far."""
 
     def put(self, entry: Entry) -> None:
         """Append an entry."""
         self.entered += 1
         self.size += entry.size
+        self.seen |= entry.plugins
         if isinstance(entry, QueuedPod):
             self._last = None
             for plugin in entry.plugins:

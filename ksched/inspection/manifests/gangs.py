@@ -22,7 +22,7 @@ def add_gang(given: Manifests, framework: Framework, target: Target, pod: PodVie
     if not framework.permits:
         return (f"the gang {name} is ignored: pass a --profile that enables Coscheduling",)
     for member in (pod, *_others(given, target, pod)):
-        framework.objects.gangs.put(member.pod)
+        framework.objects.gangs.put(member)
         if not member.spec.node_name:
             framework.pre_enqueue(member)
     return ()

@@ -2,32 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from ksched.cluster.apiserver.client import Client, Then
 from ksched.cluster.cluster import ClusterConfig
+from ksched.framework import Framework
 from ksched.framework.kubernetes.version import kubernetes_version
-from ksched.objects import Deployment, KubeObject, Pod, PodTemplateSpec
+from ksched.objects import Deployment, KubeObject, Pod
 from ksched.objects.core.tolerations import NO_EXECUTE
 from ksched.objects.machinery.base import camel
+from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.direct.controllers import Deployments, GarbageCollectors
 from ksched.runs.direct.jobs import Jobs
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.port import DirectPort
+from ksched.runs.direct.rows import Rows
 from ksched.runs.direct.store import PodStore, StoredPod
 from ksched.runs.feature import Setup
+from ksched.runs.jobs.ledger import JobLedger
+from ksched.runs.recording.pod_log import PodLog
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import expected_pods, setup_source
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.kernel import Kernel
 from ksched.tables.pod_view import completion_index
-from ksched.traces.replay import Arrival
+from ksched.traces.replay import Arrival, PodRows
 
 _COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
 _SUPPORTED_OPTIONS = frozenset({"job_backoff", "job_max_backoff", "terminated_pods", "default_toleration_seconds"})
 """Options of those components that need not have their defaults."""
+_KUBELET_CHECKS = ("NodeResourcesFit", "NodeAffinity", "NodePorts")
 _SUPPORTED_SPEC = frozenset(
     {
         "affinity",
@@ -95,6 +101,14 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
             yield f"pods set spec.{camel(min(fields))}"
 
 
+def _filters_as_kubelets_do(framework: Framework) -> bool:
+    """Return whether a profile never places a pod that a kubelet would reject."""
+    filters = {plugin.name: type(plugin).__module__ for _, plugin in framework.deciding.filters}
+    fit = framework.profile.args.get("NodeResourcesFit", {})
+    is_shipped = all(filters.get(name, "").startswith("ksched_plugins.") for name in _KUBELET_CHECKS)
+    return is_shipped and not any(value for key, value in fit.items() if key.startswith("ignored"))
+
+
 class DirectCluster(AssembledCluster):
     """A cluster whose api-server holds everything but pods and their owners."""
 
@@ -102,11 +116,13 @@ class DirectCluster(AssembledCluster):
 
     def __init__(self, setup: Setup, kernel: Kernel | None = None) -> None:
         super().__init__(setup, kernel)
+        self._jobs, self._nodes = Jobs(self, self._pods), None
+        frameworks = self.scheduler.frameworks.values()
+        self._admits = not all(map(_filters_as_kubelets_do, frameworks))
         if self.config.kubelet.enabled:
-            Nodes(self, self._pods)
-            frameworks = self.scheduler.frameworks.values()
+            self._nodes = Nodes(self, self._pods, admits=self._admits)
             self._port.starts_at_binding = not any(each.post_binds or each.order_changes for each in frameworks)
-        self._workloads = _DirectClient(self, self._pods)
+        self._workloads = _DirectClient(self, self._pods, self._jobs)
 
     def connect_scheduler(self, user: str) -> DirectPort:
         clears = kubernetes_version(self.config.kubernetes).features.nominated_node_name_for_expectation
@@ -117,8 +133,14 @@ class DirectCluster(AssembledCluster):
     def workload_client(self, client: Client) -> WorkloadClient:
         return self._workloads
 
+    def row_client(self, ledger: JobLedger, pods: PodLog) -> Callable[[Arrival], bool] | None:
+        is_watched = self._pods.everything is not None or self.processes.work is not None
+        if self._nodes is None or self._admits or is_watched or not self._port.starts_at_binding:
+            return None
+        return Rows(self, self._pods, self._nodes, self._jobs, ledger, pods).submit
+
     def pods(self) -> dict[str, Pod]:
-        return {stored.pod.key: stored.pod for stored in self._pods.by_name.values()}
+        return {each.pod.key: each.pod for each in (*self._pods.by_name.values(), *self._pods.rows.values())}
 
     def close(self) -> None:
         for part in (self._pods, self._workloads):
@@ -132,10 +154,10 @@ class _DirectClient(WorkloadClient):
     Writes of pods and workloads are immediate and cannot fail, so their callbacks are not called.
     """
 
-    def __init__(self, cluster: DirectCluster, store: PodStore) -> None:
+    def __init__(self, cluster: DirectCluster, store: PodStore, jobs: Jobs) -> None:
         super().__init__(cluster.api.client("trace"), cluster.processes)
         self._store = store
-        self._jobs = Jobs(cluster, store)
+        self._jobs = jobs
         self._deployments = Deployments(cluster, store)
         self._garbage = GarbageCollectors(cluster, store)
 
@@ -143,16 +165,17 @@ class _DirectClient(WorkloadClient):
         for group in arrival.groups:
             self.create(group, then)
         first = arrival.objects[0]
-        if type(first) is PodTemplateSpec:
+        if type(first) is PodRows and not first.is_bare:
             self._jobs.create(arrival.workload, first, arrival.run_ns)
         elif type(first) is Deployment:
             self._deployments.create(first)
         else:
-            for position in range(len(arrival.objects)):
+            for position in range(len(arrival.run_ns)):
                 self.resubmit(arrival, position, then)
 
     def resubmit(self, arrival: Arrival, position: int, then: Then) -> None:
-        pod = arrival.objects[position]
+        first = arrival.objects[0]
+        pod = first.bare_pod(arrival.workload, position) if type(first) is PodRows else arrival.objects[position]
         work = (arrival.workload, completion_index(pod.metadata.annotations))
         self._store.create(StoredPod(None, work, arrival.run_ns[position]), pod)
 
@@ -160,12 +183,15 @@ class _DirectClient(WorkloadClient):
         self._jobs.catch_up()
 
     def withdraw(self, arrival: Arrival) -> None:
-        kind = type(arrival.objects[0])
-        if kind is Pod:
-            super().withdraw(arrival)
+        first = arrival.objects[0]
+        if type(first) is Deployment:
+            self._garbage.collect(self._deployments.delete(arrival.workload))
+        elif first.is_bare:
+            for position in range(len(arrival.run_ns)):
+                self.delete(Pod, DEFAULT_NAMESPACE, first.bare_name(arrival.workload, position))
         else:
-            self._garbage.collect((self._deployments if kind is Deployment else self._jobs).delete(arrival.workload))
-            self.delete_objects(arrival.groups)
+            self._garbage.collect(self._jobs.delete(arrival.workload))
+        self.delete_objects(arrival.groups)
 
     def delete(self, cls: type[KubeObject], namespace: str | None, name: str, **options: Any) -> None:
         if cls is not Pod:

@@ -7,7 +7,7 @@ Only syncs that the scheduler can notice are kernel events. The others are made 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from itertools import zip_longest
 from operator import attrgetter
@@ -19,13 +19,15 @@ from ksched.cluster.controllers.jobs.failures import Failures, is_suspended
 from ksched.cluster.controllers.jobs.job import MAX_PODS_PER_SYNC
 from ksched.cluster.controllers.jobs.tracking import MAX_UNCOUNTED, TRACKING_FINALIZER
 from ksched.cluster.priorities import RECONCILE
-from ksched.objects import Job, ObjectMeta, OwnerReference, Pod, PodSpec, PodTemplateSpec
+from ksched.objects import Job, ObjectMeta, OwnerReference, Pod, PodSpec
 from ksched.objects.apis.batch import job_labels
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE
 from ksched.runs.direct.omitted import NeedsFullModel
+from ksched.runs.direct.pod_row import Submission
 from ksched.runs.direct.store import Owner, PodStore, StoredPod
 from ksched.sim.kernel import SECOND
+from ksched.traces.replay import PodRows
 
 _REFERENCE = OwnerReference(
     api_version=Job.API_VERSION, kind=Job.KIND, name="", uid="", controller=True, block_owner_deletion=True
@@ -47,7 +49,6 @@ class TraceJob(Owner):
     __slots__ = (
         "alarm",
         "annotations",
-        "blank",
         "controller",
         "due",
         "failed",
@@ -58,21 +59,23 @@ class TraceJob(Owner):
         "last_success",
         "name",
         "order",
-        "owners",
         "run_ns",
+        "spec",
+        "submission",
         "succeeded",
+        "uid",
         "vacant",
     )
 
-    def __init__(
-        self, controller: Jobs, name: str, uid: str, template: ObjectMeta, blank: Pod, run_ns: Sequence[int | None]
-    ) -> None:
+    def __init__(self, controller: Jobs, name: str, uid: str, template: PodRows, run_ns: Sequence[int | None]) -> None:
         self.controller = controller
         self.name = name
-        self.blank = blank
-        self.labels = job_labels(name, uid) | template.labels
-        self.annotations = template.annotations
-        self.owners = (_REFERENCE.replaced(name=name, uid=uid),)
+        self.uid = uid
+        self.spec = template.spec
+        self.labels = job_labels(name, uid) | template.metadata.labels
+        self.annotations = template.metadata.annotations
+        self.submission: Submission | None = None
+        """Its pods while they are rows. Afterwards they are in ``pods``."""
         self.run_ns = run_ns
         self.pods = {}
         self.succeeded: list[str] = []
@@ -92,6 +95,15 @@ class TraceJob(Owner):
         self.alarm = 0
         """The time of the latest kernel event scheduled for this Job."""
 
+    @property
+    def owners(self) -> tuple[OwnerReference, ...]:
+        """The owner references of its pods."""
+        return (_REFERENCE.replaced(name=self.name, uid=self.uid),)
+
+    def prefix(self, index: int) -> str:
+        """Return the start of the name of the pod for an index."""
+        return f"{self.name}-{index}-" if len(self.run_ns) > 1 else f"{self.name}-"
+
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
         pod = stored.pod
         if pod.metadata.deletion_timestamp is not None and old.metadata.deletion_timestamp is None:
@@ -101,15 +113,17 @@ class TraceJob(Owner):
         elif pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
             self.controller.note_event(self)
 
-    def pod_succeeded(self, stored: StoredPod) -> None:
+    def pod_succeeded(self, uid: str) -> None:
         self.last_success = self.controller.note_event(self)
-        self.succeeded.append(stored.uid)
+        self.succeeded.append(uid)
 
 
 class Jobs:
     """Creates the pods of Jobs, replaces interrupted ones after a back-off, and deletes Jobs that are complete."""
 
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
+        self.create_row: Callable[[TraceJob, int, str, Mapping[str, str], Mapping[str, str]], bool] = lambda *_: False
+        """Creates a pod as a row, and returns whether it could."""
         self._kernel = cluster.kernel
         self._batch_period = cluster.config.controllers.job_sync_batch
         self._config = cluster.config.controllers
@@ -122,20 +136,28 @@ class Jobs:
         """A heap of the keys of ``_due``."""
         self._requests = 0
 
-    def create(self, name: str, template: PodTemplateSpec, run_ns: Sequence[int | None]) -> None:
-        """Create a Job and its first pods."""
+    def create(
+        self, name: str, template: PodRows, run_ns: Sequence[int | None], submission: Submission | None = None
+    ) -> None:
+        """Create a Job and its first pods, which are rows of the ``submission`` if there is one."""
         if len(self._times) > _MAX_DEFERRED or name in self._jobs:
             self.catch_up()
         if name in self._jobs:
             raise NeedsFullModel(f"two Jobs are named {name}")
-        spec = template.spec
-        blank = self._blanks.get(spec)
-        if blank is None:
-            blank = self._blanks.put(spec, _POD.replaced(spec=spec, status=_POD.status))
-        job = self._jobs[name] = TraceJob(self, name, self._names.uid(), template.metadata, blank, run_ns)
+        job = self._jobs[name] = TraceJob(self, name, self._names.uid(), template, run_ns)
+        if submission is not None:
+            job.submission, submission.job = submission, job
         for index in range(len(run_ns) - len(job.vacant)):
             self._create_pod(job, index)
         self._request(job, self._kernel.now, self._batch_period)
+
+    def blank(self, spec: PodSpec) -> Pod:
+        """Return a Job's pod without its name and owner."""
+        return self._blanks.get(spec) or self._blanks.put(spec, _POD.replaced(spec=spec, status=_POD.status))
+
+    def submissions(self) -> list[Submission]:
+        """List the Jobs whose pods are rows."""
+        return [job.submission for job in self._jobs.values() if job.submission is not None]
 
     def delete(self, name: str) -> list[StoredPod]:
         """Delete a Job and return its pods, which now have no owner."""
@@ -147,12 +169,13 @@ class Jobs:
         return list(job.pods)
 
     def _create_pod(self, job: TraceJob, index: int) -> None:
-        prefix, labels, annotations = f"{job.name}-", job.labels, job.annotations
+        prefix, labels, annotations = job.prefix(index), job.labels, job.annotations
         if len(job.run_ns) > 1:
             mark = {COMPLETION_INDEX: intern(str(index))}
-            prefix, labels, annotations = f"{prefix}{index}-", labels | mark, annotations | mark
-        stored = StoredPod(job, (job.name, index), job.run_ns[index])
-        self._store.generate(stored, job.blank, prefix, labels, annotations, job.owners)
+            labels, annotations = labels | mark, annotations | mark
+        if not self.create_row(job, index, prefix, labels, annotations):
+            stored = StoredPod(job, (job.name, index), job.run_ns[index])
+            self._store.generate(stored, self.blank(job.spec), prefix, labels, annotations, job.owners)
 
     # -- syncs ----------------------------------------------------------------------------------------------
 

@@ -7,13 +7,13 @@ from typing import Any
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.subresources import BoundSpecs
 from ksched.cluster.scheduler.api_port import ApiServerPort
 from ksched.cluster.scheduler.port import Done, Handlers, Subscription
 from ksched.framework import Api
 from ksched.objects import Condition
 from ksched.objects.machinery.meta import with_condition
 from ksched.runs.direct.omitted import conditions_of, hand_over
+from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.direct.store import PodStore, PodWatch, StoredPod
 from ksched.tables import PodView
 
@@ -38,12 +38,11 @@ class DirectPort(ApiServerPort):
         """Whether one update both binds a pod and marks it as running. No plugin may run between the two."""
         self._store = store
         self._kernel = client.api.kernel
-        self._bound_specs = BoundSpecs(None)
         self._clears_nomination = binding_clears_nomination
         self._api = _NoApi()
 
     def watch_pods(self, handlers: Handlers) -> Subscription:
-        self._store.unfinished = PodWatch(self._kernel, handlers)
+        self._store.unfinished = PodWatch(self._kernel, handlers, self._store.rows)
         return self._store.unfinished
 
     def watch_succeeded_pods(self, handlers: Handlers) -> Subscription:
@@ -55,6 +54,12 @@ class DirectPort(ApiServerPort):
         return self._store.everything
 
     def bind(self, pod: PodView, node: str, annotations: Mapping[str, str], done: Done) -> None:
+        if type(pod) is PodRow and pod.is_current:
+            pod.bind(node, annotations, self._kernel.now)
+            self._store.unfinished.send(pod)
+            self._store.on_bound_pod(pod, node)
+            self._kernel.post(done, None, None)
+            return
         stored = self._store.find(pod.name, pod.uid)
         if stored is None or stored.pod.metadata.deletion_timestamp is not None or stored.pod.spec.node_name:
             self._kernel.post(done, None, errors.conflict("pods/binding", pod.name, "the pod is deleted or bound"))
@@ -67,7 +72,7 @@ class DirectPort(ApiServerPort):
             status = status.replaced(nominated_node_name=None)
         if self.starts_at_binding:
             status = self._store.started(status)
-        bound = current.replaced(metadata=meta, spec=self._bound_specs.get(current.spec, node), status=status)
+        bound = current.replaced(metadata=meta, spec=self._store.bound_specs.get(current.spec, node), status=status)
         self._store.update(stored, bound)
         self._kernel.post(done, bound, None)
 
@@ -87,7 +92,7 @@ class DirectPort(ApiServerPort):
         self._kernel.post(done, existed, None)
 
     def nominate(self, pod: PodView, node: str | None) -> None:
-        stored = self._store.find(pod.name, pod.uid)
+        stored = self._store.find(pod.name, pod.uid) if node or not pod.is_current else None
         if stored is not None and stored.pod.status.nominated_node_name != (node or None):
             self._store.set_status(stored, nominated_node_name=node or None)
 
@@ -95,7 +100,8 @@ class DirectPort(ApiServerPort):
         self, pod: PodView, reason: str, message: str, nominated: str | None, done: Done | None = None
     ) -> None:
         assert done is None  # only a scheduler with a rate limit waits, and that needs the full model
-        stored = None if nominated is None else self._store.find(pod.name, pod.uid)
+        is_unchanged = nominated is None or (pod.is_current and not nominated)
+        stored = None if is_unchanged else self._store.find(pod.name, pod.uid)
         if stored is not None and not stored.pod.spec.node_name:
             self.nominate(pod, nominated)
 

@@ -1,18 +1,20 @@
-"""Pods in memory, with the api-server's rules for creating and deleting them and its order of notifications."""
+"""Pods as objects, with the api-server's rules for creating and deleting them and its order of notifications."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ksched.cluster.apiserver.deletion import DeleteOptions, Remove, begin_deletion, ready_to_remove
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.server import ApiServer
+from ksched.cluster.apiserver.subresources import BoundSpecs
 from ksched.cluster.scheduler.port import Handlers
 from ksched.objects import ObjectMeta, OwnerReference, Pod
 from ksched.objects.core.pod import POD, PodStatus
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, GANG, RUNNING, SUCCEEDED
 from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
+from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.workloads import PodObservers
 from ksched.sim.kernel import Kernel
 
@@ -27,7 +29,7 @@ class Owner:
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
         """React to an update of one of its pods."""
 
-    def pod_succeeded(self, stored: StoredPod) -> None:
+    def pod_succeeded(self, uid: str) -> None:
         """Take note of a pod that has succeeded, to :meth:`PodStore.purge` it later."""
 
 
@@ -47,6 +49,20 @@ class StoredPod:
         self.exists = True
 
 
+class _Seen(dict[tuple[str, str], Any]):
+    """The pods that a subscriber has received. It always knows those that are ``rows``."""
+
+    def __init__(self, rows: Mapping[str, PodRow]) -> None:
+        self._rows = rows
+
+    def get(self, key: tuple[str, str], default: Any = None) -> Any:
+        row = self._rows.get(key[1])
+        return super().get(key, default) if row is None else row.pod
+
+    def __len__(self) -> int:
+        return super().__len__() + len(self._rows)
+
+
 class PodWatch:
     """A :class:`~ksched.cluster.scheduler.port.Subscription` that delivers changes in batches, as an informer does."""
 
@@ -54,14 +70,20 @@ class PodWatch:
     is_lost = False
     on_connection: tuple[Callable[[], object], ...] = ()
 
-    def __init__(self, kernel: Kernel, handlers: Handlers) -> None:
-        self.store: dict[tuple[str, str], Any] = {}
+    def __init__(self, kernel: Kernel, handlers: Handlers, rows: Mapping[str, PodRow] | None = None) -> None:
+        self.store: dict[tuple[str, str], Any] = {} if rows is None else _Seen(rows)
+        self.on_row_bound: Callable[[PodRow], object] = lambda row: None
         self._post = kernel.post
         self._on_add, self._on_update, self._on_delete = handlers
         self._changes: list[tuple[Any, bool]] = []
 
-    def send(self, pod: Pod, is_gone: bool = False) -> None:
-        """Queue a new version of a pod, or its removal."""
+    @property
+    def is_behind(self) -> bool:
+        """Whether changes are waiting to be delivered."""
+        return bool(self._changes)
+
+    def send(self, pod: Pod | PodRow, is_gone: bool = False) -> None:
+        """Queue a new version of a pod, its removal, or the binding of a row."""
         if not self._changes:
             self._post(self._deliver)
         self._changes.append((pod, is_gone))
@@ -74,11 +96,14 @@ class PodWatch:
     def _deliver(self) -> None:
         changes, self._changes = self._changes, []
         for pod, is_gone in changes:
+            if type(pod) is PodRow:
+                self.on_row_bound(pod)
+                continue
             if is_gone:
                 self.drop(pod.name, pod)
                 continue
             key = (DEFAULT_NAMESPACE, pod.metadata.name)
-            old, self.store[key] = self.store.get(key), pod
+            old, self.store[key] = dict.get(self.store, key), pod
             if old is None:
                 if self._on_add is not None:
                     self._on_add(pod)
@@ -97,10 +122,15 @@ class PodStore:
 
     def __init__(self, api: ApiServer, observers: PodObservers) -> None:
         self.by_name: dict[str, StoredPod] = {}
+        self.rows: dict[str, PodRow] = {}
+        """The pods that are not objects yet, by name."""
+        self.store_row: Callable[[PodRow], object] = lambda row: None
+        """Turns such a pod into an object."""
+        self.bound_specs = BoundSpecs(None)
         self.everything: PodWatch | None = None
         self.on_success: Callable[[Pod], object] | None = None
         """Called with the last running version of a gang's pod: the scheduler only counts the members that succeed."""
-        self.on_bound_pod: Callable[[StoredPod, str], object] = lambda stored, node: None
+        self.on_bound_pod: Callable[[StoredPod | PodRow, str], object] = lambda stored, node: None
         """Called after each update of a pod that has a node and has not finished."""
         self.on_unbound_deletion: Callable[[StoredPod], object] = lambda stored: None
         """Called when the deletion of a pod without a node begins."""
@@ -112,14 +142,30 @@ class PodStore:
         self._admit = api.admission.admit
 
     def find(self, name: str, uid: str | None) -> StoredPod | None:
-        """Return the pod of this name, unless a ``uid`` is given and differs."""
+        """Return the pod of this name as an object, unless a ``uid`` is given and differs."""
+        if name in self.rows:
+            self.store_row(self.rows[name])
         stored = self.by_name.get(name)
         return stored if stored is not None and (uid == stored.uid or uid is None) else None
+
+    def unique_name(self, prefix: str) -> str:
+        """Generate a name that no pod has."""
+        while (name := self._names.generate(prefix)) in self.by_name or name in self.rows:
+            pass
+        return name
+
+    def adopt(self, stored: StoredPod, pod: Pod) -> None:
+        """Take over a pod that was a row. The scheduler knows it as it is."""
+        stored.name, stored.uid, stored.pod = pod.name, pod.metadata.uid or "", pod
+        del self.rows[stored.name]
+        self.by_name[stored.name], self.unfinished.store[DEFAULT_NAMESPACE, stored.name] = stored, pod
+        if stored.owner is not None:
+            stored.owner.pods[stored] = None
 
     def create(self, stored: StoredPod, pod: Pod) -> None:
         """Create a bare pod."""
         stored.name, stored.uid = pod.name, self._names.uid()
-        if stored.name in self.by_name:
+        if stored.name in self.by_name or stored.name in self.rows:
             raise NeedsFullModel(f"two pods are named {pod.name}")
         now = self._clock.timestamp()
         self._add(stored, pod, pod.metadata.replaced(uid=stored.uid, creation_timestamp=now, generation=1))
@@ -134,8 +180,7 @@ class PodStore:
         owners: tuple[OwnerReference, ...],
     ) -> None:
         """Create a controller's pod: a copy of ``blank`` with this metadata and a generated name."""
-        while (name := self._names.generate(prefix)) in self.by_name:
-            pass
+        name = self.unique_name(prefix)
         stored.name, stored.uid = name, self._names.uid()
         metadata = blank.metadata.replaced(
             name=name,
@@ -192,7 +237,7 @@ class PodStore:
             self.purge((stored.uid,), None)
         else:
             del stored.owner.pods[stored]
-            stored.owner.pod_succeeded(stored)
+            stored.owner.pod_succeeded(stored.uid)
         if self.everything is not None:
             finished = pod.replaced(status=pod.status.replaced(phase=SUCCEEDED))
             self.everything.send(finished)

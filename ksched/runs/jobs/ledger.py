@@ -7,7 +7,7 @@ decides when the run is over. Objects exist only for unfinished work; the rest i
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -97,13 +97,21 @@ class JobLedger:
         """By uid."""
         self.unsettled: set[Replica] = set()
         """Replicas that have yet to complete, to terminate or, if they are endless, to get a node."""
+        self.counted = 0
+        """Open replicas that are only counted: see :meth:`count`."""
+        self.executing = 0
+        """Those of them that are running."""
+        self.follow_pod: Callable[[str], object] = lambda uid: None
+        self.follow_all: Callable[[], object] = lambda: None
+        """Ask the owner of counted replicas to let the ledger :meth:`follow` one pod's job, or all."""
         self.futile_restarts: Counter[Replica] = Counter()
         """Interruptions of each replica since it last saved work and since any replica ended."""
         self.explain_eviction: Callable[[str], Interruption] = lambda uid: interruptions.EVICTION
         """Names the component behind a use of the eviction API, which the pod's status does not."""
         self.on_bound: list[Callable[[Attempt], object]] = []
         self.on_interrupted: list[Callable[[Replica, Attempt, Interruption], object]] = []
-        self.on_closed: list[Callable[[Replica], object]] = []
+        self.on_closed: list[Callable[[Arrival], object]] = []
+        """Called with the arrival of each replica that reaches a final state."""
         self.on_completed: list[Callable[[Arrival, int], object]] = []
         """Called with the arrival and the number of a replica that has received all its work."""
         self.on_held: list[Callable[[Arrival], object]] = []
@@ -135,23 +143,63 @@ class JobLedger:
 
     # -- replicas -------------------------------------------------------------------------------------------
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether every replica has completed, has terminated or, if it is endless, has a node."""
+        return not (self.unsettled or self.counted)
+
+    def gang_of(self, arrival: Arrival) -> Gang | None:
+        """Return the gang that the pods of an arrival belong to."""
+        quorum = pods_of(arrival.objects[0]).metadata.annotations.get(GANG_MIN)
+        return None if quorum is None else self._gangs.setdefault(arrival.workload_id, Gang(int(quorum)))
+
     def submit(self, arrival: Arrival) -> None:
         """Open the replicas of an arrival, before its objects are created."""
-        first = arrival.objects[0]
-        template = pods_of(first)
-        workload = self._workloads.get(arrival.workload)
+        self.follow(arrival, self.count(arrival))
+
+    def count(self, arrival: Arrival) -> int:
+        """Open the replicas of an arrival without objects, and return the first one's row.
+
+        The caller must :meth:`complete` them, or :meth:`follow` them before anything else happens to their pods.
+        """
+        self.counted += len(arrival.run_ns)
+        return self.log.append(arrival, pods_of(arrival.objects[0]), arrival.indexes, self._kernel.now // 1000)
+
+    def complete(self, arrival: Arrival, number: int, row: int, gang: Gang | None) -> None:
+        """Close a counted replica whose only pod has done its work."""
+        self.counted -= 1
+        self.executing -= 1
+        if gang is not None:
+            gang.quorum -= 1
+        self.log.close(row, self._kernel.now // 1000, states.COMPLETED, None)
+        self._closed(arrival, number, states.COMPLETED)
+        for listener in self.on_change:
+            listener()
+
+    def follow(self, arrival: Arrival, first_row: int, completed: Container[int] = ()) -> None:
+        """Create the objects of an arrival's counted replicas, except at the positions that have ``completed``."""
+        workload, gang = self._workloads.get(arrival.workload), self.gang_of(arrival)
         if workload is None:
-            workload = self._workloads[arrival.workload] = _Workload(deque() if type(first) is Deployment else None)
-        quorum = template.metadata.annotations.get(GANG_MIN)
-        gang = None if quorum is None else self._gangs.setdefault(arrival.workload_id, Gang(int(quorum)))
-        numbers = arrival.indexes
-        for row, number in enumerate(numbers, self.log.append(arrival, template, numbers, self._kernel.now // 1000)):
-            replica = workload.replicas[number] = Replica(row, arrival, number, gang)
+            is_deployment = type(arrival.objects[0]) is Deployment
+            workload = self._workloads[arrival.workload] = _Workload(deque() if is_deployment else None)
+        for position, number in enumerate(arrival.indexes):
+            if position in completed:
+                continue
+            replica = workload.replicas[number] = Replica(first_row + position, arrival, number, gang)
+            self.counted -= 1
             self.unsettled.add(replica)
             if workload.vacant is not None:
                 workload.vacant.append(replica)
             if gang is not None:
-                gang.members[row] = replica
+                gang.members[replica.row] = replica
+
+    def adopt(self, pod: Pod, row: int) -> None:
+        """Follow the pod of such a replica, which is in that ``row`` of the table ``pods``."""
+        uid = pod.metadata.uid or ""
+        attempt = self.attempts[uid] = Attempt(uid, row, pod, pod.spec.node_name or "")
+        self._assign(attempt)
+        if attempt.node:
+            self._by_node[attempt.node][uid] = attempt
 
     def delete(self, arrival: Arrival) -> None:
         """Close the replicas of an arrival that the trace deletes."""
@@ -170,9 +218,10 @@ class JobLedger:
 
     def finish(self, held: Sequence[Arrival]) -> None:
         """Settle the pods that still run, and enter the ``held`` arrivals, whose dependencies never ended."""
-        for uid, attempt in self.attempts.items():
+        self.follow_all()
+        for attempt in sorted(self.attempts.values(), key=lambda attempt: attempt.row):
             if attempt.replica is not None and attempt.interruption is None:
-                self.progress.end(uid)
+                self.progress.end(attempt.uid)
             else:
                 self._record_loss(attempt, attempt.interruption)
         for replica in [replica for replica in self.open_replicas() if replica.lost_to is not None]:
@@ -196,16 +245,21 @@ class JobLedger:
         if replica.gang is not None:
             del replica.gang.members[replica.row]
             replica.gang.quorum -= state not in states.LOST
-        self.futile_restarts.clear()
+        self._closed(replica.arrival, replica.number, state)
+
+    def _closed(self, arrival: Arrival, number: int, state: str) -> None:
+        if self.futile_restarts:
+            self.futile_restarts.clear()
         for notify in self.on_completed if state == states.COMPLETED else ():
-            notify(replica.arrival, replica.number)
+            notify(arrival, number)
         for listener in self.on_closed:
-            listener(replica)
+            listener(arrival)
 
     # -- attempts -------------------------------------------------------------------------------------------
 
     def suspend(self, uid: str, overhead: int | None) -> None:
         """Note that a pod is about to be stopped and will resume; see :meth:`Progress.suspend`."""
+        self.follow_pod(uid)
         if uid in self.attempts:
             self.attempts[uid].is_suspended = True
             self.progress.suspend(uid, overhead)

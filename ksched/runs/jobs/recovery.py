@@ -101,8 +101,7 @@ class Recovery:
                 self._client.delete(Pod, pod.namespace, pod.name)
 
         if replica.is_open:
-            position = next(i for i, obj in enumerate(replica.arrival.objects) if obj.name == pod.name)
-            self._client.resubmit(replica.arrival, position, created)
+            self._client.resubmit(replica.arrival, replica.arrival.indexes.index(replica.number), created)
 
     def _delete(self, pod: Pod, grace_seconds: int | None = None) -> None:
         self._client.delete(Pod, pod.namespace, pod.name, uid=pod.metadata.uid, grace_seconds=grace_seconds)

@@ -16,6 +16,7 @@ from ksched.runs.jobs.ledger import JobLedger, Replica
 from ksched.sim.kernel import HOUR, MINUTE, Timer
 from ksched.tables import compile_spec
 from ksched.traces.pod_templates import pods_of
+from ksched.traces.replay import Arrival
 
 SETTLE = 6 * MINUTE
 """Idle time after which every waiting pod has had the scheduler's periodic retry (five minutes, checked every 30 s)."""
@@ -72,9 +73,9 @@ class RunEnd:
         """Note that a pod has changed state, or that ``expected`` has."""
         if not self.expected:
             self._last_change = now = self._kernel.now
-            self._check_at(now + SETTLE if self._ledger.unsettled else now)
+            self._check_at(now if self._ledger.is_settled else now + SETTLE)
 
-    def _replica_closed(self, replica: Replica) -> None:
+    def _replica_closed(self, arrival: Arrival) -> None:
         self._idle_checks = 0
 
     def _check_at(self, time: int) -> None:
@@ -88,13 +89,14 @@ class RunEnd:
         self._timer, now = None, self._kernel.now
         if self.expected:
             return
-        if not self._ledger.unsettled:
+        if self._ledger.is_settled:
             self._stop()
-        elif any(map(self._makes_progress, self._ledger.open_replicas())):
+        elif self._ledger.executing or any(map(self._makes_progress, self._ledger.open_replicas())):
             self._idle_checks = 0
             self._check_at(now + _DAY)  # sooner when the pod ends
         else:
             self._idle_checks += 1
+            self._ledger.follow_all()
             until = max(self._expected_changes()) + SETTLE
             if until > now and not self._has_horizon:
                 self.warning = self._reason_to_give_up()

@@ -14,13 +14,11 @@ import pyarrow.compute as pc
 
 from ksched.accounting.arrays import Groups
 from ksched.objects import CPU, MEMORY, Node, Pod, allocatable_amounts, node_devices
-from ksched.objects.job_identity import job_name
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import FAILED, FINISHED, RUNNING, ZONE_LABEL
 from ksched.runs.jobs.interruptions import PREEMPTION, Interruption, interruption_of
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
-from ksched.tables import NodeTable, PodView, SpecInfo, compile_spec
-from ksched.tables.pod_view import completion_index, pairing_id
+from ksched.tables import NodeTable, PodView, SpecInfo
 from ksched.units import SECOND
 
 Ints = npt.NDArray[np.int64]
@@ -58,7 +56,7 @@ class PodLog:
     """
 
     def __init__(self) -> None:
-        self._unwritten: list[Pod] = []
+        self._unwritten: list[PodView] = []
         self._names = Texts()
         self._workload = Texts()
         self._job = Texts()
@@ -105,30 +103,33 @@ class PodLog:
 
     def added(self, pod: Pod, t_us: int) -> None:
         """Record that a pod was created."""
-        spec = pod.spec
+        row = self.add(PodView(pod), t_us)
+        if pod.spec.scheduling_gates:
+            self._outcome[row] = "gated"
+        if pod.spec.node_name:
+            self.changed(pod, t_us)
+
+    def add(self, pod: PodView, t_us: int) -> int:
+        """Record that a pending pod was created, and return its row."""
         row = len(self._t_create)
         if not row % BLOCK:
             self._write()
             if row == self._room:
                 self._grow()
-        self._row[pod.metadata.uid or pod.key] = row
+        self._row[pod.uid] = row
         self._t_create.append(t_us)
         self._unwritten.append(pod)
-        if spec.scheduling_gates:
-            self._outcome[row] = "gated"
         self.pending += 1
-        if spec.node_name:
-            self.changed(pod, t_us)
+        return row
 
     def _write(self) -> None:
         """Append names and specs of the latest pods to the columns."""
         pods, self._unwritten = self._unwritten, []
-        names, annotations = [pod.key for pod in pods], [pod.metadata.annotations for pod in pods]
-        self._names.extend(names)
-        self._workload.extend(map(pairing_id, annotations, names))
-        self._job.extend(map(job_name, pods))
-        self._index.extend(map(completion_index, annotations))
-        codes, infos = self._codes, [compile_spec(pod.spec) for pod in pods]
+        self._names.extend([pod.key for pod in pods])
+        self._workload.extend([pod.workload for pod in pods])
+        self._job.extend([pod.job for pod in pods])
+        self._index.extend([pod.index for pod in pods])
+        codes, infos = self._codes, [pod.info for pod in pods]
         code_of = {info: codes.setdefault(_requests_of(info), len(codes)) for info in dict.fromkeys(infos)}
         self._requests.extend(map(code_of.__getitem__, infos))
 
@@ -159,14 +160,7 @@ class PodLog:
             return
         node = pod.spec.node_name
         if node and self._t_scheduled[row] == NEVER:
-            self._t_scheduled[row] = t_us
-            self._node.codes[row] = self._node.code(node)
-            if row not in self._interrupted:
-                self._outcome.codes[row] = self._outcome.code("scheduled")
-                self._reason.codes[row] = NEVER
-            self.pending -= 1
-            self.running += 1
-            self.scheduled += 1
+            self._bound(row, node, t_us)
         phase = pod.status.phase
         if phase == RUNNING and self._t_running[row] == NEVER:
             self._t_running[row] = t_us
@@ -178,6 +172,27 @@ class PodLog:
             cause = interruption_of(pod)
             if cause is not None:
                 self.interrupted(row, cause)
+
+    def _bound(self, row: int, node: str, t_us: int) -> None:
+        self._t_scheduled[row] = t_us
+        self._node.codes[row] = self._node.code(node)
+        if row not in self._interrupted:
+            self._outcome.codes[row] = self._outcome.code("scheduled")
+            self._reason.codes[row] = NEVER
+        self.pending -= 1
+        self.running += 1
+        self.scheduled += 1
+
+    def started(self, row: int, node: str, t_us: int) -> None:
+        """Record that a pod was bound and runs at once."""
+        self._bound(row, node, t_us)
+        self._t_running[row] = t_us
+
+    def finished(self, row: int, replica: int, t_us: int, useful_ns: int, wasted_ns: int) -> None:
+        """Record that the first attempt of a replica has done all its work."""
+        self._t_end[row] = self._t_finished[row] = self._t_stopped[row] = t_us
+        self._replica[row], self._useful_ns[row], self._wasted_ns[row] = replica, useful_ns, wasted_ns
+        self.running -= 1
 
     def succeeded(self, uid: str, t_us: int) -> None:
         """Record that a running pod has succeeded."""

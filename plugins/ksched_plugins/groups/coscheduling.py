@@ -82,6 +82,7 @@ class Coscheduling:
     name = "Coscheduling"
     Args = CoschedulingArgs
     skips_hopeless_groups = True
+    only_gangs = True
     delegates: ClassVar = {"queueSort": "ksched_plugins.groups.coscheduling_sort:CoschedulingSort"}
 
     def __init__(self, args: CoschedulingArgs) -> None:

@@ -16,7 +16,7 @@ from pydantic import Field, field_validator, model_validator
 
 from ksched.framework import DEFAULT_FEATURES, Action, ClusterEvent, Cycle, EventToRegister, Features, Rejections
 from ksched.framework.events import NODE, POD, TARGET_POD
-from ksched.objects import CPU, MEMORY, PODS, Node, Pod, amount, is_sidecar, shown
+from ksched.objects import CPU, MEMORY, PODS, Node, amount, is_sidecar, shown
 from ksched.objects.core.pod import Container
 from ksched.objects.resources import is_extended
 from ksched.objects.wellknown import MIRROR_POD
@@ -137,7 +137,7 @@ class NodeResourcesFit:
         """Retry when a pod leaves a node, the requests shrink, or a large enough node is added or updated."""
         return (
             EventToRegister(ClusterEvent(TARGET_POD, Action.UPDATE_POD_SCALE_DOWN)),
-            EventToRegister(ClusterEvent(POD, Action.DELETE), _left_a_node),
+            EventToRegister(ClusterEvent(POD, Action.DELETE)),
             EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE), self._fits_when_empty),
         )
 
@@ -275,11 +275,6 @@ def _parts(resource: str, wanted: int, pod: PodView) -> str:
 def _sum(resource: str, containers: Iterable[Container]) -> int:
     requests = (container.resources.requests for container in containers)
     return sum(amount(resource, requested[resource]) for requested in requests if resource in requested)
-
-
-def _left_a_node(pod: PodView, old: Pod, new: None) -> bool:
-    """Return whether the deleted pod was on a node (upstream: isSchedulableAfterPodChange)."""
-    return bool(old.spec.node_name)
 
 
 def _least_points(allocatable: Int64Array, requested: Int64Array) -> Int64Array:

@@ -135,6 +135,11 @@ class Admission:
             return obj.replaced(metadata=metadata, spec=spec, status=status)
         return self._admit_one(obj, metadata)
 
+    def ignores_metadata(self, spec: PodSpec) -> bool:
+        """Return whether all pods of a spec that has been admitted get the same spec and keep their metadata."""
+        known = self._specs.get(spec)
+        return known is not None and not (known.label_keys or known.annotations or known.status.conditions)
+
     def _admit_one(self, obj: KubeObject, metadata: ObjectMeta) -> Any:
         steps = self._steps_of(type(obj))
         new: Any = default(_as_asked(obj, metadata))

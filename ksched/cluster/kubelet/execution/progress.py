@@ -101,15 +101,16 @@ class Progress:
         self._runs: dict[str, _Run] = {}
         self._latest: dict[Work, _Run] = {}
 
-    def start(self, pod: Pod, work: Work, run_ns: int | None) -> int | None:
-        """Start a pod's process, and return how long it has to run if all its work takes ``run_ns``."""
+    def start(self, pod: Pod, work: Work, run_ns: int | None, since: int | None = None) -> int | None:
+        """Start a pod's process now or ``since`` then, and return how long it runs if all its work takes ``run_ns``."""
         uid = pod.metadata.uid or ""
         before = self._runs.get(uid)
         if before is not None:
             if before.until is None:
                 return before.left  # another container of the pod
             self.lose(uid)
-        run = self._runs[uid] = _Run(pod, work, self._clock(uid), 0, None, 0, self.is_current(uid))
+        since = self._clock(uid) if since is None else since
+        run = self._runs[uid] = _Run(pod, work, since, 0, None, 0, self.is_current(uid))
         if run_ns is None:
             return None
         if run.was_current:
