@@ -62,6 +62,14 @@ def extended(state: int, *parts: int | str) -> int:
     return state
 
 
+def extended_many(state: int, first: Draws, *parts: Draws | int) -> Draws:
+    """Return :func:`extended` for each element of ``first`` and the corresponding ones of the other parts."""
+    states = _mix_array(first ^ np.uint64(state))
+    for part in parts:
+        states = _mix_array(states ^ np.asarray(part, dtype=np.uint64))
+    return states
+
+
 @overload
 def draw(state: int, counter: int) -> int: ...
 @overload

@@ -65,7 +65,7 @@ class SchedulerCache:
 
     def confirm(self, pod: PodView) -> None:
         """Confirm the assumption of a pod whose view already shows it as bound."""
-        del self._assumed[pod.uid]
+        self._assumed.pop(pod.uid, None)
         self.table.renewed.touch(self.table.index[pod.node_name])
 
     def update_pod(self, pod: Pod) -> None:

@@ -16,6 +16,8 @@ from ksched.tables import NodeTable, NodeView, PodView
 from ksched.units import SECOND
 
 K = TypeVar("K", bound=KubeObject)
+SELECT_HOST = "selectHost"
+"""The name under which the framework itself draws, to break ties."""
 
 
 class Api(Protocol):
@@ -225,10 +227,25 @@ class Cycle:
         """Return 64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``."""
         return self._key(counter) if isinstance(counter, int) else randomness.draw(self._key(), counter)
 
+    def tie_break(self) -> int:
+        """Return the draw with which the framework chooses among equally good nodes."""
+        self.plugin, known = SELECT_HOST, self._pod.first_tie_break
+        return known if known is not None and self.attempt == 1 and not self.incarnation else self._key(0)
+
     @property
     def rng(self) -> np.random.Generator:
         """A numpy Generator from the same key; slower to build than ``random`` is to call."""
         return np.random.Generator(np.random.PCG64(self._key()))
+
+
+def first_tie_breaks(seed: int, pods: Sequence[tuple[str, int]]) -> list[int]:
+    """Return ``cycle.tie_break()`` for the first attempt of each pod, given as (workload, index)."""
+    workloads = np.array([randomness.text_key(workload) for workload, _ in pods], dtype=np.uint64)
+    indexes = np.array([index for _, index in pods], dtype=np.uint64)
+    draws: list[int] = randomness.extended_many(
+        randomness.stream_of(seed, SELECT_HOST), workloads, indexes, 0, 1, 0
+    ).tolist()
+    return draws
 
 
 class NodeLocalCycle(Cycle):

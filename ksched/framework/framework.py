@@ -27,12 +27,13 @@ from ksched.framework.decide.evaluation import (
     ScoresOfRows,
     counts_of,
 )
-from ksched.framework.decide.evaluator import Algorithm, evaluator
+from ksched.framework.decide.evaluator import Algorithm, evaluator, signature_cache
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
 from ksched.framework.decide.node_order import NodeOrder
 from ksched.framework.decide.plain import best
 from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decide.selection import TieBreak
+from ksched.framework.decide.uncached import with_dormancy
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.decisions import Decision, Outcome, Ranking, Tally
@@ -98,8 +99,7 @@ class Framework(ReleasedFramework):
         self.verdicts = Verdicts()
         self.deciding = self._deciding_plugins()
         """The plugins that filter and score."""
-        self.evaluation = evaluator(algorithm, self.deciding)
-        """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
+        self._start_cache()
         self.preempts_any_priority = not all(getattr(p, "skips_hopeless_groups", False) for p in self._at["postFilter"])
         """Whether a PostFilter plugin may act although no pod of lower priority runs."""
         placing = self._at["place"]
@@ -116,6 +116,11 @@ class Framework(ReleasedFramework):
         """The active queue's key: smallest first."""
         self.order_changes = bool(getattr(self._at["queueSort"][0], "order_changes", False))
         """Whether keys change while pods wait."""
+
+    def _start_cache(self) -> None:
+        self._cache = signature_cache(self.algorithm, self.deciding)
+        self.evaluation = evaluator(self.deciding, self._cache)
+        """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
 
     def _deciding_plugins(self) -> DecidingPlugins:
         scores = [(self.plugins[enabled.plugin.name], enabled.weight) for enabled in self.profile.points["score"]]
@@ -197,6 +202,35 @@ class Framework(ReleasedFramework):
                 self._count_excluded(decision, (*outcome.narrowing, *asked))
             decision.plugins |= {*asked}
         return decision
+
+    def select(self, pod: PodView, now: int) -> Decision | None:
+        """Return what :meth:`schedule` would in the first attempt of a pod that is in no gang and finds a node.
+
+        This is a refresh and an argmax. It returns None if there is no such node, or if anything needs a cycle.
+        """
+        cache, table = self._cache, self.table
+        if self.explains or cache is None or not self._searches_all or self.nominator.concerns(pod):
+            return None
+        entry = cache.entry(pod)
+        calls, state, draw = entry.uncached, entry.totals, pod.first_tie_break
+        if state is None or calls is None or calls.calls_scores or not calls.filters_are_cached or draw is None:
+            return None
+        if calls.contents != (self.objects.kinds_seen, table.counts.any_terms):
+            return None
+        if self._check is not None and not self._check.lets_pass():
+            return None
+        row, totals = cache.best_total(entry, needs_scores=False), state.totals
+        if row is None or (total := totals.item(row)) < 0:
+            return None
+        tied = (totals == total).nonzero()[0]
+        if len(tied) > 1:
+            row = tied.item(table.name_ranks()[tied].argmin() if self.tie_break is TieBreak.NAME else draw % len(tied))
+        return Decision(pod, Outcome.SCHEDULED, now, 1, table.n, table.n, 0, table.node_names[row])
+
+    def is_dormant(self, plugin: Any, pod: PodView) -> bool:
+        """Return whether a plugin declares that nothing in the cluster makes it act on pods of this signature."""
+        contents = self.objects.kinds_seen, self.table.counts.any_terms
+        return plugin in with_dormancy(self.deciding) and bool(call_plugin(plugin, "is_dormant", pod, *contents))
 
     def _conclude(self, decision: Decision, evaluation: Evaluation, found: Found, top: int) -> Decision:
         """Complete a decision after one search of all nodes."""
@@ -389,8 +423,7 @@ class Framework(ReleasedFramework):
         """Choose among ``rows[tied]`` (default: all ``rows``) and return an index into them."""
         if self.tie_break is TieBreak.NAME:
             return int(self.table.name_ranks()[rows if tied is None else rows[tied]].argmin())
-        cycle.plugin = "selectHost"
-        return cycle.random() % len(rows if tied is None else tied)
+        return cycle.tie_break() % len(rows if tied is None else tied)
 
     # -- post filter ----------------------------------------------------------------------------------------
 

@@ -597,6 +597,11 @@ def had_point(cls: type, point: str) -> bool:
     return any(hasattr(vars(base).get(POINTS[point]), "is_retired") for base in cls.__mro__)
 
 
+def is_shipped(plugin: object) -> bool:
+    """Return whether ksched ships a plugin's class. A user's subclass is not shipped."""
+    return type(plugin).__module__.partition(".")[0] in ("ksched", "ksched_plugins")
+
+
 def serves_only_gangs(plugin: object) -> bool:
     """Return whether a plugin's own class declares that its hooks do nothing for a pod that is in no gang."""
     return "only_gangs" in vars(type(plugin))

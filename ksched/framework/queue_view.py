@@ -127,6 +127,8 @@ class OtherPodsView:
         self.started: Callable[[str], int] = lambda text: 0
         self.not_admitted: Callable[[], list[tuple[str, QueuedPod]]] = list
         """Returns the pods that a job policy keeps out of the queue: the same list for as long as they are the same."""
+        self.before_listing: Callable[[], object] = lambda: None
+        """Completes the queue, if pods may have bypassed it."""
         self._all: tuple[Hashable, object, QueuedPods] | None = None
         self._queued = QueuedPods((), 0)
         self._entries: list[QueuedPod] = []
@@ -138,6 +140,7 @@ class OtherPodsView:
         """Return the pods that wait, without the one of uid ``placing``."""
         if self.queue is None:
             return self._queued
+        self.before_listing()
         if others := self.not_admitted():
             if self._all is None or self._all[0] != self.queue.version() or self._all[1] is not others:
                 self._all = (self.queue.version(), others, QueuedPods([*self.queue.waiting(), *others], now))

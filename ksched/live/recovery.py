@@ -18,7 +18,6 @@ from ksched.framework import (
     PostFilterResult,
     Status,
 )
-from ksched.framework.decide.evaluator import evaluator
 from ksched.framework.events import OnlyPods, QueueingHint
 from ksched.framework.metering import override_methods
 from ksched.framework.mistakes import plugin_error
@@ -59,7 +58,7 @@ class RecoveringFramework(Framework):
 
     def clear_cache(self) -> None:
         """Drop the cached filter and score results, which keep the specs of past pods alive."""
-        self.evaluation = evaluator(self.algorithm, self.deciding)
+        self._start_cache()
 
     def _logging(self, bound: Callable[..., Any], cls: type, name: str) -> Callable[..., None]:
         @wraps(getattr(cls, name))  # some hooks are recognized by their parameter names

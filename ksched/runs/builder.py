@@ -18,14 +18,13 @@ from ksched.objects.core.limits import ResourceQuota
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
-from ksched.runs.workloads import PodObservers, WorkloadClient
+from ksched.runs.workloads import PodObservers, RowClient, WorkloadClient
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.traces.pod_templates import with_images
 
 if TYPE_CHECKING:
     from ksched.runs.jobs.ledger import JobLedger
     from ksched.runs.recording.pod_log import PodLog
-    from ksched.traces.replay import Arrival
 
 FeatureT = TypeVar("FeatureT", bound=Feature[Any])
 ObjectT = TypeVar("ObjectT", bound=KubeObject)
@@ -107,8 +106,8 @@ class AssembledCluster(Cluster):
         """Wrap a client for writing the workloads of a trace."""
         return WorkloadClient(client, self.processes)
 
-    def row_client(self, ledger: JobLedger, pods: PodLog) -> Callable[[Arrival], bool] | None:
-        """Return a function that submits an arrival without objects and says whether it could; None if none can."""
+    def row_client(self, ledger: JobLedger, pods: PodLog) -> RowClient | None:
+        """Return the client that submits pods without objects, if the cluster has one."""
         return None
 
     def feature(self, cls: type[FeatureT]) -> FeatureT | None:

@@ -138,7 +138,9 @@ class Timestamp(Driver):
         self._estimates = learned_estimates(cluster.setup.trace(), self.options, cluster.seed)
         if self._estimates is not None:
             ledger.on_completed.append(self._estimates.completed)
-        self._submit_rows = cluster.row_client(ledger, self.recorder.pods)
+        self._rows = cluster.row_client(ledger, self.recorder.pods)
+        if self._rows is not None:
+            self._arrivals = self._rows.prepare(self._arrivals)
         if self.node_changes:
             NodeChanges(cluster, ledger, self.node_changes)
         if self.replay.awaited:
@@ -176,7 +178,7 @@ class Timestamp(Driver):
             arrival = self._estimates.annotated(arrival)
         if arrival.censored:
             self.recorder.pods.cut_off.update((arrival.workload, index) for index in arrival.indexes)
-        if self._submit_rows is not None and self._submit_rows(arrival):
+        if self._rows is not None and self._rows.submit(arrival):
             self._count_submission()
             return
         self._ledger.submit(arrival)

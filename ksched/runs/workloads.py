@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Protocol
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
 from ksched.cluster.apiserver.client import Client, PersistentClient, Then
@@ -47,6 +48,16 @@ class WorkloadClient(PersistentClient):
         """Delete objects with their dependents, as kubectl does. By default a Job leaves its pods behind."""
         for obj in objects:
             self.delete(type(obj), obj.metadata.namespace, obj.name, propagation="Background")
+
+
+class RowClient(Protocol):
+    """Submits pods as rows, and enters them in the ledger and the table ``pods`` itself."""
+
+    def prepare(self, arrivals: Iterator[Arrival]) -> Iterator[Arrival]:
+        """Pass on the arrivals, after doing for many at a time what each would need."""
+
+    def submit(self, arrival: Arrival) -> bool:
+        """Create the pods of an arrival, or return False if they need objects."""
 
 
 class PodObservers:

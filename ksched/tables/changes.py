@@ -6,6 +6,8 @@ then. One change costs one append; a reader pays for what changed, never for the
 
 from __future__ import annotations
 
+from array import array
+
 import numpy as np
 
 from ksched.tables.arrays import BoolArray, IntArray
@@ -35,19 +37,17 @@ class ChangeLog:
     __slots__ = ("_highest", "_rows", "_start", "position")
 
     def __init__(self) -> None:
-        self._rows: IntArray = np.empty(2 * _KEEP, dtype=np.intp)
+        self._rows = array("q")
         self._start = 0
         self._highest = 0
         self.position = 0
 
     def touch(self, row: int) -> None:
         """Record that ``row`` changed."""
-        place = self.position - self._start
-        if place == len(self._rows):
-            self._rows[:_KEEP] = self._rows[_KEEP:]
+        if self.position - self._start == 2 * _KEEP:
+            del self._rows[:_KEEP]
             self._start += _KEEP
-            place = _KEEP
-        self._rows[place] = row
+        self._rows.append(row)
         self.position += 1
         if row > self._highest:
             self._highest = row
@@ -56,6 +56,7 @@ class ChangeLog:
         """Mark all rows as changed, invalidating older positions."""
         self.position += 1
         self._start = self.position
+        del self._rows[:]
 
     def touched(self, position: int) -> Rows | None:
         """Return the distinct rows changed after ``position``, unordered: a list if few, otherwise intp[k].
@@ -65,13 +66,13 @@ class ChangeLog:
         if position < self._start:
             return None
         if position + 1 == self.position:
-            return [self._rows.item(position - self._start)]
-        tail = self._rows[position - self._start : self.position - self._start]
+            return [self._rows[-1]]
+        tail = self._rows[position - self._start :]
         if len(tail) <= 3 * _FEW:
-            rows = list(dict.fromkeys(tail.tolist()))
+            rows = list(dict.fromkeys(tail))
             return rows if len(rows) <= _FEW else np.array(rows, dtype=np.intp)
         touched = np.zeros(self._highest + 1, dtype=np.bool_)
-        touched[tail] = True
+        touched[np.frombuffer(tail, dtype=np.int64)] = True
         return rows_where(touched)
 
     def since(self, position: int) -> IntArray | None:

@@ -106,6 +106,8 @@ class PodView:
 
     is_current = False
     """Whether the view is certain to show the pod as it is now, so that the scheduler need not look it up."""
+    first_tie_break: int | None = None
+    """The draw that breaks a tie in the pod's first attempt, if it was computed in advance."""
 
     def __init__(self, pod: Pod) -> None:
         self.pod = pod

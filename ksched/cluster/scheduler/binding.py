@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ from ksched.framework import Code, Status
 from ksched.framework.kubernetes.version import Features
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.sim.kernel import SECOND, Kernel
+from ksched.tables import PodView
 
 if TYPE_CHECKING:
     from ksched.cluster.scheduler.scheduler import Scheduler
@@ -24,6 +26,7 @@ class BindingCycles:
         self._kernel = kernel
         self._features = features
         self._due: list[Attempt] = []
+        self._decided: list[tuple[PodView, str, Mapping[str, str]]] = []
 
     def add(self, attempt: Attempt) -> None:
         """Queue a binding cycle to start after this instant's scheduling cycles.
@@ -32,13 +35,24 @@ class BindingCycles:
         """
         if self._features.binding_failures_back_off:
             self._scheduler.queue.binding(attempt.pod.uid)
-        if not self._due:
+        if not (self._due or self._decided):
             self._kernel.call_at(self._kernel.now, self.begin, priority=BIND)
         self._due.append(attempt)
 
+    def add_decided(self, pods: Sequence[tuple[PodView, str, Mapping[str, str]]]) -> None:
+        """Queue the bindings of pods that were placed before this instant's other pods, and need no plugin.
+
+        Each is given with its node and the annotations that it gets.
+        """
+        if pods and not self._due:
+            self._kernel.call_at(self._kernel.now, self.begin, priority=BIND)
+        self._decided += pods
+
     def begin(self) -> None:
         """Begin the binding cycles that are due at this instant."""
-        attempts, self._due = self._due, []
+        (decided, self._decided), (attempts, self._due) = (self._decided, []), (self._due, [])
+        for pod, node, added in decided:
+            self._scheduler.cluster.bind(pod, node, added, lambda result, error: None)
         for attempt in attempts:
             self._run(attempt)
         self._scheduler.wake()  # for pods that failed immediately and were requeued

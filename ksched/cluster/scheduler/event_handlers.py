@@ -288,8 +288,11 @@ class EventHandlers:
             self._gangs.put(pod)
         if self._jobs is not None:
             self._jobs.bound(pod.uid, pod.node_name)
-        self._progress.version += 1
         self._queue.delete(pod.uid)
+        self.row_confirmed(pod)
+
+    def row_confirmed(self, pod: PodView) -> None:
+        """Do the part of :meth:`row_bound` that also concerns a pod which was never queued."""
         self._cache.confirm(pod)
         new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
         self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)

@@ -382,6 +382,25 @@ class Scheduler:
         self._busy = False
         self._run_due_cycles()
 
+    def first_cycle(self, framework: Framework, pod: PodView) -> Cycle:
+        """Create the cycle for the first attempt of a pod that has not been queued."""
+        cycle = framework.new_cycle(pod, now=self._kernel.now)
+        cycle.others = self._others
+        return cycle
+
+    def fail_first(self, considered: Considered, status: Status | None) -> None:
+        """Conclude such an attempt, in which the pod found no node or Reserve returned ``status``."""
+        framework, cycle, decision = considered
+        queued, self._busy = self.queue.begin_first(decision.pod, self._kernel.now), True
+        if status is None:
+            self._decide(queued, considered)
+        else:
+            self._rejected(Attempt(framework, cycle, queued, decision, decision.node or "", self.bindings.post), status)
+            for observe in self.on_decision:
+                observe(decision)
+            self._busy = False
+        self.wake()
+
     def _released(self) -> QueuedPod:
         queued, self.held = self.held, None
         if queued is None:

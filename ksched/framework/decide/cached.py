@@ -19,7 +19,7 @@ from ksched.framework.decide.plain import PlainEvaluation, normalized, raw_score
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.framework.decide.totals import REJECTED, UNSCORED, NoLongerValid, StateTotals
+from ksched.framework.decide.totals import REJECTED, StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
@@ -191,26 +191,14 @@ class CachedEvaluation(PlainEvaluation):
     def search(self, *, needs_scores: bool) -> Found | None:
         """Refresh the signature's array of totals, if it has one and no uncached filter takes part."""
         state, calls = self.kept.totals, self._uncached
-        if state is None or self.plugins.verdicts.has_errors or calls.filters(self.outcome.skipped):
+        if state is None or calls.filters(self.outcome.skipped):
             return None
-        try:
-            state.refresh()
-            totals = state.totals
-            best = totals.item(totals.argmax())
-            is_only = best == UNSCORED and not needs_scores and np.count_nonzero(state.first) == len(totals) - 1
-            if best == UNSCORED and not is_only:
-                state.score()
-        except NoLongerValid:
-            self.kept.totals = state = None
-        except BaseException:
-            self._cache.forget()
-            raise
-        if self._cache.labels_read.version != self._labels_read:
-            self._reset_cache()
+        row, totals = self._cache.best_total(self.kept, needs_scores=needs_scores), state.totals
+        if row is None:
+            if self._cache.labels_read.version != self._labels_read:
+                self._reset_cache()
             return None
-        if state is None or self.plugins.verdicts.has_errors:
-            return None
-        if best == REJECTED:
+        if totals.item(row) == REJECTED:
             return Found(state.first, None)
         if calls.calls_scores:
             rows = (totals >= 0).nonzero()[0]

@@ -24,8 +24,11 @@ class Algorithm(Enum):
     """The slow reference implementation, which recomputes everything for every pod."""
 
 
-def evaluator(algorithm: Algorithm, plugins: DecidingPlugins) -> Evaluator:
-    """Return an evaluation factory for ``plugins``; the environment variable overrides ``algorithm``."""
-    if algorithm is Algorithm.PLAIN or os.environ.get(PLAIN_VARIABLE) == "1":
-        return partial(PlainEvaluation, plugins)
-    return partial(CachedEvaluation, SignatureCache(plugins))
+def signature_cache(algorithm: Algorithm, plugins: DecidingPlugins) -> SignatureCache | None:
+    """Return a new cache for ``plugins`` if they are to have one; the environment variable overrides ``algorithm``."""
+    return None if algorithm is Algorithm.PLAIN or os.environ.get(PLAIN_VARIABLE) == "1" else SignatureCache(plugins)
+
+
+def evaluator(plugins: DecidingPlugins, cache: SignatureCache | None) -> Evaluator:
+    """Return an evaluation factory for ``plugins``."""
+    return partial(PlainEvaluation, plugins) if cache is None else partial(CachedEvaluation, cache)

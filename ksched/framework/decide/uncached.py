@@ -9,7 +9,7 @@ from typing import Any
 from ksched.framework.decide.evaluation import DecidingPlugins, ZeroScores
 from ksched.framework.decide.invoke import always_skips, call_plugin
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
-from ksched.framework.protocols import has_method
+from ksched.framework.protocols import has_method, serves_only_gangs
 from ksched.framework.status import Status
 from ksched.tables import PodView
 
@@ -37,6 +37,7 @@ class UncachedCalls:
         "answers",
         "calls_scores",
         "contents",
+        "filters_are_cached",
         "outcome",
         "pre_filters",
         "scores",
@@ -74,6 +75,12 @@ class UncachedCalls:
         self.calls_scores = any(zeros is None for _, _, zeros in self.scores)
         self._outcomes: dict[tuple[str, ...], PreFilterOutcome] = {}
         self._filters: dict[frozenset[str], list[tuple[int, Any]]] = {}
+        self.filters_are_cached = (
+            self.outcome == PreFilterOutcome(self.outcome.skipped)
+            and all(map(serves_only_gangs, self.pre_filters))
+            and not self.filters(self.outcome.skipped)
+        )
+        """Whether cached results alone tell where a pod fits that is in no gang."""
 
     def outcome_without(self, skipping: tuple[str, ...]) -> PreFilterOutcome:
         """Return the outcome where the filters of these plugins are skipped too."""

@@ -14,10 +14,10 @@ import numpy as np
 from ksched.errors import PluginError
 from ksched.framework.decide.evaluation import DecidingPlugins, Evaluation
 from ksched.framework.decide.plain import PlainEvaluation, raw_scores_of, wants_score
+from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView
 from ksched.tables.arrays import AnyArray, IntArray
 
-_SHIPPED = ("ksched", "ksched_plugins")
 _FIRST_DECISIONS = 24
 """These are all checked. Afterwards the gaps grow by an eighth each time, up to _LONGEST_GAP."""
 _LONGEST_GAP = 500
@@ -42,18 +42,22 @@ class NodeLocalCheck:
         self._plugins = plugins
         deciding = [*plugins.pre_filters, *(one for _, one in plugins.filters), *(one for one, _ in plugins.scores)]
         self.suspects: dict[str, Any] = {
-            plugin.name: plugin
-            for plugin in deciding
-            if plugin.name in plugins.node_local and type(plugin).__module__.partition(".")[0] not in _SHIPPED
+            plugin.name: plugin for plugin in deciding if plugin.name in plugins.node_local and not is_shipped(plugin)
         }
         self._decisions = 0
         self._next = 1
 
+    def lets_pass(self) -> bool:
+        """Count a decision and return True, unless it is to be checked."""
+        is_unchecked = self._decisions + 1 < self._next
+        self._decisions += is_unchecked
+        return is_unchecked
+
     def is_due(self) -> bool:
         """Count a decision, and return whether it is to be checked."""
-        self._decisions = count = self._decisions + 1
-        if count < self._next:
+        if self.lets_pass():
             return False
+        self._decisions = count = self._decisions + 1
         self._next = count + (1 if count < _FIRST_DECISIONS else min(count // 8, _LONGEST_GAP))
         return True
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from ksched.cluster.apiserver.client import Client, Then
 from ksched.cluster.cluster import ClusterConfig
 from ksched.framework import Framework
 from ksched.framework.kubernetes.version import kubernetes_version
+from ksched.framework.protocols import is_shipped
 from ksched.objects import Deployment, KubeObject, Pod
 from ksched.objects.core.tolerations import NO_EXECUTE
 from ksched.objects.machinery.base import camel
@@ -103,10 +104,11 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
 
 def _filters_as_kubelets_do(framework: Framework) -> bool:
     """Return whether a profile never places a pod that a kubelet would reject."""
-    filters = {plugin.name: type(plugin).__module__ for _, plugin in framework.deciding.filters}
-    fit = framework.profile.args.get("NodeResourcesFit", {})
-    is_shipped = all(filters.get(name, "").startswith("ksched_plugins.") for name in _KUBELET_CHECKS)
-    return is_shipped and not any(value for key, value in fit.items() if key.startswith("ignored"))
+    shipped = {plugin.name for _, plugin in framework.deciding.filters if is_shipped(plugin)}
+    ignores = any(
+        value for key, value in framework.profile.args.get("NodeResourcesFit", {}).items() if "ignored" in key
+    )
+    return shipped.issuperset(_KUBELET_CHECKS) and not ignores
 
 
 class DirectCluster(AssembledCluster):
@@ -133,11 +135,11 @@ class DirectCluster(AssembledCluster):
     def workload_client(self, client: Client) -> WorkloadClient:
         return self._workloads
 
-    def row_client(self, ledger: JobLedger, pods: PodLog) -> Callable[[Arrival], bool] | None:
+    def row_client(self, ledger: JobLedger, pods: PodLog) -> Rows | None:
         is_watched = self._pods.everything is not None or self.processes.work is not None
         if self._nodes is None or self._admits or is_watched or not self._port.starts_at_binding:
             return None
-        return Rows(self, self._pods, self._nodes, self._jobs, ledger, pods).submit
+        return Rows(self, self._pods, self._nodes, self._jobs, ledger, pods)
 
     def pods(self) -> dict[str, Pod]:
         return {each.pod.key: each.pod for each in (*self._pods.by_name.values(), *self._pods.rows.values())}

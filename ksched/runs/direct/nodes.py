@@ -40,6 +40,14 @@ class Nodes:
         """Take over a running pod that was a row."""
         self._running[stored] = (exit_timer, None)
 
+    def start_rows(self, rows: list[PodRow]) -> None:
+        """Start pods that have just been bound, in the order in which their kubelets would."""
+        if len(rows) > 1:
+            ranks: dict[str, int] = {}
+            rows.sort(key=lambda row: ranks.setdefault(row.node_name, len(ranks)))
+        for row in rows:
+            self.start_row(row)
+
     def _pod_changed(self, stored: StoredPod | PodRow, node: str) -> None:
         """Batch changes by node, as each kubelet's watch does. That orders the exits of one instant."""
         if node in self._changed:

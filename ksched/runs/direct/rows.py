@@ -6,12 +6,14 @@ From then on they are in :mod:`.store`, and the ledger follows them as it does i
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from itertools import islice
 from sys import intern
 from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.priorities import END
+from ksched.framework.cycle import first_tie_breaks
 from ksched.objects import Pod, PodSpec
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.machinery.base import IdentityCache
@@ -19,6 +21,7 @@ from ksched.objects.wellknown import COMPLETION_INDEX, RUNNING
 from ksched.runs.direct.jobs import Jobs, TraceJob
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
+from ksched.runs.direct.placement import Placement
 from ksched.runs.direct.pod_row import Admitted, PodRow, Submission
 from ksched.runs.direct.store import PodStore, StoredPod
 from ksched.runs.jobs.ledger import Gang, JobLedger
@@ -29,6 +32,8 @@ from ksched.traces.replay import Arrival, PodRows
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
+
+_BATCH = 128
 
 
 class Rows:
@@ -45,12 +50,24 @@ class Rows:
         self._gangs: dict[Gang, list[Submission]] = {}
         self._admitted: IdentityCache[PodSpec, dict[bool, Admitted | None]] = IdentityCache()
         """By whether the pods are bare; None if they cannot be rows."""
+        self._placement = Placement(cluster.kernel, cluster.scheduler, nodes)
+        self._seed = cluster.seed
+        self._draws: dict[tuple[str, int], int] = {}
+        """The draws that break ties in the first attempts of pods that have yet to arrive."""
         self._overhead = ledger.progress.start_overhead
         store.store_row, nodes.start_row, jobs.create_row = self.store, self._start, self._create_for_job
+        store.before_adding = self._placement.enqueue
         store.unfinished.on_row_bound = self._events.row_bound
         ledger.follow_pod, ledger.follow_all = self._store_by_uid, self._store_all
 
     # -- arrival --------------------------------------------------------------------------------------------
+
+    def prepare(self, arrivals: Iterator[Arrival]) -> Iterator[Arrival]:
+        """Pass on the arrivals, after drawing the tie-breaks of their pods a batch at a time."""
+        while batch := list(islice(arrivals, _BATCH)):
+            pods = [(each.workload, index) for each in batch if each.run_ns[0] is not None for index in each.indexes]
+            self._draws.update(zip(pods, first_tie_breaks(self._seed, pods), strict=True))
+            yield from batch
 
     def submit(self, arrival: Arrival) -> bool:
         """Create the pods of an arrival as rows, or return False if they need objects."""
@@ -61,6 +78,8 @@ class Rows:
         if admitted is None or POD_GROUP_LABEL in template.metadata.labels or self._store.unfinished.is_behind:
             if gang in self._gangs:
                 self._store_together(self._gangs.pop(gang))
+            for index in arrival.indexes:
+                self._draws.pop((arrival.workload, index), None)
             return False
         submission = Submission(arrival, admitted, self._build, self._ledger.count(arrival), gang)
         if gang is not None:
@@ -114,10 +133,11 @@ class Rows:
         uid = self._names.uid()
         store.rows[name] = self._by_uid[uid] = row = PodRow(submission, name, uid, index, labels, annotations, now)
         submission.rows.append(row)
+        row.first_tie_break = self._draws.pop((row.workload, index), None)
         row.number = self._log.add(row, now // 1000)
         for listener in self._ledger.on_change:
             listener()
-        self._events.row_added(row)
+        self._placement.add(row)
 
     # -- running --------------------------------------------------------------------------------------------
 
@@ -208,6 +228,7 @@ class Rows:
             self._store_together(self._gangs.pop(submission.gang, []))
 
     def _store_together(self, submissions: list[Submission]) -> None:
+        self._placement.enqueue()
         for submission in submissions:
             arrival, rows = submission.arrival, submission.rows
             finished = {row.position for row in rows if not row.is_current}

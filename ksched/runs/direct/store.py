@@ -126,6 +126,8 @@ class PodStore:
         """The pods that are not objects yet, by name."""
         self.store_row: Callable[[PodRow], object] = lambda row: None
         """Turns such a pod into an object."""
+        self.before_adding: Callable[[], object] = lambda: None
+        """Called before a pod is created as an object."""
         self.bound_specs = BoundSpecs(None)
         self.everything: PodWatch | None = None
         self.on_success: Callable[[Pod], object] | None = None
@@ -194,6 +196,7 @@ class PodStore:
         self._add(stored, blank, metadata)
 
     def _add(self, stored: StoredPod, pod: Pod, metadata: ObjectMeta) -> None:
+        self.before_adding()
         try:
             pod = stored.pod = guarded_pod(self._admit(pod, metadata))
         except ApiError as error:
