@@ -80,6 +80,11 @@ QueueingHint = Callable[[Any, Any, Any], bool]
 """``hint(pod, old_object, new_object)``: may this event make the rejected ``pod`` (a PodView) schedulable?"""
 
 
+def left_a_node(pod: Any, old: Any, new: None) -> bool:
+    """A queueing hint: whether a deleted pod was on a node. The queue knows that from the kind of event."""
+    return bool(old.spec.node_name)
+
+
 @dataclass(frozen=True, slots=True, eq=False)
 class OnlyPods:
     """A queueing hint that selects pods by ``uids``, a set that the plugin keeps current. Other pods cost nothing."""

@@ -513,15 +513,18 @@ class _Submissions:
     def _templates(self, chunk: slice, *, bare: bool) -> _Contents:
         work, workloads = self.work, self._workload[chunk]
         names, shapes = work.workload_names(workloads), work.shapes.code[self._row[chunk]]
-        columns = (shapes, work.service[workloads], self._part[chunk], work.siblings[workloads])
-        columns += (self._start[chunk], self._stop[chunk])
+        columns = [shapes, work.service[workloads], self._part[chunk], work.siblings[workloads]]
+        columns += [self._start[chunk], self._stop[chunk]]
         groups = zip(names, work.metadata.of_many(workloads, names), *(each.tolist() for each in columns), strict=True)
         for name, (labels, written), shape, is_service, part, siblings, start, stop in groups:
             if part and not bare:
                 written[JOB_ANNOTATION] = name
                 name = f"{name}-part-{part}"
             written[WORKLOAD_ANNOTATION] = name
-            indexes = work.index[work.rows[self._members[start:stop]]].tolist() if bare and siblings > 1 else None
+            indexes = None
+            if bare and siblings > 1:
+                indexes = work.index[work.rows[self._members[start:stop]]].tolist()
+                written[COMPLETION_INDEX] = str(indexes[0])  # so that it has the same position in every pod's map
             yield (
                 name,
                 PodRows(RowMetadata(labels, written), work.spec(shape, is_service), bare, indexes),

@@ -761,6 +761,54 @@ def witness(s, rng):
     s.policy.setdefault("score", {})["witness.py:Witness"] = 5
 
 
+_READER = """
+from operator import attrgetter, methodcaller
+from zlib import crc32
+
+from ksched.objects import ObjectMeta, Pod
+
+
+def matched(pod):
+    match pod.pod:
+        case Pod(metadata=ObjectMeta(name=name, creation_timestamp=created, annotations=annotations)):
+            return name, created, annotations
+
+
+class Reader:
+    name = "Reader"
+
+    def score(self, cycle, pod, nodes):
+        return (nodes.allocatable("cpu") + crc32(repr(%s).encode())) %% 101
+"""
+_READS = (
+    "(pod.key, pod.job, pod.index, pod.gang, pod.gang_min, pod.owner, pod.user, pod.labels, pod.start_unit)",
+    "attrgetter('pod.metadata.generate_name', 'pod.status.qos_class', 'pod.metadata.uid')(pod)",
+    "[getattr(pod.pod.metadata, name) for name in ('finalizers', 'owner_references', 'labels')]",
+    "matched(pod)",
+    "methodcaller('to_dict')(pod.pod.spec)",
+    "[(p.key, p.node_name, p.device_indices, p.annotations, p.pod.status.start_time) for p in cycle.running.pods]",
+    "([p.key for p in cycle.queue.pods], cycle.queue.place.tolist(), cycle.queue.attempts.tolist())",
+    "(cycle.running.ran_s.tolist(), cycle.random(), cycle.attempt)",
+)
+
+
+@feature(0.3, needs="direct")
+def reader(s, rng):
+    """Score by fields that the direct path builds only when they are read."""
+    s.files["reader.py"] = _READER % rng.choice(_READS)
+    s.policy.setdefault("score", {})["reader.py:Reader"] = 5
+
+
+@feature(0.3, needs="direct")
+def backlog(s, rng):
+    """Submit each job three times."""
+    for job, copy in [(job, copy) for job in s.jobs for copy in range(2)]:
+        delay = rng.choice([0, 0, 1, 7])
+        deleted = None if job.deleted is None else job.deleted + delay
+        s.jobs.append(replace(job, name=f"{job.name}x{copy}", submit=job.submit + delay, deleted=deleted))
+    s.replay.setdefault("horizon", "40m")
+
+
 @feature(0.1, needs="direct")
 def old_kubernetes(s, rng):
     """Preempt synchronously, and requeue without hints."""
@@ -780,6 +828,11 @@ def untimed(s, rng):
         inflate = {"mode": "inflate", "resource": "cpu", "ratio": 2, "batch": rng.choice([1, 4])}
         s.replay = rng.choice([inflate, {"mode": "snapshot"}])
         s.configure(kubelet={"enabled": rng.random() < 0.5})
+
+
+@feature(0.6, needs="direct")
+def no_decisions(s, rng):
+    s.replay["decisions"] = "none"
 
 
 @feature(0.1, group="rival")  # a rival needs three seeds

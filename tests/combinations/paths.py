@@ -32,8 +32,13 @@ def run(spec: RunSpec, **cluster: object) -> RunOutput:
 
 
 def differences(spec: RunSpec, direct: RunOutput) -> Iterator[str]:
-    """Repeat a run in the full model, and describe the first difference in each table and fact."""
-    full = run(spec, full_model=True)
+    """Repeat a run in the full model, and describe the first difference in each table and fact.
+
+    A run without decisions takes the most shortcuts, so it is compared with one that has no cache either.
+    """
+    is_plain = spec.config["replay"].get("decisions") == "none"
+    scheduler = spec.config["cluster"]["scheduler"] | ({"algorithm": "plain"} if is_plain else {})
+    full = run(spec, full_model=True, scheduler=scheduler)
     assert full.path == "full"
     for name in dict.fromkeys([*direct.tables, *full.tables]):
         ours, theirs = direct.tables.get(name), full.tables.get(name)

@@ -5,7 +5,6 @@
 
 import sys
 import tempfile
-from dataclasses import replace
 from pathlib import Path
 from random import Random
 from unittest.mock import patch
@@ -38,12 +37,7 @@ def backlogged(seed, features=None):
             features = [name for name in features if order.index(name) < order.index("apiserver_latency")]
     scenario = draw_scenario(seed, features)
     scenario.rival = None
-    scenario.jobs += [
-        replace(job, name=f"{job.name}x{copy}", submit=job.submit + rng.choice([0, 0, 1, 7]))
-        for job in scenario.jobs
-        for copy in range(2)
-    ]
-    scenario.replay.setdefault("horizon", "40m")
+    FEATURES["backlog"].apply(scenario, rng)
     scenario.replay["decisions"] = rng.choice(["all", "counted"])
     if not scenario.has("gang_scheduling") and rng.random() < 0.3:
         scenario.configure(kubernetes=rng.choice(["1.30", "1.32"]))

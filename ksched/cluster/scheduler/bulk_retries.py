@@ -10,7 +10,10 @@ import math
 from collections.abc import Hashable, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+import numpy as np
+
 from ksched.cluster.scheduler.attempt import Attempt
+from ksched.cluster.scheduler.shortages import Shortages
 from ksched.common.row_store import RowStore
 from ksched.framework import Cycle, Decision, Outcome, QueuedPod
 from ksched.framework.queue.entries import NO_SLOT, Cohort
@@ -18,8 +21,8 @@ from ksched.framework.signing import RetrySigner
 from ksched.objects import Pod
 from ksched.objects.machinery.meta import condition_of
 from ksched.sim.kernel import Kernel
-from ksched.tables import Memo, PodView
-from ksched.tables.arrays import Int64Array
+from ksched.tables import USAGE, Memo, PodView
+from ksched.tables.arrays import BoolArray, Int64Array
 
 if TYPE_CHECKING:
     from ksched.cluster.scheduler.scheduler import Scheduler
@@ -29,6 +32,8 @@ MIN_BACKLOG = 4
 _BATCH = 4096
 """Pods examined at once. Each new signature costs a pass over them."""
 _UNRECORDED = -1
+SAME_CAUSE = -2
+"""In place of a failure's number: the same plugins rejected the pod as in its last attempt."""
 
 
 class FailureSink(Protocol):
@@ -49,6 +54,9 @@ class FailureSink(Protocol):
 
     def record_many(self, time_ns: int, pods: Int64Array, attempts: Int64Array, failures: Int64Array) -> None:
         """Record consecutive failed attempts of distinct pods."""
+
+    def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
+        """Record such attempts that all had the SAME_CAUSE. Only a sink without ``needs_rejections`` gets those."""
 
 
 class _Failure(NamedTuple):
@@ -80,6 +88,13 @@ class _KnownFailures(RowStore):
         self.kind[row], self.record[row], self.message[row], plugins = failure
         self.plugins |= plugins
 
+    def add_repeats(self, kinds: Int64Array, plugins: frozenset[str]) -> Int64Array:
+        """Add failures that leave pods of these kinds as they are, and return their numbers."""
+        row = self.extend(len(kinds))
+        self.kind[row : self.rows], self.record[row : self.rows] = kinds, SAME_CAUSE
+        self.plugins |= plugins
+        return np.arange(self.first + row, self.first + self.rows)
+
     def expire(self, state: Hashable) -> None:
         """Forget all failures unless the cluster is still in the same ``state``."""
         if state != self.state:
@@ -106,13 +121,18 @@ class BulkRetries:
         """Failures of pods that have nothing to preempt, by signature and rejections. These outlast a cluster state."""
         self._gangs: dict[Hashable, list[str]] = {}
         """The uids of signed pods by gang."""
+        is_counted = not (sink.needs_rejections or scheduler.cluster.stores_conditions)
+        self._shortages = Shortages(next(iter(scheduler.frameworks.values()))) if is_counted else None
+        usage = scheduler.cache.table.logs[USAGE]
+        self._queue.position = lambda: usage.position
 
     # -- signing pods after an individual attempt -----------------------------------------------------------
 
     def sign(self, attempt: Attempt) -> Hashable | None:
         """Return the retry signature of a pod that found no node, if its next attempts may be made in bulk."""
         # Pods that have failed once arrived at different times, and each would be a cohort of its own.
-        if not attempt.queued.rejections or len(self._queue) < MIN_BACKLOG or attempt.pod.key == self.exempt:
+        is_early = not attempt.queued.rejections and self._shortages is None
+        if is_early or len(self._queue) < MIN_BACKLOG or attempt.pod.key == self.exempt:
             return None
         return self._sign(attempt.cycle, attempt.decision)
 
@@ -154,7 +174,11 @@ class BulkRetries:
             and cycle.failure is not None
             and cycle.failure.evaluation.outcome.node_names is None
         )
-        return self._signers[pod.scheduler_name].sign(cycle, pod) if is_repeatable else None
+        signature = self._signers[pod.scheduler_name].sign(cycle, pod) if is_repeatable else None
+        if signature is not None and self._shortages is not None:
+            kind = self._members.kinds.number(signature, decision.plugins)
+            self._shortages.note(kind, self._scheduler.frameworks[pod.scheduler_name], cycle, decision)
+        return signature
 
     def joined(self, queued: QueuedPod) -> None:
         """Complete the columns of a pod that has joined a cohort."""
@@ -187,17 +211,60 @@ class BulkRetries:
 
     def run(self) -> None:
         """Fail the pods at the head of the queue, up to the first that needs an individual attempt."""
-        while (cohort := self._queue.next_cohort()) is not None and self._sink.attempts + cohort.size <= self.until:
-            self._expire()
-            slots = cohort.slots[:_BATCH]
-            rows = self._leading_failures(cohort, slots)
-            if self._scheduler.cluster.stores_conditions:
-                unreported = (self._members.reported[slots[: len(rows)]] != self._known.message[rows]).nonzero()[0]
-                rows = rows[: unreported[0]] if len(unreported) else rows
-            if len(rows):
-                self._fail(cohort, slots[: len(rows)], rows)
-            if len(rows) < len(slots):
+        now, members, shortages = self._kernel.now, self._members, self._shortages
+        while cohorts := self._queue.next_cohorts(now, _BATCH):
+            if self._sink.attempts + sum([cohort.size for cohort in cohorts]) > self.until:
+                del cohorts[1:]
+                if self._sink.attempts + cohorts[0].size > self.until:
+                    return
+            slots = (cohorts[0].slots if len(cohorts) == 1 else np.concatenate([c.slots for c in cohorts]))[:_BATCH]
+            kinds, plugins = members.kind[slots], frozenset[str]().union(*[cohort.plugins for cohort in cohorts])
+            persists, count = None, 0
+            if shortages is not None and plugins:
+                persists = shortages.persisting(kinds, members.kinds.rows, min([c.failed_at for c in cohorts]))
+            if persists is not None and shortages is not None:
+                count = int(persists.argmin())
+                count = len(slots) if persists[count] else count
+                if count < len(slots) and not shortages.is_decisive(kinds.item(count)):
+                    count = -1
+            if persists is None or count < 0:
+                count = self._fail_known(cohorts, slots, kinds, plugins, persists)
+            elif count:
+                self._requeue(cohorts, slots[:count], plugins)
+                self._sink.record_repeats(members.record[slots[:count]], members.attempts[slots[:count]])
+            if count < len(slots):
                 return
+
+    def _fail_known(
+        self,
+        cohorts: list[Cohort],
+        slots: Int64Array,
+        kinds: Int64Array,
+        plugins: frozenset[str],
+        persists: BoolArray | None,
+    ) -> int:
+        """Fail and count the leading pods that a probe of their signature rules out, or whose shortage ``persists``."""
+        members, known = self._members, self._known
+        self._expire()
+        if persists is not None:
+            members.kinds.failure[kinds[persists]] = known.add_repeats(kinds[persists], plugins)
+        rows = self._leading_failures(slots, kinds, probes=bool(plugins), trusts_requests=persists is not None)
+        if self._scheduler.cluster.stores_conditions:
+            unreported = (members.reported[slots[: len(rows)]] != known.message[rows]).nonzero()[0]
+            rows = rows[: unreported[0]] if len(unreported) else rows
+        if len(rows):
+            slots, failures = slots[: len(rows)], known.record[rows]
+            members.kind[slots] = known.kind[rows]
+            self._requeue(cohorts, slots, known.plugins if plugins else plugins)
+            if not plugins:  # pod groups
+                slots, failures = slots[failures != _UNRECORDED], failures[failures != _UNRECORDED]
+            self._sink.record_many(self._kernel.now, members.record[slots], members.attempts[slots], failures)
+        return len(rows)
+
+    def _requeue(self, cohorts: list[Cohort], slots: Int64Array, plugins: frozenset[str]) -> None:
+        self._queue.fail_next(cohorts, slots, self._kernel.now, plugins)
+        contended = self._scheduler.is_contended(self._members.pods[slots.item(0)].pod)
+        self._scheduler.progress.record_failures(self._members, slots, contended=contended)
 
     def _expire(self) -> None:
         scheduler = self._scheduler
@@ -205,10 +272,11 @@ class BulkRetries:
         logs = (*table.logs.values(), table.renewed, scheduler.nominator.log)
         self._known.expire((scheduler.progress.version, table.namespaces.version, *[log.position for log in logs]))
 
-    def _leading_failures(self, cohort: Cohort, slots: Int64Array) -> Int64Array:
+    def _leading_failures(
+        self, slots: Int64Array, kinds: Int64Array, *, probes: bool, trusts_requests: bool
+    ) -> Int64Array:
         """Return the rows in ``_known`` of the pods before the first that is not known to fail."""
-        members, known = self._members, self._known
-        kinds, end = members.kind[slots], 0
+        members, known, end = self._members, self._known, 0
         while True:
             is_unknown = members.kinds.failure[kinds[end:]] < known.first
             offset = int(is_unknown.argmax())
@@ -217,8 +285,10 @@ class BulkRetries:
                 break
             end += offset
             kind = kinds.item(end)
+            if trusts_requests and self._shortages is not None and self._shortages.is_decisive(kind):
+                break
             signature = members.kinds.signatures[kind]
-            if signature is not None and cohort.plugins and signature not in known.by_signature:
+            if signature is not None and probes and signature not in known.by_signature:
                 self._probe(members.pods[slots.item(end)].pod, signature)
             number = known.by_signature.get(signature)
             if number is None:
@@ -256,14 +326,3 @@ class BulkRetries:
         if signature not in self._known.by_signature:
             self._known.add(signature, failure)
         return failure
-
-    def _fail(self, cohort: Cohort, slots: Int64Array, rows: Int64Array) -> None:
-        members, known, now = self._members, self._known, self._kernel.now
-        is_of_groups = not cohort.plugins
-        self._queue.fail_next(cohort, known.kind[rows], now, frozenset() if is_of_groups else known.plugins)
-        contended = self._scheduler.is_contended(members.pods[slots.item(0)].pod)
-        self._scheduler.progress.record_failures(members, slots, contended=contended)
-        failures = known.record[rows]
-        if is_of_groups:
-            slots, failures = slots[failures != _UNRECORDED], failures[failures != _UNRECORDED]
-        self._sink.record_many(now, members.record[slots], members.attempts[slots], failures)

@@ -29,13 +29,15 @@ class Progress:
     def __init__(self) -> None:
         self.version = 0
         """Incremented for each cluster event that the scheduler receives."""
+        self._counted_in = -1
+        """The version at the latest failure."""
 
     def record_failure(self, attempt: Attempt, plugins: frozenset[str], now: int, *, contended: bool) -> None:
         """Count an attempt that ``plugins`` rejected; none of them means an error.
 
         ``contended``: capacity was reserved for pods that are nominated or held by Permit.
         """
-        cycle, queued = attempt.cycle, attempt.queued
+        cycle, queued, self._counted_in = attempt.cycle, attempt.queued, self.version
         if queued.failed_in != self.version:
             queued.failed_in, queued.unchanged_since = self.version, queued.attempts
         queued.transient = attempt.posted or cycle.retry_at is not None or _depends_on_time(attempt, plugins)
@@ -44,7 +46,8 @@ class Progress:
 
     def record_failures(self, members: Members, slots: Int64Array, *, contended: bool) -> None:
         """Count attempts that failed in bulk. Such failures never depend on time."""
-        changed = slots[members.failed_in[slots] != self.version]
+        changed = slots if self._counted_in != self.version else slots[members.failed_in[slots] != self.version]
+        self._counted_in = self.version
         members.failed_in[changed], members.unchanged_since[changed] = self.version, members.attempts[changed]
         members.contended[slots] = contended
 

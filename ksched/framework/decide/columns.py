@@ -145,7 +145,7 @@ class CachedColumn(Watermark):
             found: list[Any] = [known.get((token, state_of(row))) for row in rows]
             if None not in found:
                 return found
-        results: list[float] = self._evaluate(rows)[1].tolist()
+        results: list[float] = self._evaluate(rows)[1].tolist() if rows else []
         return results
 
     def _compute(self, nodes: NodeView) -> AnyArray:

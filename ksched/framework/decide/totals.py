@@ -85,9 +85,10 @@ class StateTotals:
         self._unchecked = self._exceptions.count(_UNCHECKED)
         self._streak = 0
         self.rows: IntArray = np.arange(table.n)
-        self.parts: Sequence[PluginScores] = [
-            _StateScores(part) if part in self._dynamic else part for part in entry.parts
-        ]
+        self._is_listed = bytearray(b"\1") * table.n
+        """By row: whether its scores are in the arrays of ``_scores``. The others are memoised by state."""
+        self._scores = {part: _StateScores(part, scored.rows, self._is_listed) for part in self._dynamic}
+        self.parts: Sequence[PluginScores] = [self._scores.get(part) or part for part in entry.parts]
 
     def _dynamic_reads(self) -> int:
         reads = 0
@@ -123,8 +124,9 @@ class StateTotals:
     def _recall(self, rows: list[int]) -> list[int]:
         """Update the rows whose state is known, and return the others."""
         known, state_of, exceptions = self._known, self._state_of, self._exceptions
-        firsts, totals, missing = self._firsts, self._totals, []
+        firsts, totals, is_listed, missing = self._firsts, self._totals, self._is_listed, []
         for row in rows:
+            is_listed[row] = False
             found = known.get(state_of(row))
             if found is None:
                 missing.append(row)
@@ -177,14 +179,20 @@ class StateTotals:
             if not (raw.item(raw.argmin()) >= 0 and raw.item(raw.argmax()) <= MAX_NODE_SCORE):
                 check_bounds(part.plugin, raw, raw, NodeView(self.table, rows))
             scores = raw.astype(np.int64, copy=False)
+            if not isinstance(rows, list):
+                self._scores[part].listed[rows] = scores
             totals += scores if part.weight == 1 else part.weight * scores
         if self._dynamic_reads() != self._reads:
             raise NoLongerValid
         self.totals[rows] = totals
-        if isinstance(rows, list):
-            self._remember(rows, [(PASSES, total) for total in totals.tolist()])
-            if self._streak:
-                self._entry.look_ahead(rows[0], self._streak, self._feasible)
+        if not isinstance(rows, list):
+            np.frombuffer(self._is_listed, dtype=np.bool_)[rows] = True
+            return
+        for row in rows:
+            self._is_listed[row] = False
+        self._remember(rows, [(PASSES, total) for total in totals.tolist()])
+        if self._streak:
+            self._entry.look_ahead(rows[0], self._streak, self._feasible)
 
     def _check_static(self, mask: AnyArray, rows: list[int]) -> None:
         """Make sure that the static scores hold for nodes that are feasible for the first time."""
@@ -208,13 +216,17 @@ class StateTotals:
 class _StateScores:
     """:class:`~.evaluation.PluginScores` of a dynamic plugin, which are looked up only for a record."""
 
-    __slots__ = ("_column", "name", "weight")
+    __slots__ = ("_column", "_is_listed", "listed", "name", "weight")
 
-    def __init__(self, part: ScorePart) -> None:
-        self.name, self.weight, self._column = part.name, part.weight, part.column
+    def __init__(self, part: ScorePart, scored: IntArray, is_listed: bytearray) -> None:
+        self.name, self.weight, self._column, self._is_listed = part.name, part.weight, part.column, is_listed
+        self.listed = np.zeros(len(is_listed), dtype=np.int8)
+        self.listed[scored] = part.of(scored)
 
     def of(self, rows: IntArray) -> AnyArray:
-        return self._column.results(rows).astype(np.int64)
+        return np.fromiter(self.of_few(rows.tolist()), dtype=np.int64)
 
     def of_few(self, rows: list[int]) -> Iterable[int]:
-        return map(int, self._column.results_of_few(rows))
+        is_listed, listed = self._is_listed, self.listed.item
+        memoised = iter(self._column.results_of_few([row for row in rows if not is_listed[row]]))
+        return [listed(row) if is_listed[row] else int(next(memoised)) for row in rows]

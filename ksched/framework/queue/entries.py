@@ -82,13 +82,17 @@ class Cohort:
     """Pods that failed one after the other at one instant and have the same sort key.
 
     They would be neighbours in every sub-queue, so one entry stands for all without changing the order. ``plugins``
-    includes every plugin that rejected a member, and is empty if they back off as after an error.
+    includes every plugin that rejected a member, and is empty if they back off as after an error. ``failed_at`` is
+    the queue's ``position`` at the earliest of their failures.
     """
 
-    __slots__ = ("_parts", "entry", "place", "plugins", "queued_at", "size", "sort_key")
+    __slots__ = ("_parts", "entry", "failed_at", "place", "plugins", "queued_at", "size", "sort_key")
 
-    def __init__(self, slots: Int64Array, queued_at: int, sort_key: Any, plugins: frozenset[str]) -> None:
+    def __init__(
+        self, slots: Int64Array, queued_at: int, sort_key: Any, plugins: frozenset[str], failed_at: int
+    ) -> None:
         self._parts = [slots]
+        self.failed_at = failed_at
         self.size = len(slots)
         self.queued_at = queued_at
         self.sort_key = sort_key
@@ -110,7 +114,7 @@ class Cohort:
 
     def select(self, members: BoolArray | slice) -> Cohort:
         """Return the selected members as a cohort that is in no sub-queue."""
-        return Cohort(self.slots[members], self.queued_at, self.sort_key, self.plugins)
+        return Cohort(self.slots[members], self.queued_at, self.sort_key, self.plugins, self.failed_at)
 
     def absorb(self, other: Cohort) -> bool:
         """Append the members of ``other`` if both can be one cohort, and return whether they can."""
@@ -119,6 +123,7 @@ class Cohort:
         self._parts += other._parts
         self.size += other.size
         self.plugins |= other.plugins
+        self.failed_at = min(self.failed_at, other.failed_at)
         return True
 
 
@@ -134,11 +139,14 @@ class Kinds(RowStore):
     """Scratch space for :meth:`Members.one_of_each_kind`."""
     failure: Int64Array
     """The scheduler's number for the failure that pods of this kind last had; 0 for none."""
+    plugin_set: Int64Array
+    """The number of the rejecting plugins in ``plugin_sets``."""
 
     def __init__(self) -> None:
         super().__init__()
         self.signatures: list[Hashable | None] = []
         self.plugins: list[frozenset[str]] = []
+        self.plugin_sets: dict[frozenset[str], int] = {}
         self._numbers: dict[Hashable, int] = {}
 
     def number(self, signature: Hashable | None, plugins: frozenset[str], slot: int = NO_SLOT) -> int:
@@ -148,6 +156,7 @@ class Kinds(RowStore):
             number = self._numbers[signature, plugins, slot] = self.allocate()
             self.signatures.append(signature)
             self.plugins.append(plugins)
+            self.plugin_set[number] = self.plugin_sets.setdefault(plugins, len(self.plugin_sets))
         return number
 
 
@@ -210,10 +219,9 @@ class Members(RowStore):
         self.unsigned.add(slot)
         self.kind[slot] = self.kinds.number(None, self.kinds.plugins[self.kind.item(slot)], slot)
 
-    def one_of_each_kind(self, cohort: Cohort) -> Iterator[tuple[int, PodView]]:
-        """Yield each kind in a cohort with one of its pods."""
-        slots, example = cohort.slots, self.kinds.example
-        kinds = self.kind[slots]
+    def one_of_each_kind(self, slots: Int64Array) -> Iterator[tuple[int, PodView]]:
+        """Yield each kind among some members with one of its pods."""
+        kinds, example = self.kind[slots], self.kinds.example
         example[kinds] = slots
         for slot in slots[example[kinds] == slots].tolist():
             yield self.kind.item(slot), self.pods[slot].pod

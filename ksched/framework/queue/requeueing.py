@@ -7,7 +7,16 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from itertools import islice
 from typing import Any
 
-from ksched.framework.events import NODE, Action, ClusterEvent, EventToRegister, OnlyPods, QueueingHint
+from ksched.framework.events import (
+    NODE,
+    POD,
+    Action,
+    ClusterEvent,
+    EventToRegister,
+    OnlyPods,
+    QueueingHint,
+    left_a_node,
+)
 from ksched.tables import PodView
 
 Change = tuple[ClusterEvent, Any, Any]
@@ -22,7 +31,8 @@ class Interest:
         """By registered plugin. A pod is requeued if any hint is true or there are none."""
         for plugin, registrations in registered.items():
             if matching := [each.hint for each in registrations if each.event.matches(event)]:
-                given = tuple(hint for hint in matching if hint is not None)
+                certain = (None, left_a_node) if event.resource == POD else (None,)
+                given = tuple(hint for hint in matching if hint is not None and hint not in certain)
                 self.hints[plugin] = given if hints and len(given) == len(matching) else ()
         self.ignoring = frozenset(registered.keys() - self.hints.keys())
         """The plugins that registered for other events only."""
@@ -42,6 +52,11 @@ class Interest:
                     if hint(pod, old, new):
                         return True
         return False
+
+    def helps_all(self, plugins: frozenset[str]) -> bool | None:
+        """Return what :meth:`helps` would for any pod that ``plugins`` rejected; None if that depends on the pod."""
+        concerned = plugins - self.ignoring
+        return None if concerned and all(map(self.hints.get, concerned)) else bool(concerned)
 
     def only_for(self, plugin: str) -> Set[str] | None:
         """Return the uids of the pods that a plugin wants requeued, if its hint lists them."""

@@ -50,6 +50,8 @@ class SchedulingQueue:
         self._options = options or QueueOptions()
         self._interests = Interests(events or {}, hints=self._options.queueing_hints)
         self.members = Members()
+        self.position: Callable[[], int] = int
+        """Returns a number that grows as the cluster changes. Cohorts note it when they fail."""
         self._pods: dict[str, QueuedPod] = {}
         """Every pod that waits or is in flight, by uid."""
         self._active = Heap(Place.ACTIVE)
@@ -168,29 +170,47 @@ class SchedulingQueue:
         elif signature is None:
             self._wait(queued, now)
         else:
-            self._wait(Cohort(self.members.add(queued, signature), now, self._key_of(queued), plugins), now)
+            self._wait(
+                Cohort(self.members.add(queued, signature), now, self._key_of(queued), plugins, self.position()), now
+            )
         if retry_at is not None:
             heappush(self._timed_retries, (retry_at, queued.cycle, queued))
         if self._missed is not None:
             self._missed.end(uid)
 
-    def next_cohort(self) -> Cohort | None:
-        """Return the cohort that :meth:`pop` would take the next pod from, if any."""
-        heap = self._active if self._active.size or not self._options.pop_from_backoff else self._backoff
-        entry = heap.first()[2] if heap.cohorts else None
-        return entry if isinstance(entry, Cohort) else None
+    def next_cohorts(self, now: int, most: int) -> list[Cohort]:
+        """List the cohorts that :meth:`pop` would take the next pods from, as far as they can fail as one.
 
-    def fail_next(self, cohort: Cohort, kinds: Int64Array, now: int, plugins: frozenset[str]) -> None:
-        """Pop and requeue the first members of the :meth:`next_cohort`, one for each of their new ``kinds``."""
-        count, members = len(kinds), self.members
-        slots = cohort.slots[:count]
-        self._sub_queue(cohort).keep(cohort, slice(count, None))
-        members.kind[slots] = kinds
+        The list ends once they have about ``most`` members.
+        """
+        cohorts = self._active.leading_cohorts(most) if self._active.cohorts else []
+        size = sum([cohort.size for cohort in cohorts])
+        if self._options.pop_from_backoff and size == self._active.size and self._backoff.cohorts:
+            cohorts += self._backoff.leading_cohorts(most - size)
+        if len(cohorts) > 1:
+            key = self._key_after_failure(cohorts[0], now)
+            for count, cohort in enumerate(cohorts):
+                if not cohort.plugins or (count and self._key_after_failure(cohort, now) != key):
+                    return cohorts[: max(count, 1)]
+        return cohorts
+
+    def _key_after_failure(self, cohort: Cohort, now: int) -> Any:
+        return self._sort_key(self.members.pods[cohort.slots.item(0)].pod, now)
+
+    def fail_next(self, cohorts: Sequence[Cohort], slots: Int64Array, now: int, plugins: frozenset[str]) -> None:
+        """Pop and requeue ``slots``, the first members of the :meth:`next_cohorts`."""
+        left, members, key = len(slots), self.members, self._key_after_failure(cohorts[0], now)
+        for cohort in cohorts:
+            if left < cohort.size:
+                self._sub_queue(cohort).keep(cohort, slice(left, None))
+                break
+            left -= cohort.size
+            self._sub_queue(cohort).remove(cohort)
         members.attempts[slots] += 1
         (members.rejections if plugins else members.errors)[slots] += 1
-        members.cycle[slots] = np.arange(self._cycle + 1, self._cycle + 1 + count)
-        self._cycle += count
-        self._wait(Cohort(slots, now, self._sort_key(members.pods[slots.item(0)].pod, now), plugins), now)
+        members.cycle[slots] = np.arange(self._cycle + 1, self._cycle + 1 + len(slots))
+        self._cycle += len(slots)
+        self._wait(Cohort(slots, now, key, plugins, self.position()), now)
 
     def _wait(self, entry: Entry, now: int) -> None:
         """Let rejected pods wait for an event, and others for the end of their back-off."""
@@ -297,15 +317,21 @@ class SchedulingQueue:
     def _move_members(
         self, cohort: Cohort, interest: Interest, now: int, old: Any, new: Any, check: PreCheck | None
     ) -> int:
-        members, plugins = self.members, self.members.kinds.plugins
-        staying = [
-            kind for kind, pod in members.one_of_each_kind(cohort) if not interest.helps(pod, plugins[kind], old, new)
-        ]
-        if not staying and check is None:
+        members, kinds = self.members, self.members.kinds
+        answers = [plugins <= cohort.plugins and interest.helps_all(plugins) for plugins in kinds.plugin_sets]
+        if check is None and all(
+            answer or not (plugins and plugins <= cohort.plugins)
+            for plugins, answer in zip(kinds.plugin_sets, answers, strict=True)
+        ):
             moving = cohort
             self._parked.remove(cohort)
         else:
-            helped = np.isin(members.kind[cohort.slots], staying, invert=True)
+            sets = kinds.plugin_set[members.kind[cohort.slots]]
+            helped = np.array([answer is True for answer in answers])[sets]
+            if None in answers:
+                asked = members.one_of_each_kind(cohort.slots[np.array([answer is None for answer in answers])[sets]])
+                chosen = [kind for kind, pod in asked if interest.helps(pod, kinds.plugins[kind], old, new)]
+                helped |= np.isin(members.kind[cohort.slots], chosen)
             if check is not None:
                 helped[helped] = [check(members.pods[slot].pod, new) for slot in cohort.slots[helped].tolist()]
             moving = cohort.select(helped)
@@ -391,16 +417,23 @@ class SchedulingQueue:
             yield entry, latest
             return
         failures = getattr(self.members, options.failure_counter(rejected=bool(entry.plugins)))[entry.slots]
-        if options.backoff_ends(since, int(failures.min())) == latest:
+        fewest = failures.item(failures.argmin())
+        times = [max(options.backoff_ends(since, fewest), now)]
+        """The ends after ``fewest`` failures, and after each further one."""
+        while times[-1] < latest:
+            times.append(max(options.backoff_ends(since, fewest + len(times)), now))
+        if len(times) == 1:
             yield entry, latest
             return
-        times = [now]
-        while times[-1] < latest:
-            times.append(max(options.backoff_ends(since, len(times)), now))
-        ends = np.array(times).take(failures, mode="clip")
-        for time in dict.fromkeys(times):
-            if (part := entry.select(ends == time)).size:
-                yield part, time
+        # Most members have failed often enough for the longest back-off.
+        is_short = failures < fewest + len(times) - 1
+        slots: dict[int, list[int]] = {}
+        for slot, count in zip(entry.slots[is_short].tolist(), failures[is_short].tolist(), strict=True):
+            slots.setdefault(times[count - fewest], []).append(slot)
+        for time in sorted(slots):
+            yield Cohort(np.array(slots[time]), since, entry.sort_key, entry.plugins, entry.failed_at), time
+        if (rest := entry.select(~is_short)).size:
+            yield rest, latest
 
     # -- between the sub-queues -----------------------------------------------------------------------------
 

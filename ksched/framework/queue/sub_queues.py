@@ -14,6 +14,8 @@ from ksched.framework.queue.requeueing import Interest
 from ksched.tables.arrays import BoolArray
 
 _ORDER = itemgetter(0, 1)
+_COHORT_COST = 128
+"""Looking at a cohort takes about as long as array operations on this many members."""
 
 
 class SubQueue(ABC):
@@ -88,6 +90,23 @@ class Heap(SubQueue):
         while items[0][2].entry is not items[0]:
             heappop(items)
         return items[0]
+
+    def leading_cohorts(self, most: int) -> list[Cohort]:
+        """List the cohorts before the first single pod, until they have ``most`` members."""
+        items, taken, cohorts = self._items, [], []
+        while items and most > 0:
+            entry = items[0][2]
+            if entry.entry is not items[0]:
+                heappop(items)
+            elif isinstance(entry, Cohort):
+                taken.append(heappop(items))
+                cohorts.append(entry)
+                most -= entry.size + _COHORT_COST
+            else:
+                break
+        for item in taken:
+            heappush(items, item)
+        return cohorts
 
     def remove(self, entry: Entry) -> None:
         entry.place = entry.entry = None

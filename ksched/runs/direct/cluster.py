@@ -142,7 +142,8 @@ class DirectCluster(AssembledCluster):
         return Rows(self, self._pods, self._nodes, self._jobs, ledger, pods)
 
     def pods(self) -> dict[str, Pod]:
-        return {each.pod.key: each.pod for each in (*self._pods.by_name.values(), *self._pods.rows.values())}
+        pods = [stored.pod for stored in self._pods.by_name.values()] + [row.pod for row in self._pods.rows.values()]
+        return {pod.key: pod for pod in pods}
 
     def close(self) -> None:
         for part in (self._pods, self._workloads):

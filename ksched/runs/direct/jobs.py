@@ -12,6 +12,7 @@ from heapq import heappop, heappush
 from itertools import zip_longest
 from operator import attrgetter
 from sys import intern
+from typing import Any
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.pods import is_terminating
@@ -122,7 +123,7 @@ class Jobs:
     """Creates the pods of Jobs, replaces interrupted ones after a back-off, and deletes Jobs that are complete."""
 
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
-        self.create_row: Callable[[TraceJob, int, str, Mapping[str, str], Mapping[str, str]], bool] = lambda *_: False
+        self.create_row: Callable[[TraceJob, int, str, Mapping[str, Any], Mapping[str, str]], bool] = lambda *_: False
         """Creates a pod as a row, and returns whether it could."""
         self._kernel = cluster.kernel
         self._batch_period = cluster.config.controllers.job_sync_batch

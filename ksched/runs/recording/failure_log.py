@@ -13,6 +13,7 @@ from itertools import count
 import numpy as np
 import pyarrow as pa
 
+from ksched.cluster.scheduler.bulk_retries import SAME_CAUSE
 from ksched.common.row_store import RowStore
 from ksched.framework import Decision
 from ksched.runs.recording.decision_log import DecisionLog, FailedAttempts, main_reason
@@ -146,6 +147,10 @@ class FailureLog:
             self._begin_streaks(time_ns // 1000, pods[new], failures[new])
         self._decisions.extend(FailedAttempts(time_ns // 1000, pods, attempts, failures), new)
 
+    def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
+        """Refuse attempts without their rejections."""
+        raise NotImplementedError
+
     def _begin_streaks(self, t_us: int, pods: Int64Array, failures: Int64Array) -> None:
         state, events = self._pods, self._events
         self._end_streaks(pods)
@@ -268,7 +273,7 @@ class CauseLog:
         """Record consecutive failed attempts of distinct pods."""
         self.record_repeats(pods, attempts)
         causes = self._failures.cause[failures]
-        new = ((self._latest.cause[pods] != causes) & (pods != _NONE)).nonzero()[0]
+        new = ((self._latest.cause[pods] != causes) & (pods != _NONE) & (failures != SAME_CAUSE)).nonzero()[0]
         if len(new):
             self._latest.cause[pods[new]] = causes[new]
             self._requests.sent(time_ns, len(new))

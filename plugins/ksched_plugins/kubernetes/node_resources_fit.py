@@ -15,7 +15,7 @@ import numpy as np
 from pydantic import Field, field_validator, model_validator
 
 from ksched.framework import DEFAULT_FEATURES, Action, ClusterEvent, Cycle, EventToRegister, Features, Rejections
-from ksched.framework.events import NODE, POD, TARGET_POD
+from ksched.framework.events import NODE, POD, TARGET_POD, left_a_node
 from ksched.objects import CPU, MEMORY, PODS, Node, amount, is_sidecar, shown
 from ksched.objects.core.pod import Container
 from ksched.objects.resources import is_extended
@@ -137,7 +137,7 @@ class NodeResourcesFit:
         """Retry when a pod leaves a node, the requests shrink, or a large enough node is added or updated."""
         return (
             EventToRegister(ClusterEvent(TARGET_POD, Action.UPDATE_POD_SCALE_DOWN)),
-            EventToRegister(ClusterEvent(POD, Action.DELETE)),
+            EventToRegister(ClusterEvent(POD, Action.DELETE), left_a_node),
             EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE), self._fits_when_empty),
         )
 
@@ -162,6 +162,10 @@ class NodeResourcesFit:
                     (*needs.reasons, *unresolvable), np.concatenate([short & ~too_small, short & too_small])
                 )
         return Rejections(needs.reasons, short)
+
+    def required_resources(self, pod: PodView) -> dict[str, int]:
+        """Return the amounts that must be free: :meth:`filter` rejects exactly the nodes that have less of any."""
+        return {PODS: 1} | {resource: wanted for resource, wanted, _ in self._checked(pod)}
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the shortfall and current use of each insufficient resource."""
