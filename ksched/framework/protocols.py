@@ -15,6 +15,9 @@ Arrays have one entry per row of the ``nodes`` they were given. ``node_local = T
 depends on that row and on the pod's signature alone; such a plugin's results are cached, and its pod and cycle
 refuse what would break the promise. It may keep a :class:`~ksched.tables.Memo`, whose results follow from their keys
 alone. Without it a plugin is called for every pod, which is slower but always correct.
+
+A class with ``only_gangs = True`` promises that its hooks do nothing for a pod that is in no gang, so they may be left
+out for such pods. Subclasses do not inherit the promise.
 """
 
 from __future__ import annotations

@@ -14,7 +14,6 @@ import hashlib
 import inspect
 import io
 import pickle
-import pickletools
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -41,8 +40,6 @@ class Identity(NamedTuple):
 
     digest: str
     modules: tuple[str, ...]
-    names: frozenset[str]
-    """Its strings, among them the names that its code uses."""
 
     def source_hash(self, read: Read) -> str:
         """Hash the snapshot together with the current source of those modules."""
@@ -95,10 +92,9 @@ def _load(path: Path) -> type:
     if python != _PYTHON:
         raise ValueError(f"it needs Python {python}")
     plugin = pickle.loads(payload)
-    names = frozenset(value for _, value, _ in pickletools.genops(payload) if isinstance(value, str))
     cls = plugin if isinstance(plugin, type) else type(plugin)
     members: dict[str, Any] = {
-        "__snapshot__": Identity(digest, modules, names),
+        "__snapshot__": Identity(digest, modules),
         "__doc__": cls.__doc__,
         "__module__": cls.__module__,
     }
