@@ -25,5 +25,5 @@ EVICTED: Final = "Evicted"
 """Evicted by the kubelet under node pressure, or by a client that is not known."""
 WAITING_FOR_DEPENDENCY: Final = "WaitingForDependency"
 
-REJECTIONS: Final = "^(OutOf.*|NodeAffinity|NodePorts|TaintToleration)$"
+REJECTIONS: Final = "^(OutOf.*|NodeAffinity|NodePorts|TaintToleration|UnexpectedAdmissionError)$"
 """Pattern of the reasons with which a kubelet rejects a pod that was bound to its node."""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
+from ksched.objects import KubeObject
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.wellknown import RUNNING
 from ksched.play.record import Record
 from ksched.play.words import clock
@@ -37,3 +39,14 @@ def never_ending(cluster: AssembledCluster) -> Iterator[str]:
                 f"Job {name} never finishes because {container} has no run time: give its pods the annotation "
                 f'{CONTAINERS}: "{{{container}: {{run: 30s}}}}"'
             )
+
+
+def unavailable_metrics(applied: Iterable[KubeObject]) -> Iterator[str]:
+    """Warn of HorizontalPodAutoscalers with metrics that need an adapter."""
+    for obj in applied:
+        for metric in obj.spec.metrics if isinstance(obj, HorizontalPodAutoscaler) else ():
+            if metric.resource is None and metric.container_resource is None:
+                yield (
+                    f"HorizontalPodAutoscaler {obj.name} never scales down, because metrics of type {metric.type} are "
+                    "not modelled: keep only Resource and ContainerResource metrics"
+                )

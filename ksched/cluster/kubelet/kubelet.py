@@ -10,9 +10,10 @@ from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig
 from ksched.cluster.kubelet.context import deferred_while_stalled
 from ksched.cluster.kubelet.execution.behavior import Used
-from ksched.cluster.kubelet.node.admission import Capacity, needs_of
-from ksched.cluster.kubelet.node.eviction import EvictionManager
+from ksched.cluster.kubelet.node.admission import Capacity, Needs, Refusal, needs_of
+from ksched.cluster.kubelet.node.eviction import EvictionManager, disruption_target
 from ksched.cluster.kubelet.node.image_manager import ImageManager
+from ksched.cluster.kubelet.node.preemption import is_critical, victims
 from ksched.cluster.kubelet.node.status import NodeStatusManager
 from ksched.cluster.kubelet.pods.static_pods import StaticPods
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
@@ -70,6 +71,9 @@ class Kubelet:
         runtime.on_exit = self._container_exited
         runtime.on_usage = self.eviction.usage_changed
         self._workers: dict[str, PodWorker] = {}  # by uid
+        self._preempted: list[PodWorker] = []
+        """Displaced pods that are still terminating. Admitted pods wait for them in ``_delayed``."""
+        self._delayed: list[PodWorker] = []
         self._informer = client.informer(
             Pod,
             field_selector=f"spec.nodeName={node.name}",
@@ -92,7 +96,7 @@ class Kubelet:
     def used(self, pod: Pod) -> dict[str, Used]:
         """Return the current usage by container name, omitting containers without a usage source."""
         worker = self._workers.get(pod.metadata.uid or "")
-        running = () if worker is None else (run.now for run in worker.main if run.is_running)
+        running = () if worker is None else (run.now for run in worker.runs if run.is_running)
         return {
             now.spec.name or "": Used(now.cpu, now.memory, now.disk)
             for now in running
@@ -159,6 +163,8 @@ class Kubelet:
             worker.reason = self.eviction.refusal(pod)
         if worker.reason is None:
             worker.reason = self.capacity.refusal(pod.spec, needs, is_static=worker.is_static)
+            if worker.reason is not None and is_critical(worker):
+                worker.reason = self._preempt_for(worker, needs)
         if worker.reason is not None:
             worker.is_refused = worker.is_terminating = worker.is_over = True
             self.statuses.report(worker)
@@ -171,7 +177,26 @@ class Kubelet:
             self._find_dead(worker)
         else:
             self.statuses.report(worker)
-        worker.sync()
+        if self._preempted:
+            self._delayed.append(worker)
+        else:
+            worker.sync()
+
+    def _preempt_for(self, worker: PodWorker, needs: Needs) -> Refusal | None:
+        """Stop other pods to admit a critical one, or return why that does not help."""
+        if refusal := self.capacity.broken_rule(worker.pod.spec, needs, is_static=worker.is_static):
+            return refusal
+        chosen = victims(worker, (one for one in self.workers if one.needs is not None), self.capacity.lacking(needs))
+        if chosen is None:
+            return "UnexpectedAdmissionError", "preemption: no set of running pods found to reclaim resources"
+        message = "Preempted in order to admit critical pod"
+        condition = disruption_target(self, "Pod was preempted by Kubelet to accommodate a critical pod.")
+        for victim in chosen:
+            self.release(victim)
+            self._preempted.append(victim)
+            self.record_event(victim.pod, "Warning", "Preempting", message)
+            victim.end_for("Preempting", message, victim.pod.spec.termination_grace_period_seconds or 0, condition)
+        return None
 
     @deferred_while_stalled
     def _updated(self, old: Pod, new: Pod) -> None:
@@ -249,6 +274,10 @@ class Kubelet:
         if worker.needs is not None:
             self.capacity.release(worker.needs)
             worker.needs = None
+        elif worker in self._preempted:
+            self._preempted.remove(worker)
+            while self._delayed and not self._preempted:
+                self._delayed.pop(0).sync()
 
     def _drop(self, worker: PodWorker) -> None:
         """Kill the pod's containers and cancel its timers."""

@@ -49,7 +49,8 @@ def interruption_of(pod: Pod) -> Interruption | None:
     status = pod.status
     failed = status.phase == FAILED and pod.metadata.deletion_timestamp is None
     if failed and status.reason:
-        return NODE_PRESSURE if status.reason == states.EVICTED else Interruption("failed", status.reason, "rejection")
+        is_displaced = status.reason in (states.EVICTED, "Preempting")
+        return NODE_PRESSURE if is_displaced else Interruption("failed", status.reason, "rejection")
     condition = status.disruption
     if condition is not None and condition.status == "True" and condition.reason in _BY_CONDITION:
         return _BY_CONDITION[condition.reason]

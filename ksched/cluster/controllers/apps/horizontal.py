@@ -5,7 +5,7 @@ Only resource metrics are available, as in a cluster without a custom metrics ad
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.registry import Resource
@@ -20,14 +20,20 @@ from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, HorizontalP
 from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import SCALE
-from ksched.objects.machinery.meta import Condition
+from ksched.objects.machinery.meta import Condition, condition_of
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
-from ksched.sim.kernel import SECOND
+from ksched.objects.resources import CPU, is_sidecar, pod_requests
+from ksched.objects.wellknown import RUNNING
+from ksched.sim.kernel import MINUTE, SECOND
 
 COMPONENT = "horizontal-pod-autoscaler"
 PERIOD = 15 * SECOND
 """Sync period, and delay of the first sync."""
+_CPU_INITIALIZATION = 5 * MINUTE
+"""Until this age, the CPU usage of a pod that is not ready is ignored."""
+_INITIAL_READINESS = 30 * SECOND
+"""A pod whose readiness last changed before this age has never been ready."""
 _MILLI = 10**6
 Key = tuple[str, str]
 
@@ -175,22 +181,34 @@ class HorizontalPodAutoscalerController:
     # -- metrics ----------------------------------------------------------------------------------------------
 
     def _proposals(self, autoscaler: HorizontalPodAutoscaler, target: Any, current: int) -> list[Proposal]:
-        """Return a proposal per available metric. Raise NoMetricError if there is none."""
+        """Return a proposal per available metric. Raise NoMetricError if a missing one might change the result."""
         selects = LabelSelectorMatcher(target.spec.selector).matches
         pods = [
             pod
             for pod in self._context.informer(Pod).store.values()
             if pod.namespace == autoscaler.namespace and selects(pod.metadata.labels) and is_active(pod)
         ]
+        if rivals := [one.key for one in self._autoscalers.store.values() if _is_rival(one, autoscaler)]:
+            names = " ".join(sorted([autoscaler.key, *rivals]))
+            raise NoMetricError("AmbiguousSelector", f"pods are controlled by multiple HPAs: [{names}]")
         found, errors = [], []
         for metric in autoscaler.spec.metrics:
             try:
-                found.append(_proposal(autoscaler, metric, target, pods, current, self._usage))
+                found.append(_proposal(autoscaler, metric, target, pods, current, self._usage, self._counts_unready))
             except NoMetricError as problem:
                 errors.append(problem)
-        if not found:
+        if errors and all(proposal.replicas < current for proposal in found):
             raise errors[0]
         return found
+
+    def _counts_unready(self, pod: Pod, resource: str) -> bool:
+        """Test whether the usage of a running pod that is not ready counts. That of CPU may be a start-up's."""
+        ready = condition_of(pod.status.conditions, "Ready")
+        if resource != CPU or ready is None or not ready.last_transition_time or not pod.status.start_time:
+            return resource != CPU
+        started = self._clock.parse(pod.status.start_time)
+        was_ready = self._clock.parse(ready.last_transition_time) >= started + _INITIAL_READINESS
+        return was_ready and self._kernel.now >= started + _CPU_INITIALIZATION
 
     def _record(self, autoscaler: HorizontalPodAutoscaler, reason: str, message: str, kind: str = "Normal") -> None:
         self._context.events.record(COMPONENT, autoscaler, reason, message, kind)
@@ -218,22 +236,30 @@ def _proposal(
     pods: Sequence[Pod],
     current: int,
     measure: UsageSource,
+    counts_unready: Callable[[Pod, str], bool],
 ) -> Proposal:
-    source = metric.resource
+    source = metric.resource or metric.container_resource
     if source is None:
         raise NoMetricError(*_unavailable(autoscaler, metric))
-    name = source.name or ""
-    by_container = usage_of(target, pods, name, measure)
+    name, container = source.name or "", source.container if metric.resource is None else None
+    kind, noun = ("Resource", "resource") if container is None else ("ContainerResource", "container resource")
+    failed = f"FailedGet{kind}Metric"
+    running = [pod for pod in pods if pod.status.phase == RUNNING and ready_since(pod) is None]
+    by_container = usage_of(target, pods, name, measure, [pod for pod in running if counts_unready(pod, name)])
     if by_container is None:
         raise NoMetricError(
-            "FailedGetResourceMetric",
+            failed,
             f"failed to get {name} utilization: unable to get metrics for resource {name}: unable to fetch metrics "
             "from resource metrics API: the server could not find the requested resource (get pods.metrics.k8s.io)",
         )
-    usage = {uid: sum(containers.values()) for uid, containers in by_container.items()}
+    usage = {
+        uid: sum(used.values()) if container is None else used[container]
+        for uid, used in by_container.items()
+        if container is None or container in used
+    }
     if not usage:
         message = f"failed to get {name} utilization: did not receive metrics for any ready pods"
-        raise NoMetricError("FailedGetResourceMetric", message)
+        raise NoMetricError(failed, message)
     unready = [pod.metadata.uid or "" for pod in pods if pod.metadata.uid not in usage]
     unmeasured = {pod.metadata.uid or "" for pod in pods if ready_since(pod) is not None} - usage.keys()
     tolerance = Tolerance.of(autoscaler.spec.behavior)
@@ -245,13 +271,13 @@ def _proposal(
         replicas = replicas_for(
             current, lambda used: sum(used.values()) // len(used) / wanted, usage, unready, tolerance, assumed
         )
-        description = f"{name} resource"
+        description = f"{name} {noun}"
     else:
-        requests = {pod.metadata.uid or "": _request(pod, name) for pod in pods}
+        requests = {pod.metadata.uid or "": _request(pod, name, container, failed) for pod in pods}
         percent = source.target.average_utilization or 0
         if not any(requests[uid] for uid in usage):
             message = f"failed to get {name} utilization: no metrics returned matched known pods"
-            raise NoMetricError("FailedGetResourceMetric", message)
+            raise NoMetricError(failed, message)
         assumed = {uid: requests[uid] * max(percent, 100) // 100 for uid in unmeasured}
 
         def utilization(used: Mapping[str, int]) -> int:
@@ -259,21 +285,29 @@ def _proposal(
 
         replicas = replicas_for(current, lambda used: utilization(used) / percent, usage, unready, tolerance, assumed)
         seen["averageUtilization"] = utilization(usage)
-        description = f"{name} resource utilization (percentage of request)"
-    return Proposal(replicas, description, {"type": "Resource", "resource": {"name": name, "current": seen}})
+        description = f"{name} {noun} utilization (percentage of request)"
+    status = {"name": name, "current": seen} | ({} if container is None else {"container": container})
+    return Proposal(replicas, description, {"type": kind, kind[0].lower() + kind[1:]: status})
 
 
-def _request(pod: Pod, resource: str) -> int:
-    """Sum the containers' requests in milli-units."""
+def _request(pod: Pod, resource: str, only: str | None, reason: str) -> int:
+    """Return the request of ``only`` one container, else of the pod or of its containers and sidecars; milli-units."""
+    spec, prefix = pod.spec, f"failed to get {resource} utilization"
+    if only is None and spec.resources is not None and spec.resources.requests:
+        if resource not in pod_requests(spec):
+            raise NoMetricError(reason, f"{prefix}: missing pod-level request for {resource} in Pod {pod.name}")
+        return pod_requests(spec)[resource] * (1 if resource == CPU else 1000)
+    containers = [
+        one for one in (*spec.containers, *filter(is_sidecar, spec.init_containers)) if only in (None, one.name)
+    ]
+    if not containers:
+        raise NoMetricError(reason, f"{prefix}: container {only} not found in Pod {pod.name}")
     total = 0
-    for container in pod.spec.containers:
+    for container in containers:
         requested = container.resources.requests.get(resource) if container.resources is not None else None
         if requested is None:
-            message = (
-                f"failed to get {resource} utilization: missing request for {resource} in container {container.name} "
-                f"of Pod {pod.name}"
-            )
-            raise NoMetricError("FailedGetResourceMetric", message)
+            problem = f"missing request for {resource} in container {container.name} of Pod {pod.name}"
+            raise NoMetricError(reason, f"{prefix}: {problem}")
         total += requested.milli_value()
     return total
 
@@ -290,7 +324,13 @@ def _unavailable(autoscaler: HorizontalPodAutoscaler, metric: MetricSpec) -> tup
     if metric.pods is not None:
         name = metric.pods.metric.name if metric.pods.metric is not None else ""
         return "FailedGetPodsMetric", f"unable to get metric {name}: {api}"
-    return "FailedGetContainerResourceMetric", "unable to get metrics of single containers"
+    return "InvalidMetricSourceType", f'unknown metric source type "{metric.type}"'
+
+
+def _is_rival(other: HorizontalPodAutoscaler, own: HorizontalPodAutoscaler) -> bool:
+    theirs, ours = other.spec.scale_target_ref, own.spec.scale_target_ref
+    is_same_target = (other.namespace, theirs.kind, theirs.name) == (own.namespace, ours.kind, ours.name)
+    return is_same_target and other.name != own.name
 
 
 def _key(autoscaler: HorizontalPodAutoscaler) -> Key:

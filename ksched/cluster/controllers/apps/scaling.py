@@ -91,12 +91,11 @@ class History:
 
     def __init__(self, now: int, replicas: int) -> None:
         self._recommended = [(now, replicas)]
-        self._added: list[tuple[int, int]] = []
-        self._removed: list[tuple[int, int]] = []
+        self._changes: list[tuple[int, int]] = []
 
     def scaled(self, now: int, before: int, after: int) -> None:
         """Record a scale event."""
-        (self._added if after > before else self._removed).append((now, abs(after - before)))
+        self._changes.append((now, after - before))
 
     def verdict(
         self, now: int, current: int, wanted: int, bounds: tuple[int, int], behavior: ScalingBehavior | None
@@ -137,8 +136,8 @@ class History:
         if rules is None:
             up_to, down_to = max(2 * current, 4), 0
         else:
-            up_to = max(_limit(current, self._added, rules[0], now, 1), current)
-            down_to = min(_limit(current, self._removed, rules[1], now, -1), current)
+            up_to = max(_limit(current, self._changes, rules[0], now, 1), current)
+            down_to = min(_limit(current, self._changes, rules[1], now, -1), current)
         if wanted > min(most, up_to):
             if up_to < most:
                 message = "the desired replica count is increasing faster than the maximum scale rate"
@@ -159,7 +158,7 @@ def _limit(current: int, changes: Sequence[tuple[int, int]], rules: ScalingRules
     limits = []
     for policy in rules.policies:
         since = now - (policy.period_seconds or 0) * SECOND
-        before = current - sign * sum(count for time, count in changes if time > since)
+        before = current - sum(count for time, count in changes if time > since)
         if policy.type == "Pods":
             limits.append(before + sign * (policy.value or 0))
         else:
@@ -183,19 +182,23 @@ UsageSource = Callable[[Pod], Mapping[str, Mapping[str, int]]]
 
 
 def usage_of(
-    workload: KubeObject, pods: Iterable[Pod], resource: str, source: UsageSource
+    workload: KubeObject,
+    pods: Iterable[Pod],
+    resource: str,
+    source: UsageSource,
+    unready: Iterable[Pod] = (),
 ) -> dict[str, dict[str, int]] | None:
     """Return the usage of the ready pods in milli-units, by pod UID and container, or None if there is no source.
 
-    A valid load annotation on the workload overrides the kubelet's measurements.
+    A valid load annotation on the workload overrides the kubelet's measurements. Those also cover the ``unready`` pods.
     """
     ready = {pod.metadata.uid or "": pod for pod in pods if is_active(pod) and ready_since(pod) is not None}
     try:
         load = Quantity.parse(workload.metadata.annotations[LOAD + resource]).milli_value()
     except (KeyError, ValueError):
         return {
-            uid: measured
-            for uid, pod in ready.items()
+            pod.metadata.uid or "": measured
+            for pod in (*ready.values(), *unready)
             if (measured := {name: used[resource] for name, used in source(pod).items() if resource in used})
         } or None
     return {uid: _split(load // len(ready), pod) for uid, pod in ready.items()}

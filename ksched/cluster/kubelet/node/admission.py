@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from ksched.accounting.states import REJECTIONS
@@ -58,13 +58,25 @@ class Capacity:
 
     def refusal(self, spec: PodSpec, needs: Needs, *, is_static: bool = False) -> Refusal | None:
         """Return the reason to reject a pod, or None."""
+        for shortage in self._shortages(needs):
+            return _out_of(*shortage)
+        return self.broken_rule(spec, needs, is_static=is_static)
+
+    def lacking(self, needs: Needs) -> dict[str, int]:
+        """Return how much of each resource would have to be freed for a pod."""
+        return {name: requested + used - capacity for name, requested, used, capacity in self._shortages(needs)}
+
+    def _shortages(self, needs: Needs) -> Iterator[tuple[str, int, int, int]]:
         limit = self.allocatable.get(PODS)
         if limit is not None and self._pods + 1 > limit:
-            return _out_of(PODS, 1, self._pods, limit)
+            yield PODS, 1, self._pods, limit
         for name, requested in needs.requests.items():
             used, capacity = self.used.get(name, 0), self.allocatable.get(name, 0)
             if requested > capacity - used and requested and not _is_served_by_devices(name, self.allocatable):
-                return _out_of(name, requested, used, capacity)
+                yield name, requested, used, capacity
+
+    def broken_rule(self, spec: PodSpec, needs: Needs, *, is_static: bool) -> Refusal | None:
+        """Return a reason to reject a pod other than a lack of resources, or None."""
         if (spec.node_selector or spec.affinity is not None) and not selects(spec, self.node):
             return _broken("NodeAffinity")
         if needs.ports and any(_collide(port, taken) for port in needs.ports for taken in self._ports):

@@ -5,12 +5,14 @@ Upstream checks every ten seconds. Checks that could have no effect are skipped 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple, Protocol
 
+from ksched.cluster.apiserver.admission.pod_resources import pod_limits
 from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.admission import needs_of
 from ksched.cluster.kubelet.node.image_manager import ImageManager
+from ksched.cluster.kubelet.node.preemption import CRITICAL_PRIORITY, is_critical
 from ksched.cluster.kubelet.node.status import DISK_PRESSURE, MEMORY_PRESSURE, NodeStatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
@@ -28,10 +30,9 @@ _CLEANUP: Final = SECOND
 """Polling interval while an evicted pod terminates."""
 _TRANSITION: Final = 5 * MINUTE
 """Time for which a pressure condition outlasts its last observation."""
-_CRITICAL: Final = 2_000_000_000
-"""Pods of this priority are neither evicted nor refused."""
 _MEMORY_TAINT: Final = Taint(key="node.kubernetes.io/memory-pressure", effect=NO_SCHEDULE)
-_RESOURCES: Final = {MEMORY_PRESSURE: "memory", DISK_PRESSURE: "ephemeral-storage"}
+_STORAGE: Final = "ephemeral-storage"
+_RESOURCES: Final = {MEMORY_PRESSURE: "memory", DISK_PRESSURE: _STORAGE}
 
 
 class Shortage(NamedTuple):
@@ -65,12 +66,12 @@ class EvictionManager:
         due = _INTERVAL - self.kubelet.kernel.now % _INTERVAL
         if self._next_check is not None and self._next_check.time <= self.kubelet.kernel.now + due:
             return
-        if self._shortages():
+        if self._shortages() or any(self._over_storage_limits()):
             self._check_in(due)
 
     def refusal(self, pod: Pod) -> tuple[str, str] | None:
         """Return the reason and message for rejecting a pod under node pressure, or None."""
-        if not self._seen or (pod.spec.priority or 0) >= _CRITICAL:
+        if not self._seen or (pod.spec.priority or 0) >= CRITICAL_PRIORITY:
             return None
         if list(self._seen) == [MEMORY_PRESSURE] and (
             pod.status.qos_class != "BestEffort"
@@ -100,7 +101,9 @@ class EvictionManager:
             self._seen[shortage.pressure] = now
         self._seen = {pressure: since for pressure, since in self._seen.items() if now - since < _TRANSITION}
         self.kubelet.node_status.set_pressures(self._seen)
-        if found:
+        for worker, message in list(self._over_storage_limits()):
+            self._end(worker, message)
+        if found and self._evicted is None:
             self._reclaim(found[0])
         if self._evicted is not None:
             self._check_in(_CLEANUP)
@@ -116,11 +119,29 @@ class EvictionManager:
         capacity = resource(kubelet.capacity.node, "memory")
         if capacity is not None:
             used = sum(_usage(worker, MEMORY_PRESSURE) for worker in kubelet.workers)
-            found.append(Shortage(MEMORY_PRESSURE, kubelet.config.eviction_memory, capacity - used))
+            # The pods' cgroup is as large as the allocatable memory plus the threshold.
+            threshold = kubelet.config.eviction_memory
+            capacity = min(capacity, kubelet.capacity.allocatable.get("memory", capacity) + threshold)
+            found.append(Shortage(MEMORY_PRESSURE, threshold, capacity - used))
         disk = kubelet.runtime.image_fs_info()
         threshold = disk.capacity * kubelet.config.eviction_disk // 100
         found.append(Shortage(DISK_PRESSURE, threshold, disk.capacity - disk.used))
         return [shortage for shortage in found if shortage.available < shortage.threshold]
+
+    def _over_storage_limits(self) -> Iterator[tuple[PodWorker, str]]:
+        """Yield the pods that have written more than their ephemeral-storage limits allow, each with a message."""
+        for worker in self.kubelet.workers:
+            if worker.is_terminating or not (written := _usage(worker, DISK_PRESSURE)) or is_critical(worker):
+                continue
+            total = pod_limits(worker.pod.spec).get(_STORAGE)
+            if total is not None and written > total.value():
+                yield worker, f"Pod ephemeral local storage usage exceeds the total limit of containers {total}. "
+                continue
+            for run in worker.runs:
+                limit = run.spec.resources.limits.get(_STORAGE)
+                if limit is not None and run.now is not None and 0 < limit.value() < run.now.disk:
+                    yield worker, f'Container {run.spec.name} exceeded its local ephemeral storage limit "{limit}". '
+                    break
 
     def _reclaim(self, shortage: Shortage) -> None:
         if shortage.pressure == DISK_PRESSURE:
@@ -132,7 +153,7 @@ class EvictionManager:
             if not any(left.pressure == DISK_PRESSURE for left in self._shortages()):
                 return
         for worker in ranked(self.kubelet.workers, shortage.pressure):
-            if (worker.pod.spec.priority or 0) < _CRITICAL and not worker.is_static:
+            if not is_critical(worker):
                 self._evict(worker, shortage)
                 return
 
@@ -146,17 +167,24 @@ class EvictionManager:
             if used > (request.value() if request is not None else 0):
                 amounts = f"was using {_bytes(used)}, request is {request or 0}"
                 message += f"Container {run.spec.name} {amounts}, has larger consumption of {resource}. "
-        condition = Condition(
-            type="DisruptionTarget",
-            status="True",
-            reason="TerminationByKubelet",
-            message=message,
-            last_transition_time=self.kubelet.clock.timestamp(),
-        )
+        self._end(worker, message, disruption_target(self.kubelet, message))
+
+    def _end(self, worker: PodWorker, message: str, condition: Condition | None = None) -> None:
         if self.kubelet.on_event:
             self.kubelet.record_event(worker.pod, "Warning", "Evicted", message)
         self._evicted = worker
         worker.end_for("Evicted", message, 1, condition)
+
+
+def disruption_target(kubelet: KubeletContext, message: str) -> Condition:
+    """Build the condition of a pod that the kubelet stops through no fault of the pod's."""
+    return Condition(
+        type="DisruptionTarget",
+        status="True",
+        reason="TerminationByKubelet",
+        message=message,
+        last_transition_time=kubelet.clock.timestamp(),
+    )
 
 
 def ranked(workers: Iterable[PodWorker], pressure: str) -> list[PodWorker]:
