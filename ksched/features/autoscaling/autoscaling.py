@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
+from ksched.features.autoscaling.annotations import ignored_annotations
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.autoscaler import ClusterAutoscaler
 from ksched.features.autoscaling.descheduler.descheduler import Descheduler, Strategy
@@ -39,11 +40,14 @@ class Autoscaling:
     ) -> None:
         self.cloud = Cloud(clock.kernel, api.client("cloud-controller-manager"), streams, options.groups, shapes)
         self.scaler: ClusterAutoscaler | Karpenter | None = None
+        self.warnings: dict[str, None] = {}
         if options.scaler is not None:
-            client = api.client(options.scaler.kind)
+            kind = options.scaler.kind
+            client = api.client(kind)
             snapshot = ClusterSnapshot(
                 client, configuration, seed=streams.seed, on_change=self._changed, required_labels=required_labels
             )
+            snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(ignored_annotations(pod, kind))))
             if isinstance(options.scaler, KarpenterOptions):
                 self.scaler = Karpenter(clock, client, snapshot, self.cloud, options.scaler)
             else:

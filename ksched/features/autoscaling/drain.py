@@ -9,6 +9,7 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.core.node import Node, Taint
+from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_SCHEDULE
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
@@ -20,6 +21,12 @@ LOOK = 5 * SECOND
 HEADROOM = 30 * SECOND
 """Time that a pod may take beyond its grace period."""
 _GRACE_S = 30
+
+
+def grace_of(pod: Pod) -> int:
+    """Return a pod's termination grace period (ns)."""
+    own = pod.spec.termination_grace_period_seconds
+    return (_GRACE_S if own is None else own) * SECOND
 
 
 class Drain:
@@ -55,8 +62,7 @@ class Drain:
             self._wait()
 
     def _evict(self, pod: PodView) -> None:
-        own = pod.pod.spec.termination_grace_period_seconds
-        seconds = _GRACE_S if own is None else own
+        seconds = grace_of(pod.pod) // SECOND
         if self._grace is not None:
             seconds = min(seconds, self._grace // SECOND)
 
@@ -98,12 +104,12 @@ def release(client: Client, snapshot: ClusterSnapshot, cloud: Cloud, node_name: 
     cloud.release(node_name)
 
 
-def taint(client: Client | PersistentClient, node_name: str, key: str, *, on: bool) -> None:
-    """Put a NoSchedule taint on a node, or take it off."""
+def taint(client: Client | PersistentClient, node_name: str, key: str, *, on: bool, effect: str = NO_SCHEDULE) -> None:
+    """Put a taint on a node, or take it off."""
 
     def change(node: Node) -> Node:
         others = tuple(one for one in node.spec.taints if one.key != key)
-        added = (Taint(key=key, effect=NO_SCHEDULE),) if on else ()
+        added = (Taint(key=key, effect=effect),) if on else ()
         return node.replaced(spec=node.spec.replaced(taints=(*others, *added)))
 
     client.patch(Node, None, node_name, change)

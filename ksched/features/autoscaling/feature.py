@@ -93,9 +93,11 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             raise InputError(f"there would never be a node: {reason}", where=self._where("groups"), hint=hint)
         for plugin in declaring_plugins(self.setup.scheduler.profiles) if grows and self.setup.scheduler else ():
             labels = list(getattr(plugin, "required_node_labels", ()))
-            if labels and has_method(plugin, "generate_placements") and gang_count(self.setup.trace()):
+            domain = labels[0] if labels and has_method(plugin, "generate_placements") else None
+            domain = getattr(plugin, "required_level", domain)
+            if domain and gang_count(self.setup.trace()):
                 raise InputError(
-                    f"plugin {plugin.name} keeps each gang in one {labels[0]}, but autoscalers add nodes for single "
+                    f"plugin {plugin.name} keeps each gang in one {domain}, but autoscalers add nodes for single "
                     "pods, so a gang might never start",
                     where=self._where("scaler"),
                     hint="remove the scaler and give the node groups a 'start', or remove the plugin",
@@ -162,7 +164,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         return max(now if self.components.may_help else 0, idle_since + descheduler.interval if descheduler else 0)
 
     def scenario_warnings(self) -> Sequence[str]:
-        found, scaler = [], self.components.scaler
+        found, scaler = list(self.components.warnings), self.components.scaler
         if self.options.descheduler is not None and not self._strategies:
             found.append("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance")
         if isinstance(scaler, Karpenter) and scaler.cycles.found:

@@ -38,6 +38,12 @@ def is_of_node(pod: Pod) -> bool:
     return is_mirror(pod) or is_daemon(pod)
 
 
+def is_ready(node: Node) -> bool:
+    """Test whether a node is ready. One that reports no such condition is."""
+    ready = condition_of(node.status.conditions, "Ready")
+    return ready is None or ready.status == "True"
+
+
 def local_volumes(pod: Pod) -> Iterator[str]:
     """List the names of node-local volumes: hostPath and disk-backed emptyDir."""
     for volume in pod.spec.volumes:
@@ -86,6 +92,9 @@ class ClusterSnapshot(Trials):
         self._required_labels = required_labels
         self.on_waiting: Callable[[], object] = lambda: None
         """Called after the first failed scheduling attempt of a pod."""
+        self.on_new_pod: list[Callable[[Pod], object]] = []
+        self.lowest_priority = 0
+        """Of all pods so far, and at most 0."""
         self.daemons = Daemons(client, on_change)
         start_informers(client, self.objects, self.table.namespaces, lambda event, old, new: on_change())
         client.informer(Node, on_add=self._node_added, on_update=self._node_changed, on_delete=self._node_gone)
@@ -161,6 +170,9 @@ class ClusterSnapshot(Trials):
 
     def _pod_added(self, pod: Pod) -> None:
         self.daemons.observe(pod)
+        self.lowest_priority = min(self.lowest_priority, pod.spec.priority or 0)
+        for listener in self.on_new_pod:
+            listener(pod)
         if pod.status.phase in FINISHED:
             self.finished[pod.metadata.uid or ""] = pod
         elif pod.spec.node_name:

@@ -42,6 +42,15 @@ class Trials:
         names = [table.nodes[row].name for row in evaluation.filter().feasible_rows().tolist()]
         return names if outcome.node_names is None else [name for name in names if name in outcome.node_names]
 
+    def node(self, name: str) -> Node:
+        """Return the node of this name."""
+        return self.table.nodes[self.table.index[name]]
+
+    def scheduled_node(self, pod: PodView) -> str | None:
+        """Return the node that the filters and scores of the pod's profile choose, if any."""
+        framework = self._frameworks.get(pod.scheduler_name)
+        return None if framework is None else framework.schedule(pod).node
+
     def is_local(self, pod: PodView) -> bool:
         """Test whether the pod's fit on a node is independent of other nodes."""
         framework = self._frameworks.get(pod.scheduler_name)
@@ -98,7 +107,7 @@ class Trials:
 
     def change_node(self, node: Node) -> None:
         """Replace the node of this name."""
-        before = self.table.nodes[self.table.index[node.name]]
+        before = self.node(node.name)
         self.table.update_node(node)
         self._undo.append(partial(self.table.update_node, before))
 

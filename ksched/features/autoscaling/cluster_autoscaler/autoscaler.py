@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.clock import Clock
+from ksched.common.times import parse_go_duration
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.cluster_autoscaler.scale_down import ScaleDown
@@ -14,6 +17,7 @@ from ksched.sim.kernel import HOUR, SECOND
 from ksched.sim.streams import Streams
 from ksched.tables import PodView
 
+SCALE_UP_DELAY = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
 _NEW = 2 * SECOND
 """Scale-up waits for more pods while all pending pods are younger than this."""
 _NEW_WITH_GPU = 30 * SECOND
@@ -44,7 +48,7 @@ class ClusterAutoscaler:
         self._backoff: dict[str, tuple[int, int]] = {}
         """End and duration of each group's backoff."""
         self._estimator = Estimator(snapshot, cloud)
-        self.scale_down = ScaleDown(clock.kernel, client, snapshot, cloud, options)
+        self.scale_down = ScaleDown(clock, client, snapshot, cloud, options)
         self._rounds = Rounds(clock.kernel, options.scan_interval, self._look)
         self.changed = self._rounds.changed
 
@@ -53,7 +57,7 @@ class ClusterAutoscaler:
         """Whether pods may still get a node although none is ordered. Groups at maximum backoff do not count."""
         now, longest = self._kernel.now, self._options.max_node_group_backoff_duration
         comes_back = any(until > now and wait < longest for until, wait in self._backoff.values())
-        return self._rounds.is_due or (comes_back and any(self._to_help()))
+        return self._rounds.is_due or any(comes_back or self._helped_from(pod) > now for pod in self._to_help())
 
     def _look(self) -> int | None:
         now = self._kernel.now
@@ -61,7 +65,10 @@ class ClusterAutoscaler:
         with self._snapshot.trying():
             for machine in self._cloud.upcoming():
                 self._snapshot.add_new_node(self._cloud.node(machine.group, machine.name))
+            self._take_off_expendable()
             pods = unschedulable_pods(self._snapshot, [*self._to_help(), *self.scale_down.take_off_drained()])
+            again += [time for pod in pods if (time := self._helped_from(pod)) > now]
+            pods = [pod for pod in pods if self._helped_from(pod) <= now]
             if pods and all(self._is_new(pod) for pod in pods):
                 return now + self._options.scan_interval
             if pods and self._scale_up(pods):
@@ -77,6 +84,22 @@ class ClusterAutoscaler:
         """List the pending pods that may trigger a scale-up."""
         cutoff = self._options.expendable_pods_priority_cutoff
         return [pod for pod in self._snapshot.waiting() if pod.priority >= cutoff]
+
+    def _take_off_expendable(self) -> None:
+        """Leave expendable pods out of the simulation: they count neither as utilisation nor against other pods."""
+        snapshot, cutoff = self._snapshot, self._options.expendable_pods_priority_cutoff
+        for name in snapshot.table.index if snapshot.lowest_priority < cutoff else ():
+            for pod in snapshot.pods_on(name):
+                if pod.priority < cutoff:
+                    snapshot.take_off(pod)
+
+    def _helped_from(self, pod: PodView) -> int:
+        """Return the time from which a pod may trigger a scale-up."""
+        delay = self._options.new_pod_scale_up_delay
+        if SCALE_UP_DELAY in pod.annotations:
+            with suppress(ValueError):
+                delay = max(delay, parse_go_duration(pod.annotations[SCALE_UP_DELAY]))
+        return delay and self._clock.parse(pod.pod.metadata.creation_timestamp or "") + delay + 1
 
     def _is_new(self, pod: PodView) -> bool:
         age = self._kernel.now - self._clock.parse(pod.pod.metadata.creation_timestamp or "")

@@ -35,9 +35,15 @@ class ClusterAutoscalerOptions(Options):
     expendable_pods_priority_cutoff: int = Field(
         -10, description="pods below this priority neither trigger scale-up nor block scale-down"
     )
+    new_pod_scale_up_delay: Duration = Field(
+        0, description="younger pods trigger no scale-up; the annotation `pod-scale-up-delay` can lengthen it"
+    )
     scale_down_enabled: bool = Field(True, description="enable scale-down")
     scale_down_utilization_threshold: float = Field(
         0.5, ge=0, le=1, description="maximum requested share of a node that allows its removal"
+    )
+    scale_down_gpu_utilization_threshold: float = Field(
+        0.5, ge=0, le=1, description="the same for a node with GPUs, of which only the GPUs count"
     )
     ignore_daemonsets_utilization: bool = Field(
         False, description="subtract the requests of DaemonSet pods from both a node's requests and its capacity"
@@ -50,6 +56,9 @@ class ClusterAutoscalerOptions(Options):
     unremovable_node_recheck_timeout: Duration = Field(
         5 * MINUTE, description="delay before an unremovable node is checked again"
     )
+    max_bulk_soft_taint_count: NonNegativeInt = Field(
+        10, description="nodes per scan that get or lose the PreferNoSchedule taint of unneeded nodes; 0: no such taint"
+    )
     max_scale_down_parallelism: PositiveInt = Field(10, description="maximum concurrent node removals")
     max_drain_parallelism: PositiveInt = Field(1, description="maximum concurrent drains of non-empty nodes")
     node_delete_delay_after_taint: Duration = Field(
@@ -59,6 +68,9 @@ class ClusterAutoscalerOptions(Options):
     max_graceful_termination: Duration = Field(10 * MINUTE, description="maximum grace period of an evicted pod")
     skip_nodes_with_system_pods: bool = Field(
         True, description="kube-system pods without a PodDisruptionBudget block scale-down"
+    )
+    blocking_system_pod_distruption_timeout: Duration = Field(
+        60 * MINUTE, description="the age from which they no longer do; upstream spells it so"
     )
     skip_nodes_with_local_storage: bool = Field(
         True, description="pods with an emptyDir or hostPath volume block scale-down"

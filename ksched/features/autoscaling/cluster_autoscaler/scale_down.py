@@ -3,25 +3,31 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from typing import NamedTuple
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.clock import Clock
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
-from ksched.features.autoscaling.drain import Drain, release, taint
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_daemon, is_mirror, local_volumes
+from ksched.features.autoscaling.drain import HEADROOM, Drain, grace_of, release, taint
+from ksched.features.autoscaling.snapshot import (
+    ClusterSnapshot,
+    budgets_of,
+    is_daemon,
+    is_mirror,
+    is_ready,
+    local_volumes,
+)
 from ksched.framework.listers import Listers
 from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import Pod
-from ksched.objects.gpu import GPU_MILLI
-from ksched.objects.machinery.meta import condition_of
-from ksched.sim.kernel import Kernel
+from ksched.objects.gpu import GPU_RESOURCES
 from ksched.tables import PodView
 
 SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-"""Pod annotation: "true" always allows eviction, "false" forbids it."""
+"""Pod annotation: "true" always allows eviction, "false" forbids it, "on-completion" waits for the pod."""
 SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 """Annotation with the names of volumes, by commas, whose content may be lost."""
 _REPLICATED = ("ReplicationController", "Job", "ReplicaSet", "StatefulSet")
@@ -33,35 +39,51 @@ class Verdict(Enum):
 
     STAYS = "goes with the node, nobody has to find a place for it"
     MOVES = "is evicted and needs another place"
+    WAITS = "keeps the node until it completes, but the node counts as unneeded"
     BLOCKS = "keeps the node"
 
 
-def verdict(pod: Pod, objects: Listers, options: ClusterAutoscalerOptions) -> Verdict:
-    """Apply the drainability rules in upstream's order; the first match decides."""
-    if is_mirror(pod) or is_daemon(pod) or pod.metadata.deletion_timestamp is not None:
+def verdict(
+    pod: Pod,
+    objects: Listers,
+    options: ClusterAutoscalerOptions,
+    age: Callable[[str], int] = lambda timestamp: 0,
+    disrupted: Mapping[str, int] = {},
+) -> Verdict:
+    """Apply the drainability rules in upstream's order; the first match decides.
+
+    ``age`` returns the time since a timestamp. ``disrupted`` counts, by key, what other nodes take of each budget.
+    """
+    meta = pod.metadata
+    is_stuck = meta.deletion_timestamp is not None and age(meta.deletion_timestamp) > grace_of(pod) + HEADROOM
+    if is_mirror(pod) or is_daemon(pod) or is_stuck:
         return Verdict.STAYS
-    safe = pod.metadata.annotations.get(SAFE_TO_EVICT)
-    if safe == "true":
-        return Verdict.MOVES
-    owner = pod.metadata.controller
+    safe = meta.annotations.get(SAFE_TO_EVICT)
+    if safe in ("true", "on-completion"):
+        return Verdict.MOVES if safe == "true" else Verdict.WAITS
+    owner = meta.controller
     if owner is None or (options.skip_nodes_with_custom_controller_pods and owner.kind not in _REPLICATED):
         return Verdict.BLOCKS
     budgets = list(budgets_of(objects, pod))
     if options.skip_nodes_with_system_pods and pod.namespace == _SYSTEM and not budgets:
-        return Verdict.BLOCKS
+        created = meta.creation_timestamp
+        is_old = created is not None and age(created) > options.blocking_system_pod_distruption_timeout
+        return Verdict.MOVES if is_old else Verdict.BLOCKS
     if safe == "false":
         return Verdict.BLOCKS
     if options.skip_nodes_with_local_storage:
         safe_volumes = pod.metadata.annotations.get(SAFE_VOLUMES, "").split(",")
         if any(volume not in safe_volumes for volume in local_volumes(pod)):
             return Verdict.BLOCKS
-    if any((budget.status.disruptions_allowed or 0) < 1 for budget in budgets):
+    if any((budget.status.disruptions_allowed or 0) <= disrupted.get(budget.key, 0) for budget in budgets):
         return Verdict.BLOCKS
     return Verdict.MOVES
 
 
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
 """Key of the taint on a node that is being removed."""
+CANDIDATE = "DeletionCandidateOfClusterAutoscaler"
+"""Key of the PreferNoSchedule taint on an unneeded node."""
 DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 """Node annotation that disables scale-down."""
 
@@ -78,7 +100,7 @@ class ScaleDown:
 
     def __init__(
         self,
-        kernel: Kernel,
+        clock: Clock,
         client: Client,
         snapshot: ClusterSnapshot,
         cloud: Cloud,
@@ -89,13 +111,16 @@ class ScaleDown:
         """Nodes that are being removed, and whether their pods have to move."""
         self.quiet_until = 0
         """No node is removed before this."""
-        self._kernel = kernel
+        self._clock = clock
+        self._kernel = clock.kernel
         self._client = client
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
         self._recheck: dict[str, int] = {}
         """Time of the next check for each node whose pods could not be moved."""
+        self._disrupted: Counter[str] = Counter()
+        """The pods of the nodes found unneeded in this scan, by the key of their disruption budget."""
 
     def look(self) -> int | None:
         """Find unneeded nodes and start removing those that are due; return the next deadline.
@@ -111,24 +136,41 @@ class ScaleDown:
             pods = self._find_places(name, places)
             if pods is not None:
                 places.discard(name)
+                objects = self._snapshot.objects
+                self._disrupted.update(budget.key for pod in pods for budget in budgets_of(objects, pod.pod))
                 self.unneeded[name] = Unneeded(before[name].since if name in before else now, pods)
+        self._disrupted.clear()
         if now >= self.quiet_until:
             self._remove_due()
+        self._update_soft_taints()
         due = [max(one.since + self._patience(name) + 1, self.quiet_until) for name, one in self.unneeded.items()]
         return min([time for time in (*due, *self._recheck.values()) if time > now], default=None)
 
     def take_off_drained(self) -> list[PodView]:
         """Take the pods that are about to be evicted off their nodes and return them, as they need another place."""
-        pods = [pod for name in self.going for pod in self._movable(name)]
+        pods = [pod for name in self.going for pod in self._movable(name) if not pod.terminating]
         for pod in pods:
             self._snapshot.take_off(pod)
         return pods
 
     def _patience(self, name: str) -> int:
         """Return how long a node has to be unneeded."""
-        ready = condition_of(self._snapshot.table.nodes[self._snapshot.table.index[name]].status.conditions, "Ready")
-        is_ready = ready is None or ready.status == "True"
-        return self._options.scale_down_unneeded_time if is_ready else self._options.scale_down_unready_time
+        options = self._options
+        return (
+            options.scale_down_unneeded_time if is_ready(self._snapshot.node(name)) else options.scale_down_unready_time
+        )
+
+    def _update_soft_taints(self) -> None:
+        """Steer new pods away from unneeded nodes. Each change starts another scan, which continues the work."""
+        changes = [
+            (node.name in self.unneeded, node.name)
+            for node in self._snapshot.table.nodes
+            if node.name not in self.going
+            and self._cloud.group_of(node.name) is not None
+            and (node.name in self.unneeded) != any(one.key == CANDIDATE for one in node.spec.taints)
+        ]
+        for on, name in sorted(changes, key=lambda change: change[0])[: self._options.max_bulk_soft_taint_count]:
+            taint(PersistentClient(self._client), name, CANDIDATE, on=on, effect="PreferNoSchedule")
 
     def _is_here(self, name: str) -> bool:
         """Test whether a node really exists, as opposed to being simulated or upcoming."""
@@ -153,7 +195,9 @@ class ScaleDown:
         row = table.index[name]
         if table.nodes[row].metadata.annotations.get(DISABLED) == "true":
             return False
-        return self.utilization(name) <= self._options.scale_down_utilization_threshold
+        options, has_gpus = self._options, bool(self._gpu_resources(row))
+        limit = options.scale_down_gpu_utilization_threshold if has_gpus else options.scale_down_utilization_threshold
+        return self.utilization(name) <= limit
 
     def utilization(self, name: str) -> float:
         """Return the share of a node that is requested: of its GPUs if it has any, else the larger of cpu and
@@ -169,18 +213,31 @@ class ScaleDown:
             offered = 0 if number is None else int(table.allocatable[number, row]) - ignored
             return (int(table.requested[number, row]) - ignored) / offered if offered > 0 else None
 
-        of_gpus = share(GPU_MILLI)
-        return max(share(CPU) or 0.0, share(MEMORY) or 0.0) if of_gpus is None else of_gpus
+        return max(share(resource) or 0.0 for resource in self._gpu_resources(row) or (CPU, MEMORY))
+
+    def _gpu_resources(self, row: int) -> list[str]:
+        table = self._snapshot.table
+        numbers = {name: table.resources.get(name) for name in GPU_RESOURCES}
+        return [name for name, number in numbers.items() if number is not None and table.allocatable[number, row] > 0]
 
     def _movable(self, name: str) -> Iterator[PodView]:
         """List the pods that would have to move or that block the node's removal."""
         cutoff = self._options.expendable_pods_priority_cutoff
         for pod in self._snapshot.pods_on(name):
-            if pod.priority >= cutoff and self._verdict(pod) is not Verdict.STAYS:
+            if pod.priority >= cutoff and self._verdict(pod) in (Verdict.MOVES, Verdict.BLOCKS):
                 yield pod
 
     def _verdict(self, pod: PodView) -> Verdict:
-        return verdict(pod.pod, self._snapshot.objects, self._options)
+        return verdict(pod.pod, self._snapshot.objects, self._options, self._age, self._disrupted)
+
+    def _age(self, timestamp: str) -> int:
+        return self._kernel.now - self._clock.parse(timestamp)
+
+    def _awaits_completion(self, name: str) -> bool:
+        cutoff = self._options.expendable_pods_priority_cutoff
+        return any(
+            pod.priority >= cutoff and self._verdict(pod) is Verdict.WAITS for pod in self._snapshot.pods_on(name)
+        )
 
     def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
         """Move the node's pods to other nodes; if one cannot move, change nothing and return None."""
@@ -211,7 +268,7 @@ class ScaleDown:
                 break
             if drain and sum(self.going.values()) >= options.max_drain_parallelism:
                 break
-            if self._cloud.spare(group) <= leaving[group]:
+            if self._cloud.spare(group) <= leaving[group] or self._awaits_completion(name):
                 continue
             leaving[group] += 1
             self.going[name] = drain
@@ -223,7 +280,8 @@ class ScaleDown:
     def _empty(self, name: str) -> None:
         """Evict the node's pods once its taint has propagated."""
         pods = list(self._movable(name))
-        if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods) or (pods and not self.going[name]):
+        is_blocked = self._awaits_completion(name) or any(self._verdict(pod) is Verdict.BLOCKS for pod in pods)
+        if is_blocked or (pods and not self.going[name]):
             self._emptied(name, False)  # a pod arrived meanwhile
             return
         Drain(

@@ -5,18 +5,25 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import zip_longest
+from math import inf
 
+from ksched.cluster.clock import Clock
+from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
+from ksched.features.autoscaling.karpenter.options import CAPACITY_TYPE_LABEL, KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Claim, Packing
+from ksched.features.autoscaling.karpenter.protection import (
+    DISRUPTED,
+    DO_NOT_DISRUPT,
+    is_held_by_budget,
+    protected_until,
+)
 from ksched.features.autoscaling.samples import Samples
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of
-from ksched.objects.core.pod import Pod
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.wellknown import DELETION_COST
 from ksched.tables import PodView
 
-DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
-"""Annotation of pods and nodes: "true" keeps the node."""
 _MOST_AT_ONCE = 100
 """Maximum number of nodes consolidated together."""
 
@@ -50,7 +57,12 @@ class Command:
 class Consolidation:
     """Finds commands: first empty nodes, then several nodes at once, then one."""
 
-    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, samples: Samples) -> None:
+    def __init__(
+        self, clock: Clock, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, samples: Samples
+    ) -> None:
+        self.protection_ends: int | None = None
+        """The next time at which a node loses the protection of its pods."""
+        self._clock = clock
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
@@ -63,19 +75,18 @@ class Consolidation:
         if group is None or pool is None or self._cloud.spare(group) <= 0:
             return None
         snapshot = self._snapshot
-        if snapshot.table.nodes[snapshot.table.index[name]].metadata.annotations.get(DO_NOT_DISRUPT) == "true":
+        if snapshot.node(name).metadata.annotations.get(DO_NOT_DISRUPT) == "true":
             return None
-        pods = tuple(pod for pod in snapshot.workload_on(name) if not pod.terminating)
-        if any(self._keeps_node(pod.pod) for pod in pods):
+        now, every = self._clock.kernel.now, [pod.pod for pod in snapshot.pods_on(name)]
+        if (until := max((protected_until(pod, self._clock) for pod in every), default=0)) > now:
+            if until < inf and not now < (self.protection_ends or 0) < until:
+                self.protection_ends = int(until)
             return None
+        if any(is_held_by_budget(pod, snapshot.objects) for pod in every):
+            return None
+        pods = tuple(filter(needs_a_node, snapshot.workload_on(name)))
         cost = 1 + sum(max(0.0, eviction_cost(pod)) for pod in pods)
         return Candidate(name, pool, group, self._cloud.price(group), pods, cost)
-
-    def _keeps_node(self, pod: Pod) -> bool:
-        budgets = budgets_of(self._snapshot.objects, pod)
-        return pod.metadata.annotations.get(DO_NOT_DISRUPT) == "true" or any(
-            (budget.status.disruptions_allowed or 0) < 1 for budget in budgets
-        )
 
     def find(
         self, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
@@ -88,11 +99,13 @@ class Consolidation:
         empty = _within([one for one in by_worth if one.is_empty], allowed)
         if empty:
             return Command(tuple(one.name for one in empty))
-        used = _within([one for one in by_worth if self._may_move(one)], allowed)
-        several = self._several(used[:_MOST_AT_ONCE], places)
+        used = [one for one in by_worth if self._may_move(one) and allowed[one.pool]]
+        several = self._several(_within(used, allowed)[:_MOST_AT_ONCE], places)
         if several is not None:
             return several
-        return next((found for one in used if (found := self._without([one], places)) is not None), None)
+        # Every candidate is tried alone, and the pools take turns.
+        turns = zip_longest(*([one for one in used if one.pool == pool] for pool in allowed))
+        return next(filter(None, (self._without([one], places) for turn in turns for one in turn if one)), None)
 
     def still_holds(
         self, command: Command, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
@@ -133,13 +146,48 @@ class Consolidation:
             starting = {machine.name for machine in self._cloud.upcoming()}
             if packing.left or len(packing.claims) > 1 or packing.used & starting:
                 return None
-            if not packing.claims:
-                return Command(names)
-            (claim,) = packing.claims
-            return Command(names, claim.groups[0]) if self._is_cheaper(packing, claim, candidates) else None
+            claim = next(iter(packing.claims), None)
+            if claim is not None and not self._is_cheaper(packing, claim, candidates):
+                return None
+        command = Command(names, None if claim is None else claim.groups[0])
+        return command if self._scheduler_agrees(command, moving, places) else None
+
+    def _scheduler_agrees(self, command: Command, moving: Sequence[PodView], places: Collection[str]) -> bool:
+        """Test whether the scheduler's own choices leave a place for every evicted pod.
+
+        Upstream does not check this, and buys a node back when the scheduler packs less tightly than its simulation.
+        """
+        snapshot = self._snapshot
+        if len(moving) < 2:
+            return True
+        with snapshot.trying():
+            for pod in moving:
+                snapshot.take_off(pod)
+            for node in [
+                node for node in snapshot.table.nodes if node.name in command.nodes or node.name not in places
+            ]:
+                snapshot.change_node(node.replaced(spec=node.spec.replaced(taints=(*node.spec.taints, DISRUPTED))))
+            if command.replacement is not None:
+                snapshot.add_new_node(self._cloud.node(command.replacement, f"{command.replacement}/replacement"))
+            for pod in sorted(moving, key=_returns_late):
+                try:
+                    chosen = snapshot.scheduled_node(pod)
+                except PluginError:  # a score may need what only the scheduler has, such as usage
+                    return True
+                if chosen is None:
+                    return False
+                snapshot.put(pod, chosen)
+        return True
+
+    def _is_spot(self, group: str) -> bool:
+        return self._cloud.node(group, group).metadata.labels.get(CAPACITY_TYPE_LABEL) == "spot"
 
     def _is_cheaper(self, packing: Packing, claim: Claim, candidates: Sequence[Candidate]) -> bool:
         """Test whether a replacement saves money and is not of a type that could simply be kept."""
+        if all(self._is_spot(one.group) for one in candidates) and any(
+            self._is_spot(group) and packing.could_be(claim, group) for group in claim.groups
+        ):
+            return False  # the feature gate SpotToSpotConsolidation is off by default
         most = sum(one.price for one in candidates)
         if len(candidates) > 1:
             prices = [
@@ -147,6 +195,18 @@ class Consolidation:
             ]
             most = min([most, *prices])
         return self._cloud.price(claim.groups[0]) < most
+
+
+def needs_a_node(pod: PodView) -> bool:
+    """Test whether a pod of a leaving node has no successor yet. Only a StatefulSet is known to wait for its end."""
+    owner = pod.pod.metadata.controller
+    return not pod.terminating or (owner is not None and owner.kind == "StatefulSet")
+
+
+def _returns_late(pod: PodView) -> int:
+    """Order evicted pods by their replacement: at once, after they have terminated, or after a Job's back-off."""
+    owner = pod.pod.metadata.controller
+    return {"ReplicaSet": 0, "Job": 2}.get((owner and owner.kind) or "", 1)
 
 
 def eviction_cost(pod: PodView) -> float:

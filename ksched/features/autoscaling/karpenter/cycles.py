@@ -1,6 +1,6 @@
 """Detect consolidations that lead back to the state they started from.
 
-The scheduler may place evicted pods differently than Karpenter's simulation did, so that a node has to be bought again.
+Evicted pods may return in another order than consolidation expected, so that a node has to be bought again.
 Upstream retries until differences in timing end this. A deterministic run would repeat the same cycle forever.
 """
 

@@ -4,32 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 
-from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.apiserver.client import Client
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import PERIODIC
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.drain import Drain, release, taint
-from ksched.features.autoscaling.karpenter.consolidation import Candidate, Command, Consolidation
+from ksched.features.autoscaling.karpenter.consolidation import Candidate, Command, Consolidation, needs_a_node
 from ksched.features.autoscaling.karpenter.cycles import Cycles
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Packing
+from ksched.features.autoscaling.karpenter.protection import is_held_by_budget, protected_until
+from ksched.features.autoscaling.karpenter.termination import Termination
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.samples import Samples
-from ksched.features.autoscaling.snapshot import ClusterSnapshot
-from ksched.objects.core.node import Taint
-from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
 from ksched.sim.kernel import SECOND, Timer
 from ksched.tables import PodView
 
-DISRUPTED = "karpenter.sh/disrupted"
-"""Key of the taint on a node that is being disrupted."""
 POLLING = 10 * SECOND
 VALIDATION = 15 * SECOND
 """Time for which a command must stay valid before it is executed."""
-MIN_DRAIN = 5 * SECOND
-"""Minimum duration of a drain, in which pods that were bound just before the taint become visible."""
 
 
 class Karpenter:
@@ -39,16 +33,17 @@ class Karpenter:
         self, clock: Clock, client: Client, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions
     ) -> None:
         self._kernel = clock.kernel
-        self._client = client
+        self._clock = clock
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
         self._samples = Samples(snapshot, cloud)
-        self._consolidation = Consolidation(snapshot, cloud, options, self._samples)
+        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._samples)
         self.cycles = Cycles(snapshot, cloud)
         self._batch: tuple[Timer, int] | None = None
         """The batch's idle deadline and maximum deadline."""
-        self._going: set[str] = set()
+        self._termination = Termination(clock, client, snapshot, cloud)
+        self._going = self._termination.going
         self._nomination = max(2 * options.batch_max_duration, 10 * SECOND)
         self._nominated: dict[str, int] = {}
         """Nodes on which pods are expected, and until when that protects them from consolidation."""
@@ -110,17 +105,20 @@ class Karpenter:
             for machine in self._cloud.upcoming():
                 snapshot.add_new_node(self._cloud.node(machine.group, machine.name))
             places = [name for name in snapshot.table.index if name not in self._going]
+            unreplaced = self._termination.unreplaced()
             leaving = [pod for name in sorted(self._going) for pod in snapshot.workload_on(name)]
+            leaving = [pod for pod in leaving if self._may_be_evicted(pod)]
             for pod in leaving:
                 snapshot.take_off(pod)
             packing = Packing(snapshot, self._cloud, self._options, self._samples)
             accepting = set(places)
-            packing.place([*snapshot.waiting(), *filter(_needs_a_node, leaving)], accepting)
+            packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
+            reserved = [snapshot.place(pod, accepting) for pod in unreplaced]
             # A terminating pod's successor may not exist yet. It justifies keeping a node, but not buying one.
             with snapshot.trying():
-                kept = [snapshot.place(pod, accepting) for pod in leaving if not _needs_a_node(pod)]
+                kept = [snapshot.place(pod, accepting) for pod in leaving if not needs_a_node(pod)]
             until = self._kernel.now + self._nomination
-            self._nominated.update((name, until) for name in (*packing.used, *kept) if name is not None)
+            self._nominated.update((name, until) for name in (*packing.used, *reserved, *kept) if name is not None)
             yield packing, places
 
     # -- disruption -------------------------------------------------------------------------------------------
@@ -130,7 +128,7 @@ class Karpenter:
         self._nominated = {name: until for name, until in self._nominated.items() if until > now}
         if self._snapshot.waiting():
             self._provision()  # Karpenter retries while a pod is pending
-        again = self._expire()
+        again = (self._expire(), self._termination.look())
         nodes = self._nodes()
         if self._proposed is None and not self._replacing and (self._going or any(map(self._is_quiet, nodes))):
             with self._expected_state() as (_, places):
@@ -140,7 +138,7 @@ class Karpenter:
                 self._kernel.call_later(VALIDATION, self._validate, priority=PERIODIC)
         # A nomination that was just renewed would be renewed again until the cluster changes.
         expiring = [until for until in self._nominated.values() if until < now + self._nomination]
-        times = (again, *expiring, *map(self._quiet_until, nodes))
+        times = (*again, *expiring, *map(self._quiet_until, nodes), self._consolidation.protection_ends)
         return min([time for time in times if time is not None and time > now], default=None)
 
     def _nodes(self) -> list[str]:
@@ -171,7 +169,8 @@ class Karpenter:
         allowed = {}
         for name, pool in self._options.node_pools.items():
             leaving = sum(self._pool(node) == name for node in self._going)
-            allowed[name] = max(pool.may_go(leaving + sum(self._pool(node) == name for node in nodes)) - leaving, 0)
+            own = [self._snapshot.node(node) for node in nodes if self._pool(node) == name]
+            allowed[name] = max(pool.may_go(leaving + len(own)) - leaving - sum(not is_ready(node) for node in own), 0)
         return allowed
 
     def _validate(self) -> None:
@@ -185,7 +184,7 @@ class Karpenter:
         if command is not None:
             self.cycles.executing(command)
             for name in command.nodes:
-                self._mark(name)
+                self._termination.mark(name)
             if command.replacement is None:
                 self._remove(command.nodes)
             else:
@@ -194,7 +193,7 @@ class Karpenter:
         self._rounds.changed()
 
     def _expire(self) -> int | None:
-        """Remove expired nodes regardless of their pods; return the next expiry time."""
+        """Drain expired nodes regardless of the budgets; return the next expiry time."""
         due = []
         for machine in tuple(self._cloud.present.values()):
             pool = self._options.pool_of(machine.group)
@@ -203,36 +202,19 @@ class Karpenter:
                 if machine.ordered + after > self._kernel.now:
                     due.append(machine.ordered + after)
                 elif machine.name not in self._going:
-                    self._mark(machine.name)
+                    self._termination.mark(machine.name)
                     self._remove([machine.name])
                     self._pod_waits()  # this node's pods will soon be pending
         return min(due, default=None)
 
-    def _mark(self, name: str) -> None:
-        self._going.add(name)
-        taint(PersistentClient(self._client), name, DISRUPTED, on=True)
-
     def _remove(self, names: Sequence[str]) -> None:
         for name in names:
-            self._drain(name, self._kernel.now + MIN_DRAIN)
+            pool = self._pool(name)
+            self._termination.begin(
+                name, None if pool is None else self._options.node_pools[pool].termination_grace_period
+            )
 
-    def _drain(self, name: str, earliest: int, gone: bool = True) -> None:
-        """Evict pods until none is left, including any that are bound meanwhile; then return the machine."""
-        # Pods that tolerate the taint could come back for ever, so they stay until the end.
-        disrupted = [Taint(key=DISRUPTED, effect=NO_SCHEDULE)]
-        pods = self._snapshot.workload_on(name)
-        pods = [pod for pod in pods if find_untolerated(disrupted, pod.tolerations, (NO_SCHEDULE,)) is not None]
-        if pods:
-            Drain(self._kernel, self._client, self._snapshot, pods, partial(self._drain, name, earliest))
-        elif self._kernel.now < earliest:
-            self._kernel.call_at(earliest, self._drain, name, earliest)
-        else:
-            self._going.discard(name)
-            if self._cloud.group_of(name) is not None:
-                release(self._client, self._snapshot, self._cloud, name)
-
-
-def _needs_a_node(pod: PodView) -> bool:
-    """Test whether a pod of a leaving node has no successor yet. Only a StatefulSet is known to wait for its end."""
-    owner = pod.pod.metadata.controller
-    return not pod.terminating or (owner is not None and owner.kind == "StatefulSet")
+    def _may_be_evicted(self, pod: PodView) -> bool:
+        """Test whether a pod of a leaving node will need another one, rather than keep its node indefinitely."""
+        is_protected = protected_until(pod.pod, self._clock) > self._kernel.now
+        return not is_protected and not is_held_by_budget(pod.pod, self._snapshot.objects, for_ever=True)

@@ -39,6 +39,9 @@ class NodePool(Options):
     expire_after: Duration | None = Field(
         720 * HOUR, description="node age that triggers replacement; `Never` disables expiry"
     )
+    termination_grace_period: Duration | None = Field(
+        None, description="longest drain, after which even protected pods are deleted; default: no limit"
+    )
 
     @field_validator("consolidate_after", "expire_after", mode="before")
     @classmethod

@@ -1,0 +1,120 @@
+"""Drain and return the nodes that Karpenter has disrupted (pkg/controllers/node/termination)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+
+from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.clock import Clock
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.drain import Drain, grace_of, release, taint
+from ksched.features.autoscaling.karpenter.protection import DISRUPTED, is_drained, protected_until
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.objects.core.pod import Pod
+from ksched.sim.kernel import MINUTE, SECOND
+from ksched.tables import PodView
+
+MIN_DRAIN = 5 * SECOND
+"""Minimum duration of a drain, in which pods that were bound just before the taint become visible."""
+_CRITICAL = ("system-cluster-critical", "system-node-critical")
+_LONGEST_BACKOFF = 7 * MINUTE
+"""A Job replaces a failed pod within six minutes."""
+
+
+@dataclass(slots=True)
+class _Draining:
+    earliest: int
+    deadline: float
+    """When the machine is returned whatever runs on it."""
+    is_evicting: bool = False
+
+
+class Termination:
+    """The nodes that are ``going``: marked for disruption, or being drained."""
+
+    def __init__(self, clock: Clock, client: Client, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
+        self.going: set[str] = set()
+        self._clock = clock
+        self._kernel = clock.kernel
+        self._client = client
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._draining: dict[str, _Draining] = {}
+        self._evicted: dict[str, tuple[PodView, int]] = {}
+        """By uid: pods of Jobs that have no replacement yet, and until when one is expected after they are gone."""
+        snapshot.on_new_pod.append(self._replaced)
+
+    def mark(self, name: str) -> None:
+        """Keep new pods off a node."""
+        self.going.add(name)
+        taint(PersistentClient(self._client), name, DISRUPTED.key or "", on=True)
+
+    def begin(self, name: str, grace: int | None) -> None:
+        """Drain a marked node, for at most ``grace`` if that is given."""
+        now = self._kernel.now
+        self._draining[name] = _Draining(now + MIN_DRAIN, inf if grace is None else now + grace)
+        self._drain(name)
+
+    def look(self) -> int | None:
+        """Continue the drains that wait for protected pods or a deadline; return when to look again."""
+        now, times = self._kernel.now, []
+        for name, node in list(self._draining.items()):
+            pods = [pod.pod for pod in self._pods(name) if not pod.terminating]
+            for pod in pods:
+                if now >= node.deadline - grace_of(pod):
+                    seconds = max(int(node.deadline - now) // SECOND, 1)
+                    self._client.delete(Pod, pod.namespace, pod.name, uid=pod.metadata.uid, grace_seconds=seconds)
+                times += [node.deadline - grace_of(pod), protected_until(pod, self._clock)]
+            times.append(node.deadline)
+            self._drain(name)
+        self._evicted = {uid: (pod, self._expected(uid, until)) for uid, (pod, until) in self._evicted.items()}
+        self._evicted = {uid: entry for uid, entry in self._evicted.items() if entry[1] > now}
+        times += [until for _, until in self._evicted.values()]
+        return min((int(time) for time in times if now < time < inf), default=None)
+
+    def unreplaced(self) -> list[PodView]:
+        """List the evicted pods that are gone, and whose Jobs are waiting out their back-off."""
+        return [pod for uid, (pod, _) in self._evicted.items() if self._snapshot.table.node_of(uid) is None]
+
+    def _expected(self, uid: str, until: int) -> int:
+        return until if self._snapshot.table.node_of(uid) is None else self._kernel.now + _LONGEST_BACKOFF
+
+    def _replaced(self, new: Pod) -> None:
+        owner = new.metadata.controller
+        if owner is not None and self._evicted:
+            self._evicted.pop(
+                next((uid for uid, (pod, _) in self._evicted.items() if pod.owner == owner.uid), ""), None
+            )
+
+    def _pods(self, name: str) -> list[PodView]:
+        is_there = name in self._snapshot.table.index
+        return [pod for pod in self._snapshot.workload_on(name) if is_drained(pod.pod)] if is_there else []
+
+    def _drain(self, name: str) -> None:
+        """Evict pods, critical ones last, until none is left, including any that are bound meanwhile."""
+        node, now = self._draining.get(name), self._kernel.now
+        if node is None or (node.is_evicting and now < node.deadline):
+            return
+        pods = self._pods(name) if now < node.deadline else []
+        first = [pod for pod in pods if pod.spec.priority_class_name not in _CRITICAL] or pods
+        if evictable := [pod for pod in first if protected_until(pod.pod, self._clock) <= now]:
+            for pod in evictable:
+                if not pod.terminating and (owner := pod.pod.metadata.controller) and owner.kind == "Job":
+                    self._evicted[pod.uid] = (pod, now + _LONGEST_BACKOFF)
+            node.is_evicting = True
+            Drain(self._kernel, self._client, self._snapshot, evictable, partial(self._evictions_ended, name))
+        elif not pods and now < node.earliest:
+            node.is_evicting = True
+            self._kernel.call_at(node.earliest, self._evictions_ended, name, True)
+        elif not pods:
+            del self._draining[name]
+            self.going.discard(name)
+            if self._cloud.group_of(name) is not None:
+                release(self._client, self._snapshot, self._cloud, name)
+
+    def _evictions_ended(self, name: str, gone: bool) -> None:
+        if name in self._draining:
+            self._draining[name].is_evicting = False
+            self._drain(name)
