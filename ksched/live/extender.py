@@ -277,7 +277,7 @@ async def serve(
         async with AsyncExitStack() as stack:
             nodes: Nodes
             if kubeconfig is None:
-                nodes, background = Sent(configure(None).profiles[0]), free_memory
+                nodes, background = Sent(configure(None).profiles[0]), partial(free_memory)
             else:
                 connection = await stack.enter_async_context(Connection(kubeconfig, warn))
                 configuration = configure(nearest_version(await connection.version()))

@@ -15,6 +15,7 @@ from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration
 from ksched.objects import KubeObject, Pod, default
 from ksched.objects.core.limits import ResourceQuota
+from ksched.objects.kinds import DECLARED
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
@@ -161,11 +162,14 @@ class AssembledCluster(Cluster):
         self, obj: KubeObject, done: Callable[[KubeObject], object] = lambda obj: None, client: Client | None = None
     ) -> None:
         """Create or replace an object without waiting; ``done`` receives it once the api-server has answered."""
-        writer = client or self.client
+        writer, existing = client or self.client, obj
+        if obj.metadata.resource_version:  # it was read from a cluster
+            obj = obj.replaced(metadata=obj.metadata.replaced(resource_version=None, uid=None))
+            existing = obj if DECLARED[type(obj)].unconditional else existing
 
         def answered(result: object, error: ApiError | None) -> None:
             if error is not None and error.is_already_exists:
-                writer.update(default(obj), answered)
+                writer.update(default(existing), answered)
                 return
             done(obj)
             if error is not None:

@@ -14,7 +14,7 @@ from pydantic.alias_generators import to_camel
 from ksched.common.options import Options
 from ksched.common.times import parse_go_duration
 from ksched.documents import Document, described, load_documents, read_document, validated
-from ksched.errors import InputError
+from ksched.errors import InputError, nearest
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
@@ -180,6 +180,9 @@ class ExtenderSpec(_Strict):
         return self
 
 
+_CONNECTION_KEYS = ("qps", "burst", "kubeconfig", "acceptContentTypes", "contentType")
+
+
 class ClientRateLimit(NamedTuple):
     """Requests a second, and how many may be sent at once. The defaults are kube-scheduler's."""
 
@@ -189,6 +192,10 @@ class ClientRateLimit(NamedTuple):
     @classmethod
     def of(cls, connection: dict[str, Any]) -> Self:
         """Read ``clientConnection``, where zero means the default. Raise ValueError for an invalid value."""
+        for key in (key for key in connection if key not in _CONNECTION_KEYS):
+            guess = nearest(str(key), _CONNECTION_KEYS)
+            choices = f"did you mean {guess!r}?" if guess else f"the keys are {', '.join(_CONNECTION_KEYS)}"
+            raise ValueError(f"unknown key {key!r}; {choices}")
         qps, burst = (connection.get(key) or default for key, default in cls._field_defaults.items())
         if type(qps) not in (int, float) or not math.isfinite(qps) or 0 < qps < _MIN_QPS:
             raise ValueError(f"qps must be a number of at least {_MIN_QPS}, or negative for no limit, not {qps!r}")
@@ -204,7 +211,7 @@ class ConfigurationSpec(_Strict):
     share of the nodes was found feasible; 0 is upstream's adaptive sampling, upstream's own default.
     ``podInitialBackoffSeconds``, ``podMaxBackoffSeconds``: back-off of an unschedulable pod, doubled each time.
     ``clientConnection``: its ``qps`` (default 50; negative: no limit) and ``burst`` (default 100) apply with the
-    cluster option ``scheduler.rate_limit``, which the preset ``realistic`` sets; its other keys are ignored.
+    cluster option ``scheduler.rate_limit``, which the preset ``realistic`` sets; upstream's other keys are ignored.
     ``parallelism``, ``leaderElection``, ``enableProfiling``, ``enableContentionProfiling``,
     ``delayCacheUntilActive``: accepted and ignored.
     """

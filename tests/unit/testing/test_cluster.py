@@ -99,3 +99,16 @@ def test_a_condition_that_makes_no_sense_is_said_at_once(wrong: str, message: st
 def test_an_object_that_the_api_server_refuses_is_said() -> None:
     with pytest.raises(InputError, match=r"refused Pod default/p: Invalid \(422\)"):
         Cluster(1).apply("{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: []}}")
+
+
+def test_an_object_that_was_read_back_can_be_applied():
+    cluster = Cluster(1)
+    cluster.apply(make_pod("web"))
+    stale = cluster.until("web is Running")
+    cluster.apply(stale.replaced(metadata=stale.metadata.replaced(labels={"tier": "back"})))
+    cluster.apply(stale.replaced(metadata=stale.metadata.replaced(labels={"tier": "front"})))
+    changed = cluster.pods()["default/web"]
+    assert (changed.metadata.uid, changed.metadata.labels) == (stale.metadata.uid, {"tier": "front"})
+    other = Cluster(1)
+    other.apply(changed)
+    assert other.until("web is Running").spec.node_name == "n0"

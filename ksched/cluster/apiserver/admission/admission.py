@@ -21,6 +21,7 @@ from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLife
 from ksched.cluster.apiserver.admission.persistent_volume_claim_resize import PersistentVolumeClaimResize
 from ksched.cluster.apiserver.admission.plugin import AdmissionContext, ObjectSource, Plugin
 from ksched.cluster.apiserver.admission.priority import Priority
+from ksched.cluster.apiserver.admission.replica_limit import ReplicaLimit
 from ksched.cluster.apiserver.admission.runtime_class import RuntimeClasses
 from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
 from ksched.cluster.apiserver.pod_status import gated_since, initial_status
@@ -48,6 +49,7 @@ PLUGINS: Final[tuple[type[Plugin], ...]] = (
     PersistentVolumeClaimResize,
     RuntimeClasses,
     DefaultIngressClass,
+    ReplicaLimit,
 )
 
 

@@ -366,3 +366,8 @@ def test_a_config_map_that_holds_the_file(tmp_path: Path) -> None:
     (tmp_path / "map.yaml").write_text(text.replace("profiles:", "profilez:"))
     with pytest.raises(InputError, match=r"map\.yaml: scheduler-config\.yaml:\d+: unknown key 'profilez'"):
         load_configuration(tmp_path / "map.yaml")
+
+
+def test_an_unknown_key_of_the_client_connection_is_refused():
+    with pytest.raises(InputError, match="unknown key 'brust'; did you mean 'burst'"):
+        load_configuration({"clientConnection": {"brust": 5}})

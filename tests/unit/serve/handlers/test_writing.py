@@ -13,6 +13,7 @@ from ksched.cluster.controllers.config import ControllersConfig
 from ksched.serve.backend import Backend
 from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, Response
+from ksched.serve.start import api_server_alone
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
@@ -32,8 +33,9 @@ APPLY = "application/apply-patch+yaml"
 class Client:
     """Talks to a handler of its own."""
 
-    def __init__(self) -> None:
-        self._handler = RequestHandler(Backend(Cluster(ClusterConfig(controllers=ControllersConfig(enabled=False)))))
+    def __init__(self, cluster: Cluster | None = None) -> None:
+        cluster = cluster or Cluster(ClusterConfig(controllers=ControllersConfig(enabled=False)))
+        self._handler = RequestHandler(Backend(cluster))
 
     def ask(
         self, method: str, path: str, body: Any = None, content_type: str = "application/json", **query: str
@@ -177,3 +179,14 @@ def test_an_unknown_field_of_a_custom_resource_is_warned_of() -> None:
         body["metadata"]["name"] = validation.lower()
         answer = client.ask("POST", "/apis/x.io/v1/namespaces/default/tests", body, fieldValidation=validation)
         assert (answer.status, answer.warnings) == (201, warnings)
+
+
+def test_replicas_beyond_the_input_limit_are_forbidden() -> None:
+    client, patch = Client(api_server_alone()), "application/merge-patch+json"
+    client.ask("POST", "/api/v1/namespaces", {"metadata": {"name": "default"}})
+    too_many = {"spec": {"replicas": 1_000_001}}
+    answers = [client.ask("POST", DEPLOYMENTS, DEPLOYMENT | {"spec": DEPLOYMENT["spec"] | too_many["spec"]})]
+    assert client.ask("POST", DEPLOYMENTS, DEPLOYMENT).status == 201
+    answers += [client.ask("PATCH", f"{DEPLOYMENTS}/{path}", too_many, patch) for path in ("d", "d/scale")]
+    assert [answer.status for answer in answers] == [403] * 3
+    assert client.ask("PATCH", f"{DEPLOYMENTS}/d/scale", {"spec": {"replicas": 1_000_000}}, patch).status == 200
