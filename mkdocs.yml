@@ -47,6 +47,7 @@ nav:
       - guides/job-policies.md
       - guides/batch-placement.md
       - guides/gang-scheduling.md
+      - guides/topology.md
       - guides/quotas.md
       - guides/reinforcement-learning.md
       - guides/papers.md

@@ -15,7 +15,18 @@ from __future__ import annotations
 from importlib import import_module
 from types import ModuleType
 
-NAMES = ("faults", "traffic", "autoscaling", "run_time", "usage", "gangs", "job_policy", "preemption", "control_plane")
+NAMES = (
+    "faults",
+    "traffic",
+    "autoscaling",
+    "run_time",
+    "usage",
+    "gangs",
+    "topology",
+    "job_policy",
+    "preemption",
+    "control_plane",
+)
 """The features, in the order in which they attach to a cluster."""
 
 

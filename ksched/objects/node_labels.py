@@ -54,3 +54,8 @@ def registered(obj: KubeObject) -> KubeObject:
 def resolve_label(key: str, known: Container[str]) -> str:
     """Return ``key`` if it is a ``known`` label, and otherwise the label of the column of that name, if any."""
     return key if key in known else NODE_LABELS.get(key, key)
+
+
+def topology_label(level: str, known: Container[str]) -> str:
+    """Return the label of a topology level, as :func:`resolve_label` does; ``node`` stands for the hostname."""
+    return HOSTNAME_LABEL if level == "node" else resolve_label(level, known)

@@ -47,7 +47,7 @@ _ADVICE: Final[dict[str, dict[str, str]]] = {
     )
     | {
         "Workload": f"is not modelled: write the Job, with the label {KUEUE_GROUP}/queue-name",
-        "Topology": "is not modelled: use a PodGroup with a topology key and the plugin TopologyPlacementGenerator",
+        "Topology": "has no effect here: name this file in the argument 'file' of the plugin TopologyAware",
         "*": "is not modelled: workloads are admitted by quota alone, in one cluster",
     },
     f"config.{KUEUE_GROUP}": {

@@ -1,4 +1,4 @@
-"""Enables the plugins that stand for what a scenario's custom resources need: Kueue and Coscheduling."""
+"""Enables the plugins that stand for what a scenario's custom resources need: Kueue, TopologyAware and Coscheduling."""
 
 from __future__ import annotations
 
@@ -10,20 +10,23 @@ from typing import Any
 from ksched.documents import read_documents
 from ksched.errors import InputError
 from ksched.framework.gangs import tracked_gang
-from ksched.objects import KubeObject
-from ksched.objects.kueue_labels import QUEUE_NAME
+from ksched.objects import Job, KubeObject, Pod
+from ksched.objects.job_identity import POD_GROUP_LABEL
+from ksched.objects.kueue_labels import POD_GROUP_NAME, POD_GROUP_TOTAL, POD_SET, QUEUE_NAME
+from ksched.objects.machinery.meta import ObjectMeta
 from ksched.objects.manifests import each_object
 from ksched.objects.unmodelled import KUEUE_GROUP, KUEUE_KINDS, group_of
+from ksched.objects.wellknown import GANG, GANG_MIN
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.run_spec import SchedulerSource
 
-KUEUE = "Kueue"
-READ_BY_KUEUE = frozenset((KUEUE_GROUP, kind) for kind in KUEUE_KINDS)
+KUEUE, TOPOLOGY_AWARE = "Kueue", "TopologyAware"
+READ_BY_KUEUE = frozenset((KUEUE_GROUP, kind) for kind in (*KUEUE_KINDS, "Topology"))
 
 
-def has_kueue_objects(path: Path) -> bool:
-    """Return whether a scenario has queues. Raise InputError for those that come after its start."""
-    found = is_late = False
+def kueue_plugins(path: Path) -> tuple[str, ...]:
+    """Name the plugins that read a scenario's objects of Kueue. Raise InputError for objects after its start."""
+    found, is_late = set(), False
     for document in read_documents(path, "scenario file"):
         if isinstance(document.data, Mapping) and "kind" not in document.data:
             is_late |= str(document.data.get("at", 0)).rstrip("smh") != "0"
@@ -34,26 +37,29 @@ def has_kueue_objects(path: Path) -> bool:
             if is_late:
                 problem = f"Kueue's objects cannot change during a scenario, and this {data['kind']} follows an 'at'"
                 raise InputError(problem, where=document.place(at), hint="move it before the first step")
-            found = True
-    return found
+            found.add(TOPOLOGY_AWARE if data["kind"] == "Topology" else KUEUE)
+    return tuple(sorted(found))
 
 
-def with_kueue(source: SchedulerSource, path: Path) -> SchedulerSource:
-    """Enable Kueue with the objects of a scenario file, in each profile that does not disable it."""
+def with_reader(source: SchedulerSource, name: str, path: Path) -> SchedulerSource:
+    """Enable a plugin with the objects of a scenario file, in each profile that does not disable it."""
     return replace(
-        source, data={**source.data, "profiles": [_reading(one, path, source) for one in source.data["profiles"]]}
+        source, data={**source.data, "profiles": [_reading(one, name, path) for one in source.data["profiles"]]}
     )
 
 
-def _reading(profile: dict[str, Any], path: Path, source: SchedulerSource) -> dict[str, Any]:
+def _reading(profile: dict[str, Any], name: str, path: Path) -> dict[str, Any]:
+    def is_named(entry: object) -> bool:
+        return isinstance(entry, Mapping) and str(entry.get("name")).rpartition(":")[2] == name
+
     plugins = profile.get("plugins") or {}
     multi = plugins.get("multiPoint") or {}
-    if any(map(_is_kueue, multi.get("disabled") or ())):
+    if any(map(is_named, multi.get("disabled") or ())):
         return profile
-    if not any(_is_kueue(entry) for point in plugins.values() for entry in (point or {}).get("enabled") or ()):
-        plugins = {**plugins, "multiPoint": {**multi, "enabled": [*(multi.get("enabled") or ()), {"name": KUEUE}]}}
+    if not any(is_named(entry) for point in plugins.values() for entry in (point or {}).get("enabled") or ()):
+        plugins = {**plugins, "multiPoint": {**multi, "enabled": [*(multi.get("enabled") or ()), {"name": name}]}}
     entries = profile.get("pluginConfig") or []
-    own: dict[str, Any] = next(filter(_is_kueue, entries), {"name": KUEUE})
+    own: dict[str, Any] = next(filter(is_named, entries), {"name": name})
     args = own.get("args") or {}
     if args.get("file"):
         problem = f"Kueue's objects are both in the scenario and in {args['file']}"
@@ -65,8 +71,33 @@ def _reading(profile: dict[str, Any], path: Path, source: SchedulerSource) -> di
     return {**profile, "plugins": plugins, "pluginConfig": configured}
 
 
-def _is_kueue(entry: object) -> bool:
-    return isinstance(entry, Mapping) and str(entry.get("name")).rpartition(":")[2] == KUEUE
+def as_gang(obj: KubeObject, number: int) -> KubeObject:
+    """Make a gang of a Job or pod group that asks for a topology, because Kueue places all its pods at once.
+
+    ``number`` tells apart the Jobs whose names are yet to be generated.
+    """
+    if isinstance(obj, Pod) and _asks_for_topology(meta := obj.metadata):
+        name, size = meta.labels.get(POD_GROUP_NAME), meta.annotations.get(POD_GROUP_TOTAL, "")
+        return obj.replaced(metadata=_in_gang(meta, name, size)) if name and size.isdecimal() else obj
+    if not isinstance(obj, Job) or not _asks_for_topology(meta := obj.spec.template.metadata):
+        return obj
+    parallelism = 1 if obj.spec.parallelism is None else obj.spec.parallelism
+    pods = obj.spec.completions or parallelism
+    if not 0 < pods <= parallelism:  # its last pods might never make a quorum
+        return obj
+    template = obj.spec.template.replaced(
+        metadata=_in_gang(meta, obj.name or f"{obj.metadata.generate_name}{number}", str(pods))
+    )
+    return obj.replaced(spec=obj.spec.replaced(template=template))
+
+
+def _asks_for_topology(meta: ObjectMeta) -> bool:
+    return any(key.startswith(POD_SET) for key in meta.annotations)
+
+
+def _in_gang(meta: ObjectMeta, name: str, size: str) -> ObjectMeta:
+    is_member = GANG in meta.annotations or POD_GROUP_LABEL in meta.labels
+    return meta if is_member else meta.replaced(annotations={**meta.annotations, GANG: name, GANG_MIN: size})
 
 
 def addon_warnings(cluster: AssembledCluster, applied: list[KubeObject]) -> Iterator[str]:
@@ -82,6 +113,10 @@ def addon_warnings(cluster: AssembledCluster, applied: list[KubeObject]) -> Iter
                 f"{queued.KIND} {queued.key} has the label {QUEUE_NAME}, but Kueue is not enabled, so no quota applies "
                 "and suspended Jobs stay suspended: add a ClusterQueue and a LocalQueue"
             )
+    if not any(TOPOLOGY_AWARE in framework.plugins for framework in scheduler.frameworks.values()):
+        asking = next((pod for pod in pods if _asks_for_topology(pod.metadata)), None)
+        if asking is not None:
+            yield f"the topology annotations of Pod {asking.key} have no effect: add a Topology of {KUEUE_GROUP}"
     if not any(framework.permits for framework in scheduler.frameworks.values()):
         gang = next(filter(None, map(tracked_gang, pods)), None)
         if gang is not None:

@@ -40,7 +40,7 @@ from ksched.objects.kinds import CUSTOM_KINDS, KINDS
 from ksched.objects.manifests import check_replicas, objects_in
 from ksched.objects.node_labels import registered
 from ksched.objects.unsimulated import UNSIMULATED
-from ksched.play.addons import READ_BY_KUEUE, has_kueue_objects
+from ksched.play.addons import READ_BY_KUEUE, kueue_plugins
 from ksched.play.keys import NodeKeys, PlayKeys, StepKeys
 from ksched.tables.factories import make_node
 
@@ -88,8 +88,8 @@ class Play:
     descheduler: DeschedulerOptions | None = None
     """From a DeschedulerPolicy among the manifests."""
 
-    has_queues: bool = False
-    """Whether Kueue's objects are among the manifests."""
+    readers: tuple[str, ...] = ()
+    """The plugins that read the objects of Kueue among the manifests."""
 
     def title(self, cell: Cell) -> str:
         """Label a cell with its values of the axes that vary."""
@@ -114,7 +114,7 @@ def read_play(path: Path) -> Play:
     if keys.nodes is None and not any(isinstance(obj, Node) for step in steps for obj in step.apply):
         nodes = tuple(make_node(f"n{i}") for i in range(USUAL_NODES))
     cells = tuple(expand(_experiment(path, first, keys)))
-    return Play(path, keys.span, (Step(0, apply=nodes), *steps), cells, descheduler, has_kueue_objects(path))
+    return Play(path, keys.span, (Step(0, apply=nodes), *steps), cells, descheduler, kueue_plugins(path))
 
 
 def _is_manifest(document: Document) -> bool:

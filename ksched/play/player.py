@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 import warnings
+from dataclasses import replace
+from itertools import count
 
 from ksched.cluster.apiserver.client import PersistentClient
+from ksched.cluster.controllers.nodes.taints import NOT_READY, has_taint
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, keeping_gangs_whole, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
-from ksched.objects import ManifestWarning
+from ksched.objects import ManifestWarning, Node
 from ksched.objects.apis.coscheduling import CoschedulingGroup
-from ksched.play.addons import addon_warnings, with_kueue
+from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
 from ksched.play.file import Play, Step
 from ksched.play.observer import Observer
 from ksched.play.record import Record, Request
-from ksched.play.remarks import never_ending, without_effect
+from ksched.play.remarks import never_ending, unavailable_metrics, without_effect
 from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.units import SECOND
+
+_REGISTRATION = 5 * SECOND
+"""The longest wait for it: a node may be meant to be not ready."""
 
 
 def play(file: Play, cell: Cell) -> Record:
@@ -45,25 +52,32 @@ def _play(file: Play, cell: Cell) -> Record:
         raise InputError("an external scheduler runs only in an experiment", where=where, hint="or use `ksched serve`")
     source = scheduler_source(policy, folder, where=cell.policy.where(), kubernetes=options.kubernetes)
     applied = [obj for step in file.steps for obj in step.apply]
-    if file.has_queues:
-        source = with_kueue(source, file.path)
-    if any(isinstance(obj, CoschedulingGroup) for obj in applied):
+    for name in file.readers:
+        source = with_reader(source, name, file.path)
+    steps = file.steps
+    has_topology = any(plugin.name == TOPOLOGY_AWARE for one in source.load().profiles for plugin in one.plugins())
+    if has_topology:
+        numbers = count()
+        steps = tuple(replace(step, apply=tuple(map(as_gang, step.apply, numbers))) for step in steps)
+    if has_topology or any(isinstance(obj, CoschedulingGroup) for obj in applied):
         source = keeping_gangs_whole(source)
     # As strict as a real api-server: Services, autoscalers and the like are only served there.
     strict = options.apiserver.model_copy(update={"admission": "strict"})
     options = options.model_copy(update={"apiserver": strict})
-    begin, *others = file.steps
+    nodes = [obj for step in steps if not step.at_ns for obj in step.apply if isinstance(obj, Node)]
+    others = [step if step.at_ns else _without_nodes(step) for step in steps[1:]]
     record = Record(file.title(cell), file.span_ns, {}, {})
     cluster = build_cluster(
         options,
         source.load(),
-        begin.apply,
+        nodes,
         seed=cell.seed,
         folder=folder,
         where=cell.cluster.where,
         on_request=lambda *request: record.requests.append(Request(*request)),
     )
     Observer(cluster, record)
+    _await_registration(cluster)
     for step in others:
         cluster.run(step.at_ns)
         _apply_step(cluster, step)
@@ -78,9 +92,27 @@ def _play(file: Play, cell: Cell) -> Record:
         *of_features,
         *addon_warnings(cluster, applied),
         *never_ending(cluster),
+        *unavailable_metrics(applied),
     ):
         warnings.warn(f"{file.path}: {warning}", ManifestWarning, stacklevel=3)
     return record
+
+
+def _without_nodes(step: Step) -> Step:
+    return replace(step, apply=tuple(obj for obj in step.apply if not isinstance(obj, Node)))
+
+
+def _await_registration(cluster: AssembledCluster) -> None:
+    """Advance time until the scheduler sees the first nodes without the taint that they register with."""
+    kernel, names = cluster.kernel, cluster.objects(Node).keys()
+    deadline = kernel.now and kernel.now + _REGISTRATION  # without latencies it has happened already
+
+    def is_done() -> bool:
+        known = cluster.scheduler.cache.table.nodes
+        return len(known) >= len(names) and not any(has_taint(node, NOT_READY, "NoSchedule") for node in known)
+
+    while not is_done() and (upcoming := kernel.next_time()) is not None and upcoming <= deadline:
+        cluster.run(upcoming)
 
 
 def _apply_step(cluster: AssembledCluster, step: Step) -> None:

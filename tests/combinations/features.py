@@ -38,8 +38,10 @@ REFUSED_PAIRS = (
     ("fairness", "job_policy"),
     ("topology", "kubernetes_1_35"),  # placements arrived in 1.36
     ("topology", "autoscaler"),  # autoscalers do not plan for placements
+    ("required_rack", "autoscaler"),
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
+    ("schedulers", "topology_policy"),
 )
 """Features or groups that ksched may refuse to combine. Any other refusal is a violation."""
 
@@ -379,6 +381,24 @@ def rack_consolidation(s, rng):
 @feature(0.05, group="job_policy")
 def critical_path(s, rng):
     _job_policy(s, rng, "critical_path_first", "CriticalPathFirst")
+
+
+@feature(0.15, group="topology_policy", needs="gangs")
+def required_rack(s, rng):
+    mode = rng.choice(["BestFit", "LeastFreeCapacity"])
+    s.enable("TopologyAware", levels=["zone", "rack", "node"][rng.randrange(2) :], required="rack", mode=mode)
+
+
+@feature(0.2, group="topology_policy", needs="gangs")
+def preferred_rack(s, rng):
+    modes = {"mode": rng.choice(["BestFit", "LeastFreeCapacity", "Balanced"]), "unconstrainedMode": "BestFit"}
+    rules = [{"maxPods": 2, "preferred": "node"}, {"labels": {"ksched.dev/queue": QUEUES[0]}}]
+    s.enable("TopologyAware", levels=["rack", "node"], preferred="rack", rules=rules[: rng.randrange(3)], **modes)
+
+
+@feature(0.08)
+def domain_counts(s, rng):
+    s.configure(topology={"levels": rng.choice([["rack"], ["zone", "rack", "node"]])})
 
 
 @feature(0.07)

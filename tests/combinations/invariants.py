@@ -106,6 +106,18 @@ def gangs(run: Observed):
                 yield f"{job.name} has {len(members)} of {job.gang_min} members at {time / US} s"
 
 
+def racks(run: Observed):
+    """The pods of a gang that requires a rack never run in two."""
+    rack = {node.name: node.rack for node in run.scenario.nodes}
+    for job in run.submitted if run.scenario.has("required_rack") else ():
+        ran = [pod for pod in run.pods(job) if pod["t_running_us"] is not None and job.gang_min > 1]
+        for pod in ran:
+            time = pod["t_running_us"] + run.scenario.lag * US
+            beside = [one for one in ran if one["t_running_us"] <= time < (one["t_stopped_us"] or end_of(one))]
+            if len({rack[one["node"]] for one in beside}) > 1:
+                yield f"{job.name} runs in two racks at {time / US} s"
+
+
 def submissions(run: Observed):
     """A job is submitted when the trace says, or when the last job that it depends on ends."""
     for job in run.submitted:
@@ -208,5 +220,5 @@ def _differences(prefix: str, actual: dict, expected: dict):
             yield f"{prefix}{key} is {value}, expected {wanted}"
 
 
-RUN_INVARIANTS = (node_capacity, placement, work, quotas, gangs, submissions, completion, tables, metrics)
+RUN_INVARIANTS = (node_capacity, placement, work, quotas, gangs, racks, submissions, completion, tables, metrics)
 COMPARISON_INVARIANTS = (paired_differences, verdicts)

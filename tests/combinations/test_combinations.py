@@ -46,6 +46,10 @@ REGRESSIONS = {
         "gangs partial_gangs kueue reclaim etcd_latency cluster_autoscaler checkpoints component_partition "
         "slow_network",
     ),
+    "a gang that is being resized keeps its required rack": (
+        6,
+        "gangs partial_gangs marginal_gain required_rack scaling",
+    ),
     "nodes join after an api-server outage": (632, "replicas karpenter apiserver_restart"),
     "no scale-up from zero for pods without quota": (
         786,

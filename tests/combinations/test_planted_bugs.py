@@ -68,6 +68,9 @@ BUGS = {
         "placement", "kueue_flavors", "ksched.framework.jobs.plan.JobPlan.require_labels", do_nothing
     ),
     "gangs start pod by pod": Bug("gangs", "gangs", "ksched.traces.pod_metadata.PodMetadata.annotations", ignore_gangs),
+    "a required rack is ignored": Bug(
+        "racks", "gangs required_rack", "ksched.framework.jobs.planner.Planner.chosen_fit", do_nothing
+    ),
     "a broken gang runs on": Bug("gangs", "gangs node_churn", f"{RECOVERY}._restart_gang", do_nothing),
     "dependencies are ignored": Bug(
         "submissions", "dependencies", "ksched.runs.jobs.dependencies.Dependencies.hold", do_nothing

@@ -128,7 +128,9 @@ class Planner:
 
     def chosen_fit(self, job: Job, least: int, placed: Sequence[int]) -> Fit | None:
         """Return the topology policy's replacement for ``capacity.fit``, if it chooses the nodes of this job."""
-        choose = self._topology and call_plugin(self._topology, "node_chooser", job.pods.values())
+        choose = self._topology and call_plugin(
+            self._topology, "node_chooser", [job.template, *job.pods.values()], len(job.shapes)
+        )
         if choose is None:
             return None
         return lambda shapes, *rest: choose(NodeRequest(self.capacity, least, placed, shapes, *rest)) if shapes else []

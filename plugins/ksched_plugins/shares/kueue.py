@@ -119,6 +119,8 @@ class Kueue(QuotaHooks):
             reasons[row] = self._reasons.setdefault(reason, len(self._reasons))
         while self._submissions.warnings:
             plan.warn(self._submissions.warnings.popitem()[0])
+        if self._submissions.topology_request and not plan.has_domains:
+            plan.warn(f"{self._submissions.topology_request} has no effect without the plugin TopologyAware")
         limited, texts = granted < jobs.max_size, list(self._reasons)
         for reason in np.unique(reasons[limited]).astype(int).tolist():
             held = limited & (reasons == reason)

@@ -10,7 +10,7 @@ from pydantic import ConfigDict, Field
 
 from ksched.documents import Document, KeyPath, each_document, validated
 from ksched.errors import InputError, nearest
-from ksched.objects import Taint
+from ksched.objects import Taint, Toleration, find_untolerated
 from ksched.objects.manifests import each_object
 from ksched.objects.unmodelled import KUEUE_GROUP, KUEUE_KINDS, group_of
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
@@ -39,13 +39,10 @@ class LocalQueueSpec(KueueSpec):
 class FlavorSpec(KueueSpec):
     """The ``spec`` of a ResourceFlavor."""
 
-    unsupported: ClassVar = {
-        "topologyName": "remove it; to keep a gang in one rack or zone, use the plugin TopologyPlacementGenerator",
-        "tolerations": "move them to the pods",
-    }
-
     node_labels: dict[str, str] = Field(default_factory=dict)
     node_taints: tuple[dict[str, Any], ...] = ()
+    tolerations: tuple[dict[str, Any], ...] = ()
+    topology_name: str | None = None
 
 
 class CohortSpec(KueueSpec):
@@ -103,6 +100,8 @@ class KueueObjects:
             if name not in self.cluster_queues:
                 problem = f"localQueues: {local!r} belongs to {name!r}, which is no ClusterQueue"
                 raise InputError(problem, hint=f"known: {', '.join(self.cluster_queues)}")
+        self.warnings: list[str] = []
+        self.has_topology = False
         self.flavors: dict[str, Flavor] = {}
         """The ResourceFlavors that are defined and used."""
         for name, spec in self.cluster_queues.items():
@@ -137,7 +136,16 @@ class KueueObjects:
         for name in (flavor.name for group in spec.resource_groups for flavor in group.flavors):
             if name in self._flavors:
                 given = _spec(FlavorSpec, *self._flavors[name])
-                self.flavors[name] = Flavor(name, given.node_labels, list(map(Taint.model_validate, given.node_taints)))
+                tolerations = list(map(Toleration.model_validate, given.tolerations))
+                taints = map(Taint.model_validate, given.node_taints)
+                taints_left = [one for one in taints if find_untolerated([one], tolerations, (one.effect or "",))]
+                self.flavors[name] = Flavor(name, given.node_labels, taints_left)
+                self.has_topology |= given.topology_name is not None
+                if tolerations:
+                    self.warnings.append(
+                        f"the tolerations of the ResourceFlavor {name} are not added to pods: if its nodes have such "
+                        "taints, give the pods these tolerations"
+                    )
             elif self._flavors:
                 problem = f"ClusterQueue {queue} uses the ResourceFlavor {name!r}, which is not defined"
                 where = self._places["ClusterQueue", queue]

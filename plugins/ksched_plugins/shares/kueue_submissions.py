@@ -12,6 +12,7 @@ from ksched.objects.kueue_labels import (
     MANAGED,
     POD_GROUP_NAME,
     POD_GROUP_TOTAL,
+    POD_SET,
     PRIORITY_CLASS,
     QUEUE_NAME,
     SOURCE_NAMESPACE,
@@ -33,7 +34,7 @@ Key = tuple[str, str]
 
 _DEFAULT_QUEUE = "default"
 """A LocalQueue of this name receives the workloads of its namespace that name none."""
-_UNMODELLED = ("job-min-parallelism", "elastic-job", "max-exec-time-seconds", "podset-", "prebuilt-workload-name")
+_UNMODELLED = ("job-min-parallelism", "elastic-job", "max-exec-time-seconds", "prebuilt-workload-name")
 """Beginnings of the names of Kueue's labels and annotations that have no effect here."""
 
 
@@ -56,7 +57,9 @@ class Submissions:
     def __init__(self, args: KueueArgs, objects: KueueObjects, queues: Mapping[str, ClusterQueue]) -> None:
         self.resized: dict[str | None, int] = {}
         """The new sizes of owners by uid, until the caller clears them."""
-        self.warnings: dict[str, None] = {}
+        self.warnings = dict.fromkeys(objects.warnings)
+        self.topology_request = "a ResourceFlavor's topologyName" if objects.has_topology else None
+        """Something that asks for a topology, once one was seen."""
         self._args = args
         self._objects = objects
         self._queues = queues
@@ -225,6 +228,8 @@ class Submissions:
             domain, _, name = key.partition("/")
             if domain == "kueue.x-k8s.io" and name.startswith(_UNMODELLED):
                 self.warnings[f"{key} is not modelled and has no effect"] = None
+            elif key.startswith(POD_SET):
+                self.topology_request = key
 
 
 def resource_names(resources: list[str]) -> str:

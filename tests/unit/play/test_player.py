@@ -13,7 +13,9 @@ from ksched.errors import InputError
 from ksched.play.file import read_play
 from ksched.play.picture import draw
 from ksched.play.player import play
+from ksched.testing import make_node, make_pod
 from ksched.units import MINUTE
+from tests.unit.cluster.autoscaling import scenarios
 
 FILE = """
 nodes:
@@ -174,3 +176,11 @@ def test_a_quota_applies_to_the_next_manifest(before, tmp_path):
     assert [pod.bound_ns for pod in run(2).pods.values()] == [MINUTE // 6 if before else 0]
     with pytest.raises(InputError, match="exceeded quota"):
         run(1)
+
+
+@pytest.mark.parametrize("as_manifest", [False, True])
+def test_with_latencies_the_first_pod_finds_its_nodes_ready(tmp_path, as_manifest):
+    header = {"for": "1m", "cluster": {"preset": "realistic"}} | ({} if as_manifest else {"nodes": 2})
+    nodes = [make_node("n0").to_dict()] * as_manifest
+    (pod,) = scenarios.played(tmp_path, header, *nodes, make_pod("first").to_dict()).pods.values()
+    assert (pod.waited_for, pod.started_ns is not None) == ("", True)

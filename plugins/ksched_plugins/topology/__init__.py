@@ -1,0 +1,1 @@
+"""Placement of gangs over several topology levels."""
