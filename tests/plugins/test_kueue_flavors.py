@@ -262,3 +262,13 @@ def test_an_autoscaler_adds_and_keeps_a_node_of_the_flavor(scaler):
     node = places(cluster, job("a", 1, pod=template(run="1h")), until=600)
     assert node.startswith("fast")
     assert places(cluster, until=1800) == node
+
+
+def test_a_flavors_tolerations_cover_its_taints_and_cause_a_warning():
+    objects = manifests(group(spot=9), tainted=["spot"])
+    for flavor in (one for one in objects if one["kind"] == "ResourceFlavor"):
+        flavor["spec"] |= {"tolerations": [{"key": "reserved", "operator": "Exists"}], "topologyName": "t"}
+    cluster = cluster_of(objects)
+    assert places(cluster, queued("a")) == "spot"
+    warnings = " ".join(cluster.scheduler.jobs.planner.warnings)
+    assert "are not added to pods" in warnings and "without the plugin TopologyAware" in warnings

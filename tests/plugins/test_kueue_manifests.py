@@ -222,7 +222,7 @@ REFUSED = [
     (queues(resourceGroups=[{"flavors": F + G}]), "'g', which is not defined"),
     (queues(resourceGroups=quota(1, "typo")), "'typo', which is not defined"),
     (queues(queueingStrateg="x"), "queueingStrateg"),
-    ([kueue("ResourceFlavor", "f", {"tolerations": [{"key": "a"}]}), *queues()[1:]], "tolerations is not modelled"),
+    ([kueue("ResourceFlavor", "f", {"tolerations": [{"key": 5}]}), *queues()[1:]], "tolerations"),
     ([kueue("Cohort", "all", {"parentName": "root"}), *queues()], "parentName is not modelled"),
     ([*queues(), queues()[1]], "ClusterQueue cq is defined twice"),
     ([*queues(), kueue("LocalQeue", "x")], "did you mean LocalQueue"),

@@ -40,8 +40,8 @@ class FlavorSpec(KueueSpec):
     """The ``spec`` of a ResourceFlavor."""
 
     node_labels: dict[str, str] = Field(default_factory=dict)
-    node_taints: tuple[dict[str, Any], ...] = ()
-    tolerations: tuple[dict[str, Any], ...] = ()
+    node_taints: tuple[Taint, ...] = ()
+    tolerations: tuple[Toleration, ...] = ()
     topology_name: str | None = None
 
 
@@ -136,8 +136,7 @@ class KueueObjects:
         for name in (flavor.name for group in spec.resource_groups for flavor in group.flavors):
             if name in self._flavors:
                 given = _spec(FlavorSpec, *self._flavors[name])
-                tolerations = list(map(Toleration.model_validate, given.tolerations))
-                taints = map(Taint.model_validate, given.node_taints)
+                tolerations, taints = given.tolerations, given.node_taints
                 taints_left = [one for one in taints if find_untolerated([one], tolerations, (one.effect or "",))]
                 self.flavors[name] = Flavor(name, given.node_labels, taints_left)
                 self.has_topology |= given.topology_name is not None
