@@ -33,7 +33,7 @@ AXES = ["policy", "seed", "trace", "cluster", "faults", "traffic", "autoscaling"
 EXPERIMENT = """
 name: columns
 probes: [fragmentation]
-cluster: {scheduler: {decision: 1ms}, usage: {}, run_time: {overload: true}}
+cluster: {scheduler: {decision: 1ms}, usage: {}, run_time: {overload: true}, topology: {levels: [zone]}}
 baseline: {policy: default}
 axes:
   policy: {default: {}, best-fit: {score: {BestFit: 1}, plugins: [Fifo]}}
