@@ -1,6 +1,6 @@
 # The benchmark suite. After a change to `common` or `scenarios`, raise the version.
 # After any change, regenerate scores.json: python -m ksched.benchmark
-version: 1
+version: 2
 
 # Shipped policies, by kind. In each scenario, the best of each kind is a baseline.
 policies:
@@ -34,6 +34,7 @@ common:
     replay: {mode: timestamp, expand: workloads, decisions: counted, estimates: {source: run-time, spread: 1.5}}
   faults:
     checkpoints: [{every: 5m, restart: 10s}]
+  on_preemption: restart
 
 scenarios:
   services:
