@@ -9,7 +9,7 @@ question: >
   and what does it cost in balance?
 baseline: {policy: default}
 # What answers the question: the report tests these metrics, and says them first.
-primary: [pending_mean, imbalance_mean]
+primary: [job_wait_mean, imbalance_mean]
 
 axes:
   policy:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from ksched.benchmark.scorecard import Measurements, Scorecard, measure
+from ksched.benchmark.scorecard import CANDIDATE, Measurements, Scorecard, measure
 from ksched.benchmark.suite import load_suite
 from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
@@ -17,9 +17,6 @@ from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.store import INPUTS
 from ksched.experiments.sweep import default_output, run_plans
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
-
-CANDIDATE = "candidate"
-"""The value of the axis ``policy`` for the policy under test."""
 
 
 def run_benchmark(

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence, Sized
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -15,54 +15,100 @@ import pandas as pd
 
 from ksched.benchmark.suite import DEFAULT, Scenario, load_suite, shipped_scores
 from ksched.report import statistics
-from ksched.report.analysis.collection import Grid, collect
+from ksched.report.analysis.collection import collect
 from ksched.report.analysis.comparison import SIGNIFICANT
+from ksched.report.analysis.estimates import Estimate, of_replay
+from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.work import WorkBySeed, shortfall
 from ksched.report.data.results import Results
+from ksched.report.data.windows import ALL_WINDOWS
 
 WIN, LOSS, UNDECIDED, EQUAL, LESS_WORK, MORE_WORK = "win", "loss", "n.s.", "equal", "less work", "more work"
+UNTESTED = "no CI"
+CANDIDATE = "candidate"
+"""The value of the axis ``policy`` for the policy under test."""
 _FLOOR_S = 1.0
 """Shorter times count as this long, so that ratios stay finite."""
 
 
 @dataclass(frozen=True)
 class Measurements:
-    """One scenario's metric by policy and replicate and, if refusing work would improve it, the work done."""
+    """One scenario's metric by policy and replicate and, if refusing work would improve it, the work done.
+
+    If the replicates are windows of one replay, ``whole`` has each policy's value over all of it, and ``estimates``
+    each baseline's difference from the candidate.
+    """
 
     values: Mapping[str, Sequence[float]]
     work: Mapping[str, WorkBySeed]
+    whole: Mapping[str, float] = field(default_factory=dict)
+    estimates: Mapping[str, Estimate] = field(default_factory=dict)
 
     def did_less(self, policy: str, other: str) -> bool:
         """Return whether a policy completed less work than another."""
-        if np.isnan(self.values[policy]).any():  # nothing was served
+        if math.isnan(self.mean(policy)):  # nothing was served
             return True
         return shortfall(self.work.get(policy, {}), self.work.get(other, {})) is not None
+
+    def mean(self, policy: str) -> float:
+        """Return a policy's value over the whole replay, or its mean over the draws."""
+        return self.whole[policy] if self.whole else float(np.mean(self.values[policy]))
 
     def logs(self, policy: str) -> npt.NDArray[np.float64]:
         """Return the logarithm of each replicate's value."""
         return np.asarray(np.log(np.maximum(self.values[policy], _FLOOR_S)))
 
     def speedup(self, policy: str, baseline: str = DEFAULT) -> float:
-        """Return the geometric mean of baseline / policy; NaN if the policy did less work."""
+        """Return baseline / policy of the whole replay, or its geometric mean over draws; NaN after less work."""
         if self.did_less(policy, baseline):
             return math.nan
+        if self.whole:
+            return max(self.whole[baseline], _FLOOR_S) / max(self.whole[policy], _FLOOR_S)
         return math.exp((self.logs(baseline) - self.logs(policy)).mean())
+
+    def judge(self, policy: str, baseline: str) -> tuple[str, float, float]:
+        """Return the verdict on a policy against one baseline, and the interval of its speed-up."""
+        if self.did_less(policy, baseline):
+            return LESS_WORK, math.nan, math.nan
+        if self.did_less(baseline, policy):
+            return MORE_WORK, math.nan, math.nan
+        own, other = self.logs(policy), self.logs(baseline)
+        if np.array_equal(own, other, equal_nan=True):
+            return EQUAL, math.nan, math.nan
+        if self.whole:
+            low, high = (1 + bound / 100 for bound in self.estimates[baseline].relative[1:])
+        else:
+            gain = statistics.paired_difference(other, own, confidence=_confidence(self.values), interval="t")
+            low, high = math.exp(gain.low), math.exp(gain.high)
+        return UNTESTED if math.isnan(low) else WIN if low > 1 else LOSS if high < 1 else UNDECIDED, low, high
+
+
+def _confidence(policies: Sized) -> float:
+    """Apply Bonferroni's correction to the intervals themselves, so that an interval and its verdict always agree."""
+    return 1 - SIGNIFICANT / max(len(policies) - 1, 1)
 
 
 def measure(results: Results, scenario: Scenario) -> Measurements:
     """Compute a scenario's metric for all its runs."""
-    grid = Grid(results, {"policy": DEFAULT})
-    collected = collect(grid, {scenario.metric: scenario.objective()})
+    grid = Grid(results, {"policy": CANDIDATE if CANDIDATE in results.axes["policy"] else DEFAULT})
+    objective, policies = scenario.objective(), results.axes["policy"]
+    collected = collect(grid, {scenario.metric: objective}, diagnose=False)
     for failure in collected.failures.values():
         raise failure
     (workload,) = grid.workloads
-    seeds = [seed for seed, _ in grid.of(workload)]
-    values = {
-        policy: [collected.values[workload, seed, policy][scenario.metric].get("", math.nan) for seed in seeds]
-        for policy in grid.policies
+
+    def value(policy: str, seed: str) -> float:
+        return collected.values[workload, seed, policy][scenario.metric].get("", math.nan)
+
+    values = {policy: [value(policy, seed) for seed, _ in grid.of(workload)] for policy in policies}
+    work = {policy: collected.work[policy, workload] for policy in policies if scenario.needs_equal_work}
+    if not grid.continuous:
+        return Measurements(values, work)
+    estimates = {
+        policy: of_replay(grid, collected, objective, "", (policy, workload), _confidence(policies))
+        for policy in grid.policies[1:]
     }
-    work = {policy: collected.work[policy, workload] for policy in grid.policies if scenario.needs_equal_work}
-    return Measurements(values, work)
+    return Measurements(values, work, {policy: value(policy, ALL_WINDOWS) for policy in policies}, estimates)
 
 
 def overall_score(measurements: Mapping[str, Measurements], policy: str) -> float:
@@ -96,24 +142,16 @@ class Scorecard:
     def _rows(self, scenario: str, measured: Measurements) -> Iterator[dict[str, Any]]:
         baselines = [name for name in measured.values if name != self.policy]
         own = measured.logs(self.policy)
-        # Bonferroni's correction widens the intervals themselves, so an interval and its verdict always agree.
-        confidence = 1 - SIGNIFICANT / len(baselines)
         for baseline in baselines:
             other = measured.logs(baseline)
-            gain = statistics.paired_difference(other, own, confidence=confidence, interval="t")
-            verdict = WIN if gain.low > 0 else LOSS if gain.high < 0 else EQUAL if (own == other).all() else UNDECIDED
-            if measured.did_less(self.policy, baseline):
-                verdict = LESS_WORK
-            elif measured.did_less(baseline, self.policy):
-                verdict = MORE_WORK
-            ratios = np.exp([gain.difference, gain.low, gain.high])
-            speedup, low, high = [math.nan] * 3 if verdict in (LESS_WORK, MORE_WORK) else ratios
+            verdict, low, high = measured.judge(self.policy, baseline)
+            speedup = math.nan if verdict == MORE_WORK else measured.speedup(self.policy, baseline)
             yield {
                 "scenario": scenario,
                 "metric": load_suite().scenarios[scenario].metric,
                 "baseline": baseline,
-                "value": np.mean(measured.values[self.policy]),
-                "baseline_value": np.mean(measured.values[baseline]),
+                "value": measured.mean(self.policy),
+                "baseline_value": measured.mean(baseline),
                 "speedup": speedup,
                 "low": low,
                 "high": high,
@@ -128,7 +166,7 @@ class Scorecard:
             "",
             "Speed-up: baseline / policy in mean JCT (services: uptime; openb: mean wait).",
             "Intervals are over workload draws or windows, Bonferroni-corrected per scenario.",
-            "n.s.: not significant.",
+            "n.s.: not significant. no CI: the windows of the replay are not independent.",
         ]
         if self.missing:
             lines.append(f"Skipped without their data (see --data): {', '.join(self.missing)}.")

@@ -181,29 +181,31 @@ scenarios:
             - {name: old, count: 2, cpu: 16, memory_gib: 64, labels: {generation: old}}
           classes: [*cpu]
 
+  # Public traces have consecutive windows and no warm-up: waiting cannot be moved onto jobs that are not measured.
   philly:
-    description: Six days of Microsoft's Philly GPU trace
+    description: Ten days of Microsoft's Philly GPU trace
     baselines: [BestFit, ShortestJobFirst+BestFit]
     experiment:
       trace:
         name: philly:pollux
-        edit: {where: "run <= 12h and gpus <= 8", nodes: "8"}
-        replicates: {starts: [1320h, 1344h, 1368h, 1464h, 1488h, 1512h], length: 24h}
+        edit: {from: 1296h, to: 1536h, where: "run <= 12h and gpus <= 8", nodes: "8"}
+        replicates: {windows: 8}
 
   kth:
-    description: Six days of the KTH SP2 log, on nodes of 20 processors
+    description: Eight weeks of the KTH SP2 log, on nodes of 20 processors
     baselines: [BestFit, ShortestJobFirst+BestFit]
     experiment:
       trace:
         name: swf:KTH-SP2-1996-2.1-cln@20
-        replicates: {windows: 6, length: 24h}
+        edit: {to: 56d}
+        replicates: {windows: 8}
 
   openb:
-    description: Six windows of Alibaba's GPU-sharing trace, at twice its arrival rate
+    description: The last month of Alibaba's GPU-sharing trace, at twice its arrival rate
     metric: replica_wait
     baselines: [FGD, ShortestJobFirst+BestFit]
     experiment:
       trace:
         name: openb:default
         edit: {from: 120d, where: "run <= 12h and gpus <= 1", nodes: "2", load: 2}
-        replicates: {windows: 6, length: 8h}
+        replicates: {windows: 8}

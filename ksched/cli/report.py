@@ -75,20 +75,43 @@ def report(
         store_summary(directory, printed)
 
 
-def report_if_changed(directory: Path) -> None:
-    """Write the report, or print its cached summary if nothing has changed."""
-    from ksched.report import compare, open_results
-    from ksched.report.cache import load_summary
+def report_if_changed(directory: Path, *, figures: bool | None = None, jobs: int = 1) -> None:
+    """Print the verdict, then find the first divergences and write the report; or print its cached summary.
 
-    before = load_summary(directory)
-    if before is None:
-        report(directory)
+    Args:
+        directory: The result directory.
+        figures: Whether to write figure files; by default, only to replace existing ones.
+        jobs: The number of processes that look for divergences.
+    """
+    from ksched.inspection.divergence import divergences
+    from ksched.report import compare, open_results, write_report
+    from ksched.report.cache import Printed, is_cacheable, load_summary, store_summary
+    from ksched.report.page.terminal import divergence_lines
+
+    has_figures = (directory / "report" / "figures").is_dir()
+    before = None if figures and not has_figures else load_summary(directory)
+    if before is not None:
+        if before.width == _width(Console()):
+            Console().print(Text.from_ansi(before.text), soft_wrap=True)
+        else:
+            _print_table(compare(open_results(directory)))
+        _print_page(directory / "report" / "index.html")
         return
-    if before.width == _width(Console()):
-        Console().print(Text.from_ansi(before.text), soft_wrap=True)
-    else:
-        _print_table(compare(open_results(directory)))
-    _print_page(directory / "report" / "index.html")
+    with Console(stderr=True).status("reading results"):
+        comparison = compare(open_results(directory))
+    printed = _print_table(comparison, [])
+    with Console(stderr=True).status("finding where the policies diverge"):
+        lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
+    console = Console(record=True)
+    for line in lines:
+        console.print(line, width=printed.width)
+    with Console(stderr=True).status("writing the report"):
+        page = write_report(directory, comparison=comparison, figures=has_figures if figures is None else figures)
+    _print_page(page)
+    _raise_failed_metrics(comparison)
+    if is_cacheable(comparison.results.experiment):
+        text = f"{printed.text}\n{console.export_text(styles=True)}".rstrip("\n")
+        store_summary(directory, Printed(text, printed.width))
 
 
 def _describe_policies(comparison: Comparison) -> None:

@@ -53,14 +53,20 @@ Events = Annotated[
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Show the plan and run nothing.")]
 Yes = Annotated[bool, typer.Option("--yes", help="Skip the confirmation for large experiments.")]
-
-
+Figures = Annotated[
+    bool | None,
+    typer.Option(
+        "--figures/--no-figures",
+        help="Also write the page's figures as SVG and PDF files.",
+        show_default="only if the report already has them",
+    ),
+]
 Until = Annotated[
     str | None,
     typer.Option(
         metavar="METRIC=WIDTH",
         help="Run the seeds of the file in order, first ten, then five at a time, until the 95% CI of every "
-        "policy's paired difference is this narrow: 'pending p99=5%' of the baseline's mean, or 'makespan=60' in the "
+        "policy's paired difference is this narrow: 'job wait mean=5%' of the baseline's mean, or 'makespan=60' in the "
         "metric's unit.",
     ),
 ]
@@ -101,10 +107,12 @@ def compare(
     profile_plugins: ProfilePlugins = False,
     dry_run: DryRun = False,
     yes: Yes = False,
+    figures: Figures = None,
 ) -> None:
     """Run an experiment, print a comparison table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
     from ksched.evaluation.run import checked_metrics
+    from ksched.experiments.executors import default_jobs
     from ksched.report.analysis.precision import parse_target
 
     plan = _plan(experiment, only, data, yes, replicate=True)
@@ -114,10 +122,10 @@ def compare(
         _show_plan(plan, output)
         return
     _check_plugins(plan, output)
-    run_one = partial(_run, output, jobs, executor, profile_plugins, None)
+    run_one = partial(_run, output, jobs, executor, profile_plugins, None, find_divergences=False)
     sweep = _announced(run_one if target is None else partial(_until, target, run_one), plan)
     if sweep.result.done or sweep.result.kept:
-        report_if_changed(sweep.directory)
+        report_if_changed(sweep.directory, figures=figures, jobs=jobs or min(default_jobs(), len(plan.selected)))
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
@@ -126,9 +134,11 @@ def compare(
 def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
     """Run batches of seeds until the intervals are narrow enough."""
     from ksched.experiments.batches import run_in_batches
+    from ksched.experiments.file import SEED
     from ksched.report.analysis.precision import judge
 
-    total = len({spec.seed for spec in plan.selected})
+    selected = {spec.run_id for spec in plan.selected}
+    total = len({cell[SEED] for run in plan.runs if run.spec.run_id in selected for cell in run.cells})
     return run_in_batches(plan, run_one, lambda directory, seeds: judge(directory, target, seeds, total).enough)
 
 
@@ -156,13 +166,28 @@ def _check_plugins(plan: Plan, output: Path | None) -> None:
 
 
 def _run(
-    output: Path | None, jobs: int | None, executor: str, profile_plugins: bool, events: Path | None, plan: Plan
+    output: Path | None,
+    jobs: int | None,
+    executor: str,
+    profile_plugins: bool,
+    events: Path | None,
+    plan: Plan,
+    *,
+    find_divergences: bool = True,
 ) -> Sweep:
     from ksched.experiments import run_plan
     from ksched.experiments.runner import Interrupted
 
     try:
-        return run_plan(plan, output, jobs=jobs, executor=executor, profile_plugins=profile_plugins, events=events)
+        return run_plan(
+            plan,
+            output,
+            jobs=jobs,
+            executor=executor,
+            profile_plugins=profile_plugins,
+            events=events,
+            find_divergences=find_divergences,
+        )
     except Interrupted as stopped:
         console.print(str(stopped), markup=False)
         raise typer.Exit(130) from None

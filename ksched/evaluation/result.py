@@ -64,23 +64,32 @@ class Evaluation:
         """Return one row per policy (and workload, if there are several) with each metric's mean over the seeds.
 
         ``metrics`` defaults to the job balance, JCT, wait, makespan, allocation, and the primary and custom metrics.
-        Times are in seconds. A metric with parts has a column for each, such as ``allocation_mean.cpu``.
+        Times are in seconds. A metric with parts has a column for each, such as ``allocation_mean.cpu``. Only these
+        metrics are computed. The windows of a replay are measured together; over other seeds, a percentile is the mean
+        of their percentiles.
         """
-        from ksched.report.analysis.primary import find_name
+        from ksched.report.analysis.grid import Grid, baseline_of
+        from ksched.report.analysis.means import metric_means
+        from ksched.report.analysis.primary import find_name, primary_names
+        from ksched.report.metrics.registry import metrics_of
 
-        comparison = self.comparison
+        known = metrics_of(self.results, self._metrics)
         if metrics is None:
-            custom = sorted(comparison.metrics.keys() - report.all_metrics().keys())
-            metrics = [*SUMMARY, *(name for name, _ in comparison.primary), *custom]
-        for failure in comparison.failed_metrics.values():
-            raise failure
-        rows = comparison.summary()
+            metrics = [
+                *SUMMARY,
+                *primary_names(self.results, known),
+                *sorted(known.keys() - report.all_metrics().keys()),
+            ]
+        keys = [
+            find_name(text, known, where="summary") for text in ([metrics] if isinstance(metrics, str) else metrics)
+        ]
+        grid = Grid(self.results, baseline_of(self.results, None))
+        rows = metric_means(grid, {name: known[name] for name, _ in keys}.values())
         rows["column"] = (rows["metric"] + "." + rows["part"]).str.removesuffix(".")
         columns: dict[str, None] = {}
-        for text in [metrics] if isinstance(metrics, str) else metrics:
-            name, part = find_name(text, comparison.metrics, where="summary")
+        for name, part in keys:
             columns |= dict.fromkeys(rows["column"][(rows["metric"] == name) & ((rows["part"] == part) | (not part))])
-        index = ["workload", "policy"] if len(comparison.workloads) > 1 else ["policy"]
+        index = ["workload", "policy"] if len(grid.workloads) > 1 else ["policy"]
         return rows.pivot_table("mean", index, "column", sort=False)[list(columns)].rename_axis(columns=None)
 
     def plot(self, name: str, **options: Any) -> Any:

@@ -26,9 +26,9 @@ def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[P
     """
     known = plan.experiment.axis_values[SEED]
     wanted = {spec.axes[SEED] for spec in plan.selected if SEED in spec.axes}
-    seeds = [seed for seed in known if seed in wanted]
+    seeds = [seed for seed in known if seed in wanted or not wanted]
     done: list[str] = []
-    count = FIRST
+    count = FIRST if wanted else len(seeds)  # the windows of one replay are all there at once
     while True:
         # A run to which the seed makes no difference belongs to every batch.
         chosen = tuple(s for s in plan.selected if SEED not in s.axes or s.axes[SEED] in seeds[:count])

@@ -2,7 +2,7 @@
 
 Resolving checks everything a run needs (fragments, profiles, plugins and their arguments, traces), so that a mistake is
 reported before the first run starts. Cells whose configurations come out equal, such as a policy that does not use the
-swept weight, are one run.
+swept weight or the windows of one replay, are one run.
 """
 
 from __future__ import annotations
@@ -159,6 +159,7 @@ class _Resolver:
         self._options: dict[str, tuple[ClusterOptions, ClusterOptions]] = {}
         self._clusters: dict[str, _Cluster] = {}
         self.imports: dict[str, ImportNotes] = {}
+        self._run_ids: dict[tuple[str, int], str] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
         kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
@@ -185,10 +186,13 @@ class _Resolver:
         if workload.replicate is not None:
             config["replicate"] = workload.replicate
         hashes = policy.hashes | cluster.hashes
-        identity = run_identity(config=config, trace_hash=trace.content_hash, plugin_hashes=hashes, seed=cell.seed)
+        seed = workload.seed
+        if (key, seed) not in self._run_ids:
+            identity = run_identity(config=config, trace_hash=trace.content_hash, plugin_hashes=hashes, seed=seed)
+            self._run_ids[key, seed] = run_id(identity)
         return RunSpec(
-            run_id=run_id(identity),
-            seed=cell.seed,
+            run_id=self._run_ids[key, seed],
+            seed=seed,
             axes=cell.axes,
             config=config,
             trace={

@@ -124,11 +124,13 @@ def run_plan(
     profile_plugins: bool = False,
     events: Path | None = None,
     cache: Path | None = None,
+    find_divergences: bool = True,
 ) -> Sweep:
     """Run what a plan selects; see :func:`run_experiment`.
 
     ``events`` is a file for the log of the run's events (:mod:`ksched.sim.event_log`); with several runs it becomes a
     folder with one for each. ``cache`` is a folder of finished runs that is shared with other result directories.
+    Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation.
     """
     from ksched.inspection.divergence import divergences
     from ksched.inspection.policy_ideas import write_policy_ideas
@@ -143,7 +145,8 @@ def run_plan(
         if events is not None and len(plan.selected) > 1:
             _make_folder(events)
         result = run_all(plan.selected, store, work, workers, watcher)
-    divergences(store, jobs=jobs)
+    if find_divergences:
+        divergences(store, jobs=jobs)
     write_policy_ideas(store, plan.selected)
     return Sweep(store.root, plan, result)
 

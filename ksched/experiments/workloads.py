@@ -1,4 +1,4 @@
-"""The workload of each run: a trace fragment and a seed, resolved to a trace, a window of it or a fresh draw."""
+"""The workload of each run: a trace fragment and a seed, resolved to a trace, its windows or a fresh draw."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from ksched.common.options import Options
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
+from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.identity import canonical_json
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
@@ -28,6 +29,7 @@ from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.pod_metadata import gang_count
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.times import first_submission
 from ksched.traces.trace import column
 
 
@@ -68,10 +70,11 @@ class TraceSummary:
 
 @dataclass(frozen=True)
 class Workload:
-    """A run's trace, its resolved replay options and, if the seed selected it, the run's ``config["replicate"]``."""
+    """A run's trace, its resolved replay options, its ``config["replicate"]`` if it has one, and its seed."""
 
     trace: TraceSummary
     replay: dict[str, Any]
+    seed: int
     replicate: dict[str, Any] | None = None
 
 
@@ -88,10 +91,15 @@ class Workloads:
 
     def resolve(self, fragment: Fragment, seed: int) -> Workload:
         """Return the workload of a cell; raise InputError if the fragment or its trace is invalid."""
-        key = canonical_json([fragment.data, seed if fragment.data.get("replicates") else None])
-        if key not in self._resolved:
-            self._resolved[key] = self._resolve(fragment, seed)
-        return self._resolved[key]
+        keys = [canonical_json([fragment.data, one]) for one in (None, seed)]
+        found = self._resolved.get(keys[0]) or self._resolved.get(keys[1]) or self._resolve(fragment, seed)
+        windows = (found.replicate or {}).get("windows")
+        self._resolved[keys[bool(found.replicate and not windows)]] = found
+        if not windows:
+            return replace(found, seed=seed)
+        with _located(fragment):
+            _check_seed(seed, len(windows))
+        return found
 
     def load(self, summary: TraceSummary) -> Trace:
         """Load the trace that a summary describes."""
@@ -121,7 +129,7 @@ class Workloads:
                 where=fragment.where(("replay", "estimates")),
                 hint="use source run-time, with an error, or history",
             )
-        whole = Workload(trace, model.replay.resolved(trace.replay_mode, where=fragment.where()))
+        whole = Workload(trace, model.replay.resolved(trace.replay_mode, where=fragment.where()), seed)
         with _located(fragment):
             return whole if options is None else self._replicate(whole, options, seed)
 
@@ -160,13 +168,12 @@ class Workloads:
             raise InputError("windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
         if options.draws:
             kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, options)
+        elif not options.separate:
+            # One run answers all windows, and it is the run that the experiment makes without them.
+            return replace(whole, seed=DEFAULT_SEED, replicate=_windows_of_replay(trace, options, whole.replay))
         else:
             windows = replicates.choose_windows(trace, options)
-            if not 1 <= seed <= len(windows):
-                raise InputError(
-                    f"seed {seed} selects none of the {len(windows)} windows",
-                    hint=f"use seeds from 1 to {len(windows)}; without a 'seed' key, give all traces the same number",
-                )
+            _check_seed(seed, len(windows))
             window = windows[seed - 1]
             kind, label = "window", window.label
             # Jobs carried into the window arrive at its beginning, and must stay outside the measured interval.
@@ -180,7 +187,34 @@ class Workloads:
                 f"the horizon ends the run during the warm-up ({label})", hint="raise it, or shorten warm_up"
             )
         replicate = {"kind": kind, "index": seed, "label": label, "measure_from_us": start, "measure_to_us": end}
-        return Workload(summary, whole.replay, replicate)
+        return Workload(summary, whole.replay, seed, replicate)
+
+
+def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str, Any]) -> dict[str, Any]:
+    """Describe the windows of a continuous replay on the clock of its run, which starts at the first submission."""
+    zero = first_submission(trace)
+    chosen = replicates.choose_windows(trace, options, None if replay["horizon"] is None else replay["horizon"] // 1000)
+    windows: list[dict[str, Any]] = [
+        {"label": one.label, "measure_from_us": max(one.start - zero, 0), "measure_to_us": one.end - zero}
+        for one in chosen
+    ]
+    if options.length is None:
+        windows[-1]["includes_drain"] = True
+    return {
+        "kind": "window",
+        "label": replicates.Window(0, min(one.start for one in chosen), max(one.end for one in chosen)).label,
+        "measure_from_us": min(one["measure_from_us"] for one in windows),
+        "measure_to_us": max(one["measure_to_us"] for one in windows),
+        "windows": windows,
+    }
+
+
+def _check_seed(seed: int, windows: int) -> None:
+    if not 1 <= seed <= windows:
+        raise InputError(
+            f"seed {seed} selects none of the {windows} windows",
+            hint=f"use seeds from 1 to {windows}; without a 'seed' key, give all traces the same number",
+        )
 
 
 @contextmanager

@@ -177,7 +177,7 @@ def _entry(pair: Pair, choices: tuple[RecordedChoices, RecordedChoices], baselin
         "policy": {axis: pair.run.axes[axis] for axis in pair.policy_axes},
         "baseline": {axis: pair.baseline.axes[axis] for axis in pair.policy_axes},
         "workload": pair.workload,
-        "seed": int(pair.run.facts["seed"]),
+        "seed": int(pair.run.axes.get(SEED, pair.run.facts["seed"])),
         "trace": str(pair.run.facts["trace"]["name"]),
         "run": pair.run.run_id,
         "baseline_run": pair.baseline.run_id,

@@ -363,4 +363,7 @@ def spec_of_trace(
         "trace": merge(inputs.trace(trace, nodes), {"replay": inputs.plain(replay or {})}),
         "cluster": inputs.plain(cluster or {}),
     }
+    if isinstance(replicates := fragments["trace"].get("replicates"), dict) and not replicates.get("draws"):
+        # There is no report to measure a window of the whole replay, so the seed's window is all that runs.
+        fragments["trace"]["replicates"] = {"separate": True, **replicates}
     return spec_of_fragments(fragments, seed, Path(caller), data)

@@ -17,7 +17,7 @@ from typing import Any, cast
 
 from ksched.documents import Document
 from ksched.errors import InputError
-from ksched.experiments.expand import Cell, Fragment, expand
+from ksched.experiments.expand import Cell, Fragment, expand, merge
 from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.experiments.store import ORIGIN
@@ -146,10 +146,15 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
     axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
     (cell,) = expand(one_cell(experiment, axes))
     cluster = cell.cluster.data | {"kubernetes": kubernetes_of(facts)}
+    trace, seed, replicate = cell.trace.data, facts["seed"], facts["config"].get("replicate") or {}
+    if "windows" in replicate:
+        seed = 1  # every window selects the same run
+    elif replicate.get("kind") == "window":  # earlier releases replayed windows separately without being asked to
+        trace = merge(trace, {"replicates": {"separate": True}})
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
-        fragments = {"policy": policy, "trace": cell.trace.data, "cluster": cluster}
-        return spec_of_fragments(fragments, facts["seed"], file, data, facts["config"]["probes"], cell)
+        fragments = {"policy": policy, "trace": trace, "cluster": cluster}
+        return spec_of_fragments(fragments, seed, file, data, facts["config"]["probes"], cell)
 
     with suppress(InputError):
         return plan(cell.policy.data)

@@ -25,12 +25,11 @@ from ksched.traces.trace import Trace, column
 GENERATED = "generate:"
 """Prefix of a trace source that consists of generator settings, as JSON."""
 WARM_UP_SHARE = 0.25
-"""The default warm-up, as a share of a window."""
+"""The default warm-up of separate or sampled windows, as a share of a window."""
 _SEEDS_APART = 1_000_003
 _SUGGESTED_DRAWS = 5
 _SUGGESTED_WINDOWS = (8, 6, 4)
 _MIN_WINDOW_JOBS = 50
-_MAX_REPEATS = 3
 
 
 def _microseconds(text: str) -> int:
@@ -55,14 +54,20 @@ class ReplicateOptions(Options):
     windows: PositiveInt | None = Field(
         None,
         le=limits.AXIS_VALUES.maximum,
-        description="how many windows to cut from the edited trace: with equal numbers of jobs or, given a `length`, "
-        "spread evenly over the periods in which jobs arrive",
+        description="how many windows of the replay to measure: consecutive ones with equal numbers of jobs or, "
+        "given a `length`, spread evenly over the periods in which jobs arrive",
     )
     starts: tuple[str, ...] = Field((), description="the start of each window (`36h`, or a date); needs a `length`")
     length: _Duration | None = Field(None, description="the measured length of a window: `24h`")
     warm_up: _Duration | None = Field(
         None,
-        description="time that is simulated but not measured; default: a quarter of a window before it, none for draws",
+        description="time that is simulated but not measured: at the start of a trace or draw, or before each "
+        "separate window; default: a quarter of a window with `length` or `separate`, otherwise none",
+    )
+    separate: bool = Field(
+        False,
+        description="replay each window by itself, without the queue, clock and history of the simulated cluster; "
+        "only for traces that are too long to replay",
     )
 
     @model_validator(mode="after")
@@ -71,13 +76,15 @@ class ReplicateOptions(Options):
             raise ValueError("give exactly one of 'draws', 'windows' and 'starts'")
         if self.draws and self.length is not None:
             raise ValueError("'length' applies to windows; set the size of a draw under 'generate'")
+        if self.draws and self.separate:
+            raise ValueError("'separate' applies to windows; draws are always replayed one by one")
         if (self.starts or self.length is not None) and not _microseconds(self.length or "0"):
             raise ValueError("windows need a positive 'length', such as 24h")
         return self
 
 
 class Window(NamedTuple):
-    """Times on a trace's clock (us): arrivals are replayed from ``begin``, and measured from ``start`` to ``end``."""
+    """Times on a trace's clock (us): measured from ``start`` to ``end``; a separate replay starts at ``begin``."""
 
     begin: int
     start: int
@@ -117,14 +124,26 @@ def generator_of(trace: Trace) -> GeneratorConfig:
     return GeneratorConfig.model_validate(trace.manifest.generator)
 
 
-def choose_windows(trace: Trace, options: ReplicateOptions) -> list[Window]:
-    """Choose windows that do not overlap and in which jobs arrive. Raise InputError if the trace has too few."""
+def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | None = None) -> list[Window]:
+    """Choose windows that do not overlap and in which jobs arrive.
+
+    Args:
+        trace: The edited trace.
+        options: How many windows, or which.
+        horizon_us: How long the replay lasts, from the first submission. Later arrivals are in no window.
+
+    Raises:
+        InputError: The trace has too few such windows.
+    """
     if trace.manifest.time_quality == "none":
         raise InputError(f"the trace {trace.name} has no times to cut windows by")
     arrivals = np.sort(column(trace.workloads, "t_submit"))
+    limit = ""
+    if horizon_us is not None and (replayed := arrivals <= arrivals[0] + horizon_us).sum() < len(arrivals):
+        arrivals, limit = arrivals[replayed], ", where the horizon ends the replay; raise it, or set separate: true"
     warm_up = None if options.warm_up is None else _microseconds(options.warm_up)
     if options.length is None:
-        return _equal_job_windows(arrivals, options.windows or 0, warm_up)
+        return _equal_job_windows(arrivals, options.windows or 0, warm_up if options.separate else warm_up or 0)
     length = _microseconds(options.length)
     warm_up = round(length * WARM_UP_SHARE) if warm_up is None else warm_up
     if options.windows:
@@ -141,7 +160,8 @@ def choose_windows(trace: Trace, options: ReplicateOptions) -> list[Window]:
     for window in windows:
         if np.searchsorted(arrivals, window.start) == np.searchsorted(arrivals, window.end):
             span = Window(0, int(arrivals[0]), int(arrivals[-1]))
-            raise InputError(f"no job arrives in the window {window.label}", hint=f"jobs arrive from {span.label}")
+            hint = f"jobs arrive from {span.label}{limit}"
+            raise InputError(f"no job arrives in the window {window.label}", hint=hint)
     return windows
 
 
@@ -195,7 +215,7 @@ def measured_interval(cut: Trace, window: Window) -> tuple[int, int]:
 
 
 def suggest_replicates(trace: Trace) -> dict[str, int] | None:
-    """Choose ``replicates`` for a trace; None if it has no times, few jobs, or jobs that outlast most windows."""
+    """Choose ``replicates`` for a trace; None if it has no times, few jobs, or few distinct arrival times."""
     if trace.manifest.replay_mode != "timestamp":
         return None
     with suppress(InputError):
@@ -207,8 +227,6 @@ def suggest_replicates(trace: Trace) -> dict[str, int] | None:
     for count in _SUGGESTED_WINDOWS:
         if trace.workloads.num_rows >= count * _MIN_WINDOW_JOBS:
             with suppress(InputError):
-                windows = choose_windows(trace, ReplicateOptions(windows=count))
-                pods = sum(cut_window(trace, window.begin, window.end).pods.num_rows for window in windows)
-                if pods <= min(_MAX_REPEATS, count / 2) * trace.pods.num_rows:
-                    return {"windows": count}
+                choose_windows(trace, ReplicateOptions(windows=count))
+                return {"windows": count}
     return None

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from ksched.errors import InputError
 from ksched.experiments.dataset import update_dataset
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
-from ksched.experiments.file import Experiment, load_experiment
+from ksched.experiments.file import SEED, Experiment, load_experiment
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.runner import run_all
 from ksched.experiments.store import ResultStore
@@ -148,14 +148,13 @@ class _Tuning:
         first = {name: argument.first for name, argument in self.keys.arguments.items()}
         training = make_plan(for_search(self.experiment, self.policy, {"first": first}), data=self.data)
         where = self.experiment.document.where(("tune", "train"))
-        held_out = {spec.group for spec in evaluation_plan.selected}
-        if any(spec.group in held_out for spec in training.selected):
+        if _samples(training) & _samples(evaluation_plan):
             raise InputError(
                 "the training and evaluation runs overlap",
                 where=where,
                 hint="name seeds or traces that the experiment itself does not have",
             )
-        arrivals = {_arrivals(spec) for spec in evaluation_plan.selected}
+        arrivals = {_arrivals(spec) for spec in evaluation_plan.selected if "replicate" not in spec.config}
         if any(spec.trace["mode"] != "inflate" and _arrivals(spec) in arrivals for spec in training.selected):
             return (
                 "the same trace is used for training and evaluation, and in a timed replay seeds only break ties. "
@@ -288,6 +287,12 @@ def _extremes(keys: TuneKeys) -> list[dict[str, Any]]:
     ends = {name: one.choices or (one.low, one.high) for name, one in keys.arguments.items()}
     longest = max(map(len, ends.values()))
     return [{name: values[min(i, len(values) - 1)] for name, values in ends.items()} for i in range(longest)]
+
+
+def _samples(plan: Plan) -> set[tuple[str, str]]:
+    """Identify the jobs that a plan measures: by their arrivals and by the seed, which may select a window of them."""
+    selected = {spec.run_id for spec in plan.selected}
+    return {(run.spec.group, cell[SEED]) for run in plan.runs if run.spec.run_id in selected for cell in run.cells}
 
 
 def _arrivals(spec: Any) -> str:

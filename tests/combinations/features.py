@@ -860,6 +860,12 @@ def window(s, rng):
     s.windowed = True
 
 
+@feature(0.1, group="rival")
+def window_of_replay(s, rng):
+    if s.replay.get("mode", "timestamp") == "timestamp":
+        s.replicates = {"windows": 1}
+
+
 @feature(0.3)
 def plugin_list(s, rng):
     s.policy["plugins"] = s.policy.pop("filter", [])

@@ -105,7 +105,8 @@ class Scenario:
     may_thrash: bool = False
     """A job may be evicted on every attempt."""
     windowed: bool = False
-    """The jobs are a window of a longer trace."""
+    """The jobs are a separately replayed window of a longer trace."""
+    replicates: dict | None = None
 
     def has(self, *features: str) -> bool:
         return any(feature in self.features for feature in features)
@@ -134,7 +135,10 @@ class Scenario:
         }
         if self.windowed:
             axes["seed"] = [1]
-            experiment["trace"]["replicates"] = {"starts": ["0s"], "length": f"{WINDOW_S}s"}
+            experiment["trace"]["replicates"] = {"starts": ["0s"], "length": f"{WINDOW_S}s", "separate": True}
+        if self.replicates:
+            axes["seed"] = [1]
+            experiment["trace"]["replicates"] = self.replicates
         text = yaml.safe_dump(experiment, sort_keys=False, default_flow_style=None, width=120)
         for name, content in (self.files | {"experiment.yaml": text}).items():
             (folder / name).write_text(content)

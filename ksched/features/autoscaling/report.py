@@ -21,7 +21,8 @@ def _total(run: RunTables, *, priced: bool) -> float:
     costs = run.optional("node_costs")
     if costs is None:
         return math.nan
-    hours = (costs["t_to_us"] - costs["t_from_us"]) / _HOUR_US
+    begins, ends = costs["t_from_us"], costs["t_to_us"]
+    hours = (measured_us(run, begins, ends) if run.run.is_window_of_replay else ends - begins) / _HOUR_US
     return float((hours * costs["price_per_hour"] if priced else hours).sum())
 
 
@@ -48,11 +49,11 @@ def node_hours(run: RunTables) -> float:
 @metric("nodes_mean", title="Nodes, mean", unit="nodes", better="lower")
 def nodes_mean(run: RunTables) -> float:
     """Time-averaged number of billed nodes."""
-    costs, (begin, end) = run.optional("node_costs"), run.interval_us
-    if costs is None or begin == end:
+    costs, end = run.optional("node_costs"), run.interval_us[1]
+    if costs is None or not run.duration_us:
         return math.nan
     released = costs["t_to_us"].mask(costs["t_to_us"] >= run.run.t_end_us, end)
-    return float((measured_us(run, costs["t_from_us"], released) / _HOUR_US).sum()) / ((end - begin) / _HOUR_US)
+    return float((measured_us(run, costs["t_from_us"], released) / _HOUR_US).sum()) / (run.duration_us / _HOUR_US)
 
 
 TERMS = {"nodes_mean": "nodes on average"}

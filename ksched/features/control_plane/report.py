@@ -144,14 +144,14 @@ QUEUES = tuple(name for name in CONTROL_PLANE.names if name.endswith("_pods"))
 @metric("api_requests", title="Requests to the api-server", unit="requests", better="lower")
 def api_requests(run: RunTables) -> float:
     """Requests of all components and users together, over the run; renewals of leases are not counted."""
-    load = run.optional(CONTROL_PLANE.name)
+    load = run.in_window(CONTROL_PLANE.name)
     return math.nan if load is None else float(load[list(REQUESTS)].to_numpy(dtype="float64", na_value=math.nan).sum())
 
 
 @metric("etcd_write_mean", title="Write to etcd, mean", unit="s", better="lower")
 def etcd_write_mean(run: RunTables) -> float:
     """Mean latency of the api-server's writes to etcd, in seconds."""
-    load = run.optional(CONTROL_PLANE.name)
+    load = run.in_window(CONTROL_PLANE.name)
     if load is None or not load["etcd_writes"].any():
         return math.nan
     written = load[load["etcd_writes"] > 0]

@@ -31,7 +31,7 @@ def job_resizes(run: RunTables) -> float:
 
 
 def _count(run: RunTables, action: str) -> float:
-    events = run.optional("job_events")
+    events = run.in_window("job_events")
     return math.nan if events is None else float((events["action"] == action).sum())
 
 

@@ -64,7 +64,7 @@ def _measured(run: RunTables) -> pd.DataFrame | None:
     rows = run.optional("traffic")
     if rows is None or not run.run.replicate:
         return rows
-    return rows[rows["t_us"].between(*run.interval_us, inclusive="left")]
+    return rows[run.is_measured(rows["t_us"])]
 
 
 def _answered(run: RunTables) -> pd.DataFrame | None:

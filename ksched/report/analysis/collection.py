@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -11,115 +11,21 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.errors import InputError, PluginError, nearest
+from ksched.errors import PluginError
+from ksched.report.analysis.batches import Sizes, replay_batching
 from ksched.report.analysis.diagnosis import Fingerprint, Refusals, fingerprint, last_nodes, moved_share, placed_nothing
+from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
 from ksched.report.analysis.work import Work, WorkMeter
 from ksched.report.analysis.workload import WorkloadProfile, workload_profile
 from ksched.report.data.occupancy import REQUEST
-from ksched.report.data.results import (
-    POLICY_AXIS,
-    SEED_AXIS,
-    Results,
-    Run,
-    RunTables,
-    find_replicas,
-    is_among,
-    natural_key,
-    replicas_of,
-)
+from ksched.report.data.results import Run, RunTables, find_replicas, is_among, replicas_of
+from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.outcomes import was_placed
 from ksched.report.metrics.registry import Metric
-
-
-def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict[str, str]:
-    """Return the baseline as axis -> value name, checked against the axes that ran."""
-    axes = results.axes
-    if given is None:
-        given = results.plan.get("baseline") or results.experiment.get("baseline") or _default_baseline(axes)
-    if isinstance(given, str):
-        axis = POLICY_AXIS if POLICY_AXIS in axes else next(iter(_default_baseline(axes)))
-        given = {axis: given}
-    chosen = {str(name): str(value) for name, value in given.items()}
-    for name, value in chosen.items():
-        if name not in axes or name == SEED_AXIS:
-            raise InputError(
-                f"the baseline names the axis {name!r}, which is not one of {', '.join(axes)}",
-                where=str(results.directory),
-            )
-        if value not in axes[name]:
-            guess = nearest(value, axes[name])
-            raise InputError(
-                f"no finished run has {name}={value}, so it cannot be the baseline",
-                where=str(results.directory),
-                hint=f"did you mean {guess!r}?" if guess else f"there are: {', '.join(axes[name])}",
-            )
-    return chosen
-
-
-def _default_baseline(axes: Mapping[str, Sequence[str]]) -> dict[str, str]:
-    if len(axes.get(POLICY_AXIS, ())) > 1:
-        return {POLICY_AXIS: axes[POLICY_AXIS][0]}
-    varied = [name for name, values in axes.items() if len(values) > 1 and name != SEED_AXIS]
-    name = varied[0] if len(varied) == 1 else POLICY_AXIS if POLICY_AXIS in axes else next(iter(axes))
-    return {name: axes[name][0]}
-
-
-class Grid:
-    """The finished runs arranged as workload -> pair -> policy."""
-
-    def __init__(self, results: Results, reference: Mapping[str, str]) -> None:
-        axes = results.axes
-        self.reference = reference
-        self.baseline = joined(reference, list(reference))
-        rest = [name for name in axes if name not in reference and name != SEED_AXIS]
-        self._shown = [name for name in rest if len(axes[name]) > 1] or [n for n in rest if n == "trace"]
-        self.pairs: dict[str, dict[str, dict[str, Run]]] = {}
-        self.cells: dict[tuple[str, str], dict[str, str]] = {}
-        policies: dict[str, tuple[Any, ...]] = {}
-        order: dict[str, tuple[Any, ...]] = {}
-        for run in results.finished:
-            policy = joined(run.axes, list(reference))
-            workload = joined(run.axes, self._shown) or "workload"
-            policies[policy] = _rank(run.axes, list(reference), axes)
-            self.cells[policy, workload] = {name: v for name, v in run.axes.items() if name != SEED_AXIS}
-            order[workload] = _rank(run.axes, self._shown, axes)
-            pair = run.axes.get(SEED_AXIS, str(run.seed))
-            self.pairs.setdefault(workload, {}).setdefault(pair, {})[policy] = run
-        others = sorted((p for p in policies if p != self.baseline), key=lambda p: policies[p])
-        self.policies = (self.baseline, *others) if self.baseline in policies else tuple(others)
-        self.workloads = tuple(sorted(order, key=lambda w: order[w]))
-
-    def of(self, workload: str) -> list[tuple[str, dict[str, Run]]]:
-        """Return (pair, policy -> run) of a workload, by seed."""
-        return sorted(self.pairs[workload].items(), key=lambda item: natural_key(item[0]))
-
-    def unpaired(self) -> list[str]:
-        """Describe the runs that could not be paired."""
-        lost = []
-        for workload in self.workloads:
-            for pair, runs in self.of(workload):
-                missing = [p for p in self.policies if p not in runs]
-                if self.baseline in missing:
-                    lost.append(f"{workload}, seed {pair}: the baseline has no finished run, nothing was compared")
-                elif missing:
-                    lost.append(f"{workload}, seed {pair}: no finished run of {', '.join(missing)}")
-        return lost
-
-
-def joined(axes: Mapping[str, str], names: Sequence[str]) -> str:
-    """Build one name for the values of some axes: "best-fit", or "best-fit, weight 5"."""
-    if len(names) == 1:
-        return axes.get(names[0], "-")
-    plain = (POLICY_AXIS, "trace", "cluster")
-    return ", ".join(axes.get(n, "-") if n in plain else f"{n} {axes.get(n, '-')}" for n in names)
-
-
-def _rank(axes: Mapping[str, str], names: Sequence[str], known: Mapping[str, Sequence[str]]) -> tuple[int, ...]:
-    return tuple(known[n].index(axes[n]) if n in axes else -1 for n in names)
-
+from ksched.report.statistics.batch_means import Batching
 
 Cell = tuple[str, str, str]
-"""(workload, pair, policy): one run."""
+"""(workload, pair, policy): one run, or windows of one."""
 Rows = npt.NDArray[np.intp]
 Bools = npt.NDArray[np.bool_]
 
@@ -138,9 +44,12 @@ class Collected:
     """cell -> metric -> part -> value."""
     common: dict[Cell, dict[str, dict[str, tuple[float, float]]]] = field(default_factory=dict)
     """The same for metrics on common pods: (value, the baseline's value)."""
-    common_pods: dict[tuple[str, str, str, bool], list[tuple[int, int]]] = field(default_factory=dict)
-    """(workload, policy, column, whole jobs) -> per pair (common replicas or jobs, those of either run)."""
-    run_ids: dict[Cell, str] = field(default_factory=dict)
+    common_pods: dict[tuple[str, str, str, bool], dict[str, tuple[int, int]]] = field(default_factory=dict)
+    """(workload, policy, column, whole jobs) -> pair -> (common replicas or jobs, those of either run)."""
+    runs: dict[Cell, Run] = field(default_factory=dict)
+    sizes: dict[Cell, Sizes] = field(default_factory=dict)
+    batching: dict[tuple[str, str], tuple[Batching, Batching]] = field(default_factory=dict)
+    """(policy, workload) of a continuous replay -> its batches for means over jobs, and for other metrics."""
     overlap: list[dict[str, Any]] = field(default_factory=list)
     censoring: list[dict[str, Any]] = field(default_factory=list)
     fingerprints: dict[str, tuple[Fingerprint, ...]] = field(default_factory=dict)
@@ -157,7 +66,7 @@ class Collected:
 
 
 def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -> Collected:
-    """Evaluate one pair of runs at a time, so that memory does not grow with the number of runs.
+    """Evaluate one pair of stored runs at a time, so that memory does not grow with the number of runs.
 
     Without ``diagnose``, skip what only a report needs: censoring, overlaps, fingerprints and profiles.
     """
@@ -165,41 +74,65 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
     placing = set()
     pods_read = 0
     for workload in grid.workloads:
-        prints = []
-        for pair, runs in grid.of(workload):
-            reference = RunTables(runs[grid.baseline]).measured if grid.baseline in runs else None
+        collected.fingerprints[workload] = ()
+        for pairs in grid.replays(workload):
+            # The first pair measures the replay as a whole; any others are its windows.
+            first, runs = next(iter(pairs.items()))
+            references: dict[str, RunTables] = {}
             meter = WorkMeter()
-            for policy in grid.policies:
-                if policy not in runs:
-                    continue
-                tables = reference if reference and policy == grid.baseline else RunTables(runs[policy]).measured
-                key = (workload, pair, policy)
-                if tables.run.replicate:
-                    collected.replicate_kinds[workload] = tables.run.replicate["kind"]
-                collected.run_ids[key] = tables.run.run_id
-                collected.values[key] = _values(collected, tables, known)
-                if diagnose:
-                    collected.censoring.append(_censoring(policy, workload, pair, tables))
-                meter.add(policy, tables.with_warm_up)  # dropping warm-up jobs is less work too
-                pods_read += len(tables.with_warm_up.pods) + _RUN_OVERHEAD
+            for policy in (policy for policy in grid.policies if policy in runs):
+                stored = RunTables(runs[policy])
+                for pair, cells in pairs.items():
+                    tables = (stored if pair == first else stored.of_window(cells[policy])).measured
+                    if policy == grid.baseline:
+                        references[pair] = tables
+                    key = (workload, pair, policy)
+                    _collect_pair(collected, key, tables, references.get(pair), grid.baseline, known)
+                    if diagnose and pair not in (ALL_WINDOWS, WHOLE_REPLAY):
+                        _diagnose_pair(collected, key, tables, references.get(pair))
+                if workload in grid.continuous:
+                    windows = [cells[policy] for _, cells in grid.of(workload)]
+                    collected.batching[policy, workload] = replay_batching(stored, windows)
+                meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
+                pods_read += len(stored.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:
-                    collected.tables[tables.run.run_id] = tables.with_warm_up
-                if placed_nothing(tables.with_warm_up):
-                    collected.refusals.setdefault((policy, workload), Refusals()).add(tables)
+                    collected.tables[stored.run.run_id] = stored
+                if placed_nothing(stored):
+                    collected.refusals.setdefault((policy, workload), Refusals()).add(stored)
                 else:
                     placing.add((policy, workload))
-                if policy == grid.baseline and diagnose:
-                    prints.append(fingerprint(tables))
-                    collected.profiles.setdefault(workload, []).append(workload_profile(tables))
-                elif policy != grid.baseline and reference is not None:
-                    if diagnose:
-                        collected.overlap.append(_overlap(key, tables, reference))
-                    _collect_common(collected, key, tables, reference, grid.baseline, known)
+            if diagnose and references:
+                collected.fingerprints[workload] += (fingerprint(references[first]),)
+                collected.profiles.setdefault(workload, []).append(workload_profile(references[first]))
             for policy, work in meter.measure().items():
-                collected.work.setdefault((policy, workload), {})[pair] = work
-        collected.fingerprints[workload] = tuple(prints)
+                collected.work.setdefault((policy, workload), {})[first] = work
     collected.refusals = {key: found for key, found in collected.refusals.items() if key not in placing}
     return collected
+
+
+def _collect_pair(
+    collected: Collected,
+    key: Cell,
+    tables: RunTables,
+    reference: RunTables | None,
+    baseline: str,
+    known: Mapping[str, Metric],
+) -> None:
+    if tables.run.replicate:
+        collected.replicate_kinds[key[0]] = tables.run.replicate["kind"]
+    collected.runs[key] = tables.run
+    collected.values[key] = _values(collected, tables, known)
+    if tables.run.is_window_of_replay:
+        collected.sizes[key] = Sizes(len(tables.job_records), len(tables.replicas), tables.duration_us)
+    if reference is not None and reference is not tables:
+        _collect_common(collected, key, tables, reference, baseline, known)
+
+
+def _diagnose_pair(collected: Collected, key: Cell, tables: RunTables, reference: RunTables | None) -> None:
+    workload, pair, policy = key
+    collected.censoring.append(_censoring(policy, workload, pair, tables))
+    if reference is not None and reference is not tables:
+        collected.overlap.append(_overlap(key, tables, reference))
 
 
 def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]) -> dict[str, dict[str, float]]:
@@ -249,8 +182,7 @@ def _collect_common(
             limited[cache_key] = _on_common(tables, reference, own, other, *cache_key)
             sides = (limited[cache_key][0], tables, reference)
             common, *each = (len(side.job_records if metric.whole_jobs else side.replicas) for side in sides)
-            counts = (common, max(each))
-            collected.common_pods.setdefault((workload, policy, *cache_key), []).append(counts)
+            collected.common_pods.setdefault((workload, policy, *cache_key), {})[pair] = (common, max(each))
         try:
             value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited[cache_key])
         except PluginError as error:

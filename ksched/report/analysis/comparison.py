@@ -1,8 +1,9 @@
 """Compare each policy with the baseline on every metric, pairing runs by all other axes.
 
 Two runs form a pair when they agree on all axes but the compared ones: same trace, same cluster, same seed. The axes
-compared are those the baseline names (``baseline: {policy: default}``), so a weight can be compared like a policy.
-What is left, without the seed, is the workload group; one table row is (policy, workload group, metric).
+compared are those the baseline names (``baseline: {policy: default}``), so a weight can be compared like a policy,
+and those that change only policies. What is left, without the seed, is the workload group; one table row is (policy,
+workload group, metric).
 """
 
 from __future__ import annotations
@@ -17,17 +18,29 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.errors import InputError, PluginError
+from ksched.errors import PluginError
 from ksched.report import statistics
-from ksched.report.analysis.collection import Collected, Grid, baseline_of, collect
+from ksched.report.analysis.collection import Collected, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals
-from ksched.report.analysis.primary import Key, asked_about, by_pressure, default_primary, find_name, named_primary
+from ksched.report.analysis.estimates import Estimate, of_replay, of_replicates, pair_values
+from ksched.report.analysis.grid import WHOLE_REPLAY, Grid, baseline_of, joined
+from ksched.report.analysis.primary import (
+    Key,
+    asked_about,
+    by_pressure,
+    declared_primary,
+    default_primary,
+    find_name,
+    named_primary,
+)
 from ksched.report.analysis.rules import DIFFERENT_RULES, preempt_differently
 from ksched.report.analysis.work import Shortfall, WorkBySeed, rules_by_seed, shortfall
 from ksched.report.analysis.workload import WorkloadProfile
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
-from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
+from ksched.report.data.windows import ALL_WINDOWS
+from ksched.report.metrics.registry import Function, Metric, metrics_of
 from ksched.report.page.numbers import scale
+from ksched.report.statistics.heavy_tails import WIDENED
 
 SIGNIFICANT = 0.05
 """Family-wise error rate: a difference counts when its Holm-corrected p is below this."""
@@ -67,12 +80,12 @@ class Comparison:
 
     ``frame``: one row per (policy, workload, metric, part), without the baseline's own rows. ``value`` and
     ``baseline`` are means over the pairs, ``diff`` the mean paired difference with its 95% interval ``lo``, ``hi``;
-    ``relative*`` the same in percent of the baseline's mean, with Fieller's interval; ``effect`` Hedges' g of the
+    ``relative*`` the same in percent of the baseline's mean, with its own interval; ``effect`` Hedges' g of the
     paired differences, ``rank_biserial`` its counterpart on ranks; ``p`` of the t test, ``p_wilcoxon`` and
     ``p_permutation`` beside it; ``family`` "primary" for the metrics of ``primary``, else "secondary"; ``p_holm``
     corrected over the primary metrics of that policy on that workload, NaN for others; ``verdict`` one of better, worse
     (significant), higher, lower (significant, of a metric that is no merit), undecided, equal (in every pair),
-    untested (too few replicates), exploratory (a secondary metric: its interval is shown, nothing is claimed),
+    untested (no independent replicates), exploratory (a secondary metric: its interval is shown, nothing is claimed),
     incomparable (significant, but it favours the side that did less work; or the sides preempted under different
     rules; ``comparable`` is then false).
     ``pairs``: the pairs behind it, one row each. ``per_run``: policy, workload, seed, run_id, metric, part, value of
@@ -84,7 +97,10 @@ class Comparison:
     workload) -> its axes without the seed. ``refusals``: (policy, workload) that placed no pod -> why; only
     the numbers of pods and jobs are compared with these. ``work``: (policy, workload) -> seed -> the work done.
     ``profiles``: workload -> its size and load in each of the baseline's runs. ``replicate_kinds``: workload ->
-    "window" or "draw", if the seed selects the workload.
+    "window" or "draw", if the seed selects the workload. ``variants``: the axes whose values make variants of policies.
+
+    In the workloads ``continuous``, the pairs are windows of one replay per policy. ``frame``, ``mean`` and ``summary``
+    then have the value of all windows measured together, and ``per_replay`` has it in place of the rows of ``per_run``.
     """
 
     results: Results
@@ -110,10 +126,31 @@ class Comparison:
     profiles: Mapping[str, Sequence[WorkloadProfile]] = field(default_factory=dict, repr=False)
     replicate_kinds: Mapping[str, str] = field(default_factory=dict)
     _tables: Mapping[str, RunTables] = field(default_factory=dict, repr=False, compare=False)
+    continuous: frozenset[str] = frozenset()
+    variants: tuple[str, ...] = ()
+    _grid: Grid | None = field(default=None, repr=False, compare=False)
+    _estimates: Mapping[tuple[str, ...], Estimate] = field(default_factory=dict, repr=False, compare=False)
+    _per_replay: pd.DataFrame | None = field(default=None, repr=False, compare=False)
+
+    @property
+    def per_replay(self) -> pd.DataFrame:
+        """``per_run``, with one value for all windows of a replay, whose seed is "all"."""
+        return self.per_run if self._per_replay is None else self._per_replay
+
+    def policy_of(self, axes: Mapping[str, str]) -> str:
+        """Name the policy of the cell with these axis values."""
+        return self._grid.policy_of(axes) if self._grid else joined(axes, self.compared)
+
+    def estimate(self, policy: str, workload: str, metric: str, part: str = "") -> Estimate | None:
+        """Return the estimate behind a row of ``frame``."""
+        return self._estimates.get((policy, workload, metric, part))
 
     def tables(self, run: Run) -> RunTables:
         """Return a run's tables. Those of a small experiment stay in memory, so they are read only once."""
-        return self._tables.get(run.run_id) or RunTables(run)
+        kept = self._tables.get(run.run_id)
+        if kept is None:
+            return RunTables(run)
+        return kept if kept.run.replicate == run.replicate else kept.of_window(run)
 
     @cached_property
     def defined(self) -> frozenset[Key]:
@@ -123,15 +160,16 @@ class Comparison:
     @cached_property
     def resources(self) -> list[str]:
         """The resources, most contended first."""
-        return by_pressure(self.per_run, self.baseline)
+        return by_pressure(self.per_replay, self.baseline)
 
     @cached_property
     def runs(self) -> dict[str, dict[str, list[Run]]]:
-        """Workload -> policy -> its finished runs, ordered by seed."""
-        by_id = {run.run_id: run for run in self.results.finished}
+        """Workload -> policy -> its finished runs, ordered by seed; the windows of a replay are one run."""
         found: dict[str, dict[str, list[Run]]] = {w: {p: [] for p in self.policies} for w in self.workloads}
-        for workload, policy, run_id in self.per_run[["workload", "policy", "run_id"]].drop_duplicates().to_numpy():
-            found[workload][policy].append(by_id[run_id])
+        for workload in self.workloads:
+            for group in self._grid.replays(workload, windows=False) if self._grid else ():
+                for policy, run in next(iter(group.values())).items():
+                    found[workload][policy].append(run)
         return {w: {policy: runs for policy, runs in group.items() if runs} for w, group in found.items()}
 
     @property
@@ -184,10 +222,15 @@ class Comparison:
         return self._differences.get((policy, workload, metric, part), {})
 
     def summary(self) -> pd.DataFrame:
-        """Compute the mean, standard deviation, minimum and maximum over seeds per (policy, workload, metric, part)."""
+        """Compute the mean, standard deviation, minimum and maximum over seeds per (policy, workload, metric, part).
+
+        For the windows of a replay, ``mean`` is their value when measured together.
+        """
         defined = self.per_run.dropna(subset=["value"])
         grouped = defined.groupby(KEYS, sort=False)["value"]
-        return grouped.agg(n="count", mean="mean", sd="std", min="min", max="max").reset_index()
+        spread = grouped.agg(n="count", sd="std", min="min", max="max").reset_index()
+        means = self.per_replay.dropna(subset=["value"]).groupby(KEYS, sort=False)["value"].mean().rename("mean")
+        return spread.join(means, on=KEYS)[[*KEYS, "n", "mean", "sd", "min", "max"]]
 
 
 def compare(
@@ -214,13 +257,15 @@ def compare(
     everything = metrics_of(results, metrics)
     declared = list(primary) if primary is not None else declared_primary(results)
     for name in declared:
-        find_name(name, everything, where=_where(results, "primary"))
+        find_name(name, everything, where=results.where("primary"))
     collected = collect(grid, everything)
     known = {name: metric for name, metric in everything.items() if name not in collected.failures}
     parts = _parts(collected, known)
     pairs = _pairs(grid, known, parts, collected)
-    per_run = _per_run(known, parts, collected)
-    family = _family(results, grid, everything, parts, per_run, declared)
+    values = _per_run(known, parts, collected)
+    per_replay = _of_replays(values, grid)
+    family = _family(results, grid, everything, parts, per_replay, declared)
+    estimates = _estimates(grid, known, pairs, collected)
     return Comparison(
         results=results,
         compared=tuple(reference),
@@ -229,9 +274,9 @@ def compare(
         workloads=grid.workloads,
         seeds=results.axes.get(SEED_AXIS, ()),
         metrics=known,
-        frame=_frame(known, pairs, collected, set(family), grid.baseline),
+        frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates),
         pairs=pairs,
-        per_run=per_run,
+        per_run=values[~values["seed"].isin([ALL_WINDOWS, WHOLE_REPLAY])].reset_index(drop=True),
         overlap=pd.DataFrame(collected.overlap, columns=OVERLAP_COLUMNS),
         censoring=pd.DataFrame(collected.censoring),
         fingerprints=collected.fingerprints,
@@ -245,42 +290,42 @@ def compare(
         profiles=collected.profiles,
         replicate_kinds=collected.replicate_kinds,
         _tables=collected.tables,
+        _grid=grid,
+        _estimates=estimates,
+        _per_replay=per_replay,
+        continuous=grid.continuous,
+        variants=grid.variants,
     )
 
 
 def metric_pairs(results: Results, known: Mapping[str, Metric]) -> pd.DataFrame:
-    """Compute only ``Comparison.pairs``, for some metrics against the experiment's baseline. Raises PluginError when a
-    metric fails."""
-    return pairs_and_work(results, known)[0]
+    """Compute only ``Comparison.pairs``, for some metrics. Raise PluginError if one fails."""
+    return pairs_and_estimates(results, known)[0]
+
+
+def pairs_and_estimates(
+    results: Results, known: Mapping[str, Metric]
+) -> tuple[pd.DataFrame, dict[tuple[str, ...], Estimate]]:
+    """Return :func:`metric_pairs` and the estimates from them, by KEYS."""
+    grid, collected = _collected(results, known)
+    pairs = _pairs(grid, known, _parts(collected, known), collected)
+    return pairs, _estimates(grid, known, pairs, collected)
 
 
 def pairs_and_work(
     results: Results, known: Mapping[str, Metric]
 ) -> tuple[pd.DataFrame, Mapping[tuple[str, str], WorkBySeed]]:
-    """Return :func:`metric_pairs` and ``Comparison.work`` from one pass over the runs."""
+    """Return the pairs of some metrics, the windows of a replay as one pair, and ``Comparison.work``."""
+    grid, collected = _collected(results, known)
+    return _pairs(grid, known, _parts(collected, known), collected, pooled=True), collected.work
+
+
+def _collected(results: Results, known: Mapping[str, Metric]) -> tuple[Grid, Collected]:
     grid = Grid(results, baseline_of(results, None))
     collected = collect(grid, known, diagnose=False)
     for failure in collected.failures.values():
         raise failure
-    return _pairs(grid, known, _parts(collected, known), collected), collected.work
-
-
-def metrics_of(results: Results, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
-    """Collect every metric a comparison of these results has: built-in, installed, named in the experiment file,
-    ``more``."""
-    return all_metrics([*_named_metrics(results), *more])
-
-
-def declared_primary(results: Results) -> list[str]:
-    """Return the names under ``primary:`` in the experiment file; empty when there are none."""
-    declared = results.experiment.get("primary") or []
-    if not isinstance(declared, list):
-        raise InputError("expected a list of metrics", where=_where(results, "primary"))
-    return [str(name) for name in declared]
-
-
-def _where(results: Results, key: str) -> str:
-    return f"{results.directory / 'experiment.yaml'}: {key}"
+    return grid, collected
 
 
 def _family(
@@ -293,7 +338,7 @@ def _family(
 ) -> list[Key]:
     """Return the primary metrics that have a value in some run, the most important first."""
     if declared:
-        family = named_primary(declared, known, parts, where=_where(results, "primary"))
+        family = named_primary(declared, known, parts, where=results.where("primary"))
     else:
         timed = any(run.pending_time_meaningful for run in results.finished)
         usual = default_primary(by_pressure(per_run, grid.baseline), timed=timed)
@@ -301,15 +346,6 @@ def _family(
     rows = per_run.dropna(subset=["value"])
     defined = set(zip(rows["metric"], rows["part"], strict=True))
     return [key for key in family if key in defined]
-
-
-def _named_metrics(results: Results) -> list[Metric]:
-    """Load the metrics that the experiment file names, relative to its original folder."""
-    location = _where(results, "metrics")
-    named = results.experiment.get("metrics") or []
-    if not isinstance(named, list):
-        raise InputError("expected a list of module:function or path/to/file.py:function", where=location)
-    return [find_metric(str(reference), base=results.origin, where=location) for reference in named]
 
 
 def _parts(collected: Collected, known: Mapping[str, Metric]) -> dict[str, list[str]]:
@@ -329,57 +365,92 @@ def _parts(collected: Collected, known: Mapping[str, Metric]) -> dict[str, list[
 
 def _per_run(known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], collected: Collected) -> pd.DataFrame:
     rows = [
-        (policy, workload, pair, run_id, name, part, collected.values[workload, pair, policy][name].get(part, math.nan))
-        for (workload, pair, policy), run_id in collected.run_ids.items()
+        (
+            policy,
+            workload,
+            pair,
+            collected.runs[workload, pair, policy].run_id,
+            name,
+            part,
+            own[name].get(part, math.nan),
+        )
+        for (workload, pair, policy), own in collected.values.items()
         for name in known
         for part in parts[name]
     ]
     return pd.DataFrame(rows, columns=["policy", "workload", "seed", "run_id", "metric", "part", "value"])
 
 
+def _of_replays(values: pd.DataFrame, grid: Grid) -> pd.DataFrame:
+    """Keep one row per stored run: for the windows of a replay, that of all of them."""
+    return values[~values["workload"].isin(grid.continuous) | (values["seed"] == ALL_WINDOWS)].reset_index(drop=True)
+
+
 def _pairs(
-    grid: Grid, known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], collected: Collected
+    grid: Grid,
+    known: Mapping[str, Metric],
+    parts: Mapping[str, Sequence[str]],
+    collected: Collected,
+    *,
+    pooled: bool = False,
 ) -> pd.DataFrame:
     rows: list[tuple[Any, ...]] = []
     for policy in grid.policies[1:] if grid.baseline in grid.policies else ():
         for workload in grid.workloads:
             shared = [pair for pair, runs in grid.of(workload) if policy in runs and grid.baseline in runs]
+            if shared and pooled and workload in grid.continuous:
+                shared = [ALL_WINDOWS]
             empty = any((name, workload) in collected.refusals for name in (policy, grid.baseline))
             for metric in known.values():
                 if empty and metric.name not in STILL_COMPARED:
                     continue
                 for part in parts[metric.name]:
                     for pair in shared:
-                        value, base = _values(collected, metric, part, (workload, pair, policy), grid.baseline)
+                        value, base = pair_values(collected, metric, part, (workload, pair, policy), grid.baseline)
                         rows.append((policy, workload, pair, metric.name, part, value, base, value - base))
     return pd.DataFrame(rows, columns=PAIR_COLUMNS)
 
 
-def _values(
-    collected: Collected, metric: Metric, part: str, cell: tuple[str, str, str], baseline: str
-) -> tuple[float, float]:
-    """Return (the policy's value, the baseline's) of one pair; of common pods where the metric asks for them."""
-    if metric.common is not None:
-        return collected.common.get(cell, {}).get(metric.name, {}).get(part, (math.nan, math.nan))
-    workload, pair, _ = cell
-    default = metric.parts_default
-    base = collected.values[workload, pair, baseline]
-    return collected.values[cell][metric.name].get(part, default), base[metric.name].get(part, default)
+def _estimates(
+    grid: Grid | None, known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected
+) -> dict[tuple[str, ...], Estimate]:
+    """Estimate every difference that has a value in some pair, by KEYS."""
+    found = {}
+    for key, (values, baseline) in _samples(pairs).items():
+        policy, workload, name, part = key
+        if grid and workload in grid.continuous:
+            found[key] = of_replay(grid, collected, known[name], part, (policy, workload))
+        else:
+            varied = workload in collected.replicate_kinds
+            found[key] = of_replicates(values, baseline, key="\0".join(key), varied=varied)
+    return {key: estimate for key, estimate in found.items() if estimate.found.n}
 
 
-def _frame(
-    known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected, primary: Set[Key], baseline: str = ""
-) -> pd.DataFrame:
-    families: dict[tuple[str, str], list[dict[str, Any]]] = {}
+def _samples(pairs: pd.DataFrame) -> dict[tuple[str, ...], npt.NDArray[np.float64]]:
+    """Group the pairs by KEYS, as the policy's values and the baseline's."""
     positions: dict[tuple[str, ...], list[int]] = {}
     for position, key in enumerate(zip(*(pairs[name].tolist() for name in KEYS), strict=True)):
         positions.setdefault(key, []).append(position)
     values = pairs[["value", "baseline"]].to_numpy(dtype=np.float64)
-    for (policy, workload, name, part), rows in positions.items():
-        row = _row(policy, workload, known[name], part, values[rows], collected)
-        if row is not None:
-            row["family"] = PRIMARY if (name, part) in primary else SECONDARY
-            families.setdefault((policy, workload), []).append(row)
+    return {key: values[rows].T for key, rows in positions.items()}
+
+
+def _frame(
+    known: Mapping[str, Metric],
+    pairs: pd.DataFrame,
+    collected: Collected,
+    primary: Set[Key],
+    baseline: str = "",
+    estimates: Mapping[tuple[str, ...], Estimate] | None = None,
+) -> pd.DataFrame:
+    families: dict[tuple[str, str], list[dict[str, Any]]] = {}
+    samples = _samples(pairs)
+    estimates = _estimates(None, known, pairs, collected) if estimates is None else estimates
+    for key, estimate in estimates.items():
+        policy, workload, name, part = key
+        row = _row(key, known[name], estimate, samples[key][0] - samples[key][1], collected)
+        row["family"] = PRIMARY if (name, part) in primary else SECONDARY
+        families.setdefault((policy, workload), []).append(row)
     for family in families.values():
         _correct(family)
         _mark_incomparable(family, collected, baseline)
@@ -409,10 +480,10 @@ def _correct(family: Sequence[dict[str, Any]]) -> None:
     """Fill ``p_holm`` and ``verdict``. Only primary metrics are tested. Those that restate each other (scheduled and
     unscheduled pods: differences proportional pair by pair) are one test, and those equal in every pair are none."""
     primary = [row for row in family if row["family"] == PRIMARY]
-    tests: dict[tuple[float, ...], float] = {row["shape"]: row["p"] for row in primary if row["shape"]}
+    tests = {row["shape"]: row["p"] for row in primary if row["shape"] and not math.isnan(row["p"])}
     adjusted = dict(zip(tests, statistics.holm(list(tests.values())), strict=True))
     for row in family:
-        tested = row["family"] == PRIMARY
+        tested = row["family"] == PRIMARY and not math.isnan(row["p"])
         row["p_holm"] = float(adjusted.get(row["shape"], row["p"])) if tested else math.nan
         row["verdict"] = _verdict(row)
 
@@ -425,18 +496,16 @@ def _shape(differences: Sequence[float]) -> tuple[float, ...]:
 
 
 def _row(
-    policy: str, workload: str, metric: Metric, part: str, pairs: npt.NDArray[np.float64], collected: Collected
-) -> dict[str, Any] | None:
-    key = f"{policy}\0{workload}\0{metric.name}\0{part}"
-    values, baseline = pairs.T
-    # Differences between windows or draws are dominated by the few busiest.
-    varied = workload in collected.replicate_kinds
-    found = statistics.paired_difference(values, baseline, key=key, interval="skew-adjusted" if varied else "auto")
-    if found.n == 0:
-        return None
-    pods = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs))
-    relative = statistics.relative_difference(values, baseline)
-    notes = [*_notes(found, len(pairs), metric, pods), *_skew_note(found, values - baseline, metric.unit, key)]
+    key: tuple[str, ...], metric: Metric, estimate: Estimate, differences: npt.NDArray[np.float64], collected: Collected
+) -> dict[str, Any]:
+    policy, workload, _, part = key
+    found, relative = estimate.found, estimate.relative
+    common = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs), {})
+    if (policy, workload) in collected.batching:
+        notes = list(_notes(found, found.n, metric, [common[ALL_WINDOWS]] if common else None))
+    else:
+        notes = list(_notes(found, len(differences), metric, list(common.values())))
+        notes += _skew_note(found, differences, metric.unit, "\0".join(key))
     return {
         "policy": policy, "workload": workload, "metric": metric.name, "part": part,
         "title": metric.label(part), "unit": metric.unit, "better": metric.better,
@@ -444,7 +513,7 @@ def _row(
         "relative": relative[0], "relative_lo": relative[1], "relative_hi": relative[2],
         "effect": found.effect, "rank_biserial": found.rank_biserial,
         "p": found.p, "p_wilcoxon": found.p_wilcoxon, "p_permutation": found.p_permutation,
-        "n": found.n, "method": found.method, "note": "; ".join(notes), "shape": _shape((values - baseline).tolist()),
+        "n": found.n, "method": found.method, "note": "; ".join(notes), "shape": _shape(differences.tolist()),
     }  # fmt: skip
 
 
@@ -453,7 +522,7 @@ def _skew_note(
 ) -> Iterable[str]:
     """Describe the studentised interval for skewed differences, where its coverage is better."""
     d = differences[np.isfinite(differences)]
-    if found.method.startswith("skew-adjusted"):
+    if found.method == WIDENED:
         return
     if math.isnan(found.low) or len(d) < SKEWED_FROM or abs(statistics.skewness(d)) < SKEWED:
         return

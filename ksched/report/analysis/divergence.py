@@ -14,7 +14,6 @@ from typing import Any
 import pandas as pd
 
 from ksched.errors import InputError
-from ksched.report.analysis.collection import joined
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.numbers import scale
 
@@ -73,9 +72,9 @@ def first_divergences(comparison: Comparison, entries: Sequence[Mapping[str, Any
     found = []
     try:
         for entry in entries:
-            policy, baseline = (_name(entry[side], comparison.compared) for side in ("policy", "baseline"))
-            workload = workloads.get((policy, entry["run"]))
-            if baseline == comparison.baseline and workload is not None:
+            policy, baseline = (_name(comparison, entry, side) for side in ("policy", "baseline"))
+            workload = workloads.pop((policy, entry["run"]), None) if baseline == comparison.baseline else None
+            if workload is not None and policy != baseline:
                 found.append(Divergence(policy, baseline, workload, entry["decision"], entry))
     except (KeyError, TypeError, AttributeError) as error:
         raise InputError(
@@ -96,8 +95,8 @@ def _read(path: Path) -> dict[str, Any]:
     return document if isinstance(document, dict) and document.get("version") == VERSION else {}
 
 
-def _name(axes: Mapping[str, str], compared: Sequence[str]) -> str:
-    return joined({str(k): str(v) for k, v in axes.items()}, list(compared))
+def _name(comparison: Comparison, entry: Mapping[str, Any], side: str) -> str:
+    return comparison.policy_of({str(k): str(v) for k, v in {**entry.get("workload", {}), **entry[side]}.items()})
 
 
 def divergence_table(found: Sequence[Divergence]) -> pd.DataFrame:

@@ -11,18 +11,20 @@ import math
 import os
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from ksched.errors import InputError
 from ksched.report import statistics
-from ksched.report.analysis.comparison import metric_pairs
+from ksched.report.analysis.batches import REASONS
+from ksched.report.analysis.comparison import pairs_and_estimates
 from ksched.report.analysis.primary import find_name
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import STOP_FILE
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import scale
 from ksched.report.page.terms import name_of
+from ksched.report.statistics.heavy_tails import WIDENED
 
 _WIDTH = re.compile(r"\s*([0-9]*\.?[0-9]+)\s*(%?)\s*")
 
@@ -76,12 +78,13 @@ def judge(directory: Path, target: Target, seeds: Sequence[str], total: int) -> 
     """Evaluate only the finished runs of ``seeds`` (of ``total`` in the file) and record the verdict in DIR/until.json.
     InputError when the baseline's mean is zero and the width relative to it."""
     results = open_results(directory).of_seeds(seeds)
-    pairs = metric_pairs(results, {target.metric.name: target.metric})
+    pairs, estimates = pairs_and_estimates(results, {target.metric.name: target.metric})
     if target.part:
         pairs = pairs[pairs["part"] == target.part]
     states: dict[str, tuple[float, statistics.Precision]] = {}
     for (policy, workload, part), group in pairs.groupby(["policy", "workload", "part"], sort=False):
-        base = abs(float(group["baseline"].mean()))
+        estimate = estimates.get((str(policy), str(workload), target.metric.name, str(part)))
+        base = math.nan if estimate is None else abs(estimate.found.baseline)
         label = ", ".join(str(name) for name in (policy, workload, part) if name)
         if target.relative and base == 0:
             raise InputError(
@@ -89,13 +92,21 @@ def judge(directory: Path, target: Target, seeds: Sequence[str], total: int) -> 
                 where="--until",
                 hint=f"give a width in {target.metric.unit or 'the unit of the metric'}, without the % sign",
             )
-        if not math.isnan(base):
+        if estimate is not None:
             width = target.width * base / 100 if target.relative else target.width
-            states[label] = (base, statistics.enough(group["diff"].to_numpy(), width))
+            states[label] = (base, _as_displayed(statistics.enough(group["diff"].to_numpy(), width), estimate.found))
     enough = bool(states) and all(state.enough for _, state in states.values())
     stop = Stop(enough, _text(target, states, len(seeds), total, enough))
     write_stop(directory, stop, [run.run_id for run in results.finished])
     return stop
+
+
+def _as_displayed(state: statistics.Precision, found: statistics.PairedDifference) -> statistics.Precision:
+    """Judge draws and windows by the interval that the report shows, which is wider than Student's or absent."""
+    if found.method != WIDENED and not found.note.startswith(REASONS):
+        return state
+    width = found.high - found.low
+    return replace(state, enough=state.enough and width <= state.target, width=width)
 
 
 def _text(
@@ -116,7 +127,9 @@ def _text(
             f"{asked}: reached after {seeds} of {total} seeds (widest: {label}, {width}). Sequential stopping "
             "slightly lowers coverage."
         )
-    needed = f"about {widest.needed:,} seeds would be needed"
+    if math.isnan(widest.width):
+        return f"{asked}: not reached with {seeds} of {total} seeds ({label} has no interval)."
+    needed = f"about {max(widest.needed, seeds + 1):,} seeds would be needed"
     return f"{asked}: not reached with {seeds} of {total} seeds (widest: {label}, {width}; {needed})."
 
 

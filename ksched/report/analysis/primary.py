@@ -1,6 +1,6 @@
 """The primary metrics: the small family that decides, corrected together. All other metrics are exploratory.
 
-An experiment declares its family before it is run, ``primary: [scheduled_pods, pending_p99, imbalance_mean.gpu]``: a
+An experiment declares its family before it is run, ``primary: [scheduled_pods, job_wait_p99, imbalance_mean.gpu]``: a
 metric by name, or one part of it after a dot. Testing everything that can be measured would need a correction so
 strict that no small experiment shows anything; choosing the family after looking at the results would be no test.
 """
@@ -14,12 +14,13 @@ from typing import Any
 import pandas as pd
 
 from ksched.errors import InputError, nearest
+from ksched.report.data.results import Results
 from ksched.report.metrics.registry import Metric
 
 Key = tuple[str, str]
 """(metric, part)"""
 
-_OF_PODS = ("scheduled_pods", "pending_p99", "pending_mean")
+_OF_PODS = ("scheduled_pods", "job_wait_p99", "job_wait_mean")
 _OF_RESOURCE = ("stranded", "imbalance", "allocation")
 _LAST = ("makespan", "failed_pods")
 
@@ -32,8 +33,8 @@ def asked_about(experiment: Mapping[str, Any]) -> list[Key]:
 
 
 def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:
-    """Choose the default family: the inferred metrics, then scheduled pods, p99 and mean pending
-    time, stranded capacity, imbalance and allocation of the resource most in demand under the baseline, makespan,
+    """Choose the default family: the inferred metrics, then scheduled pods, p99 and mean job
+    wait, stranded capacity, imbalance and allocation of the resource most in demand under the baseline, makespan,
     failed pods.
 
     Cluster state metrics are means over time, or final values in an untimed replay (``timed`` false); times have no
@@ -42,6 +43,21 @@ def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:
     statistic = "mean" if timed else "final"
     states = [(f"{name}_{statistic}", resource) for resource in pressed[:1] for name in _OF_RESOURCE]
     return [*((name, "") for name in _OF_PODS), *states, *((name, "") for name in _LAST)]
+
+
+def declared_primary(results: Results) -> list[str]:
+    """Return the names under ``primary:`` in the experiment file; empty when there are none."""
+    declared = results.experiment.get("primary") or []
+    if not isinstance(declared, list):
+        raise InputError("expected a list of metrics", where=results.where("primary"))
+    return [str(name) for name in declared]
+
+
+def primary_names(results: Results, known: Mapping[str, Metric]) -> list[str]:
+    """Name the primary metrics without their parts, which needs no table of a run."""
+    keys = [find_name(text, known, where=results.where("primary")) for text in declared_primary(results)]
+    timed = any(run.pending_time_meaningful for run in results.finished)
+    return [name for name, _ in keys or [*asked_about(results.experiment), *default_primary([""], timed=timed)]]
 
 
 def named_primary(

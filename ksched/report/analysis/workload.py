@@ -39,9 +39,10 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
     if run.run.pending_time_meaningful and len(replicas):
         submitted = seconds(replicas["t_submit_us"])
         begin, end = np.nanmin(submitted), np.nanmax(submitted)
+        span = float(end - begin)
         if run.run.replicate.get("measure_to_us") is not None:
-            begin, end = np.divide(run.interval_us, 1e6)
-        if span := float(end - begin):
+            end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
+        if span:
             nominal = replicas["nominal_s"].to_numpy(dtype="float64")
             lifetime = np.fmin(seconds(replicas["t_end_us"]), end) - submitted
             weights = np.where(np.isnan(nominal), lifetime, nominal) / span

@@ -20,7 +20,7 @@ def waiting(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     """Draw the share of pods bound within so many seconds; ``frame`` is that of distributions.waiting."""
     lowest = math.floor(min(90.0, float(frame["lo"].min())) / 10) * 10
     caption = "The curve ends below 100% if some pods never started. Band: range over replicates."
-    return Figure("pending", "CDF of wait", caption, _curves(comparison, frame, "Wait (s)", "Pods (%)", lowest))
+    return Figure("pending", "CDF of wait per pod", caption, _curves(comparison, frame, "Wait (s)", "Pods (%)", lowest))
 
 
 def completion(comparison: Comparison, frame: pd.DataFrame) -> Figure:

@@ -35,7 +35,9 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
             panels.append(_panel(comparison, selected, name, column.metric))
     if not panels:
         return []
-    caption = "Dot: one run; bar: the mean."
+    caption = (
+        "Dot: one window; bar: their mean." if workload in comparison.continuous else "Dot: one run; bar: the mean."
+    )
     if behind := [policy for policy in comparison.policies if comparison.shortfalls(policy, workload)]:
         caption += f" {listed(behind)} did less work."
     return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MOST_PANELS})]

@@ -78,7 +78,8 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
     spec["resolve"]["axis"] = {"x": "independent"}
     marked = f"Diamond and dashed line: the baseline, {comparison.baseline}."
     if axis not in comparison.compared:
-        marked = f"Every point is paired with {comparison.baseline} at the same {axis}."
+        place = "" if axis in comparison.variants else f" at the same {axis}"
+        marked = f"Every point is paired with {comparison.baseline}{place}."
     if ringed:
         marked += " A ringed point did less work than another and cannot be the best."
     caption = f"Baseline mean plus the mean paired difference, with its unadjusted 95% CI. {marked}"

@@ -30,11 +30,14 @@ def energy_options(run: RunTables) -> EnergyOptions | None:
 
 
 def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequence[float] = 1.0) -> float:
-    """Integrate the power of all nodes over the run, weighting each hour of the day by its ``rate``."""
+    """Integrate the power of all nodes over the run or its window, weighting each hour by its ``rate``."""
     edges, paid = _paid_hours(run.run.t_end_us, rate)
-    found = _intervals(run.with_warm_up)
+    found = _intervals(run.replay)
     watts = np.where(found["down"], 0.0, _watts(found, options))
-    hours = np.interp(found["end"], edges, paid) - np.interp(found["begin"], edges, paid)
+    hours = sum(
+        np.interp(found["end"].clip(*period), edges, paid) - np.interp(found["begin"].clip(*period), edges, paid)
+        for period in (run.periods_us if run.run.is_window_of_replay else [(0, run.run.t_end_us)])
+    )
     return float((watts * hours).sum()) * options.overhead / 1000
 
 

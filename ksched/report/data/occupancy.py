@@ -25,17 +25,16 @@ def node_capacity(nodes: pd.DataFrame, resource: str) -> Ints:
 
 def measured_us(run: RunTables, begins: npt.ArrayLike, ends: npt.ArrayLike) -> npt.NDArray[np.float64]:
     """Return how many microseconds of each period lie in the run's measurement interval."""
-    begin, end = run.interval_us
-    return np.asarray(np.minimum(ends, end) - np.maximum(begins, begin), dtype=np.float64).clip(min=0)
+    overlaps = (np.minimum(ends, end) - np.maximum(begins, begin) for begin, end in run.periods_us)
+    return np.asarray(sum(np.asarray(overlap, dtype=np.float64).clip(min=0) for overlap in overlaps))
 
 
 @once_a_run
 def mean_capacity(run: RunTables) -> dict[str, float]:
     """Return the cluster's mean capacity over the measurement interval, for each resource that it has."""
     added, removed = _lifetimes(run)
-    begin, end = run.interval_us
-    removed = np.where(removed > run.run.t_end_us, end, removed)
-    present = measured_us(run, added, removed) / (end - begin) if end > begin else 1.0
+    removed = np.where(removed > run.run.t_end_us, run.interval_us[1], removed)
+    present = measured_us(run, added, removed) / run.duration_us if run.duration_us else 1.0
     totals = {resource: float((node_capacity(run.nodes, resource) * present).sum()) for resource in REQUEST}
     return {resource: total for resource, total in totals.items() if total > 0}
 
@@ -154,4 +153,4 @@ def cluster_states(run: RunTables) -> pd.DataFrame:
 def state_series(run: RunTables, measure: str) -> pd.DataFrame:
     """Return the table to read a measure from: the exact states where they exist, otherwise the samples."""
     is_exact = run.run.pending_time_meaningful and measure in ("allocated", "imbalance")
-    return cluster_states(run.with_warm_up) if is_exact else run.samples
+    return cluster_states(run.replay) if is_exact else run.samples

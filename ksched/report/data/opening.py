@@ -10,6 +10,7 @@ from typing import Any
 from ksched.documents import read_document
 from ksched.errors import InputError
 from ksched.report.data.results import FailedRun, Results, Run
+from ksched.report.data.windows import select_window
 from ksched.result_directory.layout import SCHEMA_VERSION
 
 _RERUN = "run the experiment again with this version of ksched into a new directory (ksched run ... -o DIR)"
@@ -34,7 +35,8 @@ def open_results(directory: Path | str) -> Results:
     facts = {p.name: _read_facts(p) for p in folders if not p.name.endswith(".failed")}
     cells = _cells(plan)
     finished = [
-        _run(runs_directory / run_id, facts[run_id], axes, experiment) for run_id, axes in _finished_cells(facts, cells)
+        select_window(_run(runs_directory / run_id, facts[run_id], axes, experiment))
+        for run_id, axes in _finished_cells(facts, cells)
     ]
     failed = _failed(folders, facts, cells)
     if not finished:

@@ -16,9 +16,9 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from copy import copy
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
+from itertools import groupby
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -31,6 +31,7 @@ import pyarrow.parquet as pq
 from ksched.accounting import derive_accounts, held_node, states
 from ksched.errors import InputError, nearest
 from ksched.report.data.job_classes import classify_jobs, positions
+from ksched.report.data.windows import row_times, whole_replay
 from ksched.result_directory.axes import axis_columns, displaced_columns, result_columns
 from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
@@ -92,6 +93,11 @@ class Run:
     def replicate(self) -> Mapping[str, Any]:
         """The window or draw of the workload that the seed selects; empty if all seeds replay one workload."""
         return self.config.get("replicate") or {}
+
+    @property
+    def is_window_of_replay(self) -> bool:
+        """Whether this cell measures a part of a continuous replay. The run's own tables hold all of that replay."""
+        return bool(self.replicate.get("continuous"))
 
     def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         """Read one table of this run as Arrow. Raise InputError when it is missing, damaged or lacks a column.
@@ -181,6 +187,20 @@ class RunTables:
         self.run = run
         self._optional: dict[str, pd.DataFrame | None] = {}
         self._unmeasured: RunTables | None = None
+        self._replay: RunTables | None = None
+
+    def of_window(self, run: Run) -> RunTables:
+        """Return the tables as another cell of the same stored run measures them, without reading them again."""
+        view = RunTables(run)
+        view._replay, view._optional = self.replay, self._optional
+        return view
+
+    @property
+    def replay(self) -> RunTables:
+        """The tables of all jobs, shared by the windows of a replay. Use them for what no interval limits."""
+        if self._replay is None and self.run.is_window_of_replay:
+            self._replay = RunTables(whole_replay(self.run))
+        return self._replay or self.with_warm_up
 
     @property
     def measured(self) -> RunTables:
@@ -192,13 +212,13 @@ class RunTables:
 
     @cached_property
     def _measured_jobs(self) -> RunTables | None:
-        begin, end = (self.run.replicate[key] for key in ("measure_from_us", "measure_to_us"))
         submitted = self.job_records["t_submit_us"].to_numpy(dtype="float64", na_value=np.nan)
-        jobs = self.job_records["job"][(submitted >= begin) & (submitted < (np.inf if end is None else end))]
+        jobs = self.job_records["job"][self.is_measured(submitted)]
         if len(jobs) == len(submitted):
             return None
         measured = self._subset(is_among(self.pods["job"], jobs), is_among(self.replicas["job"], jobs))
-        measured._unmeasured = copy(self)  # a reference cycle would keep the tables in memory
+        measured._unmeasured = RunTables(self.run)  # a copy: a reference cycle would keep the tables in memory
+        measured._unmeasured.__dict__.update(self.__dict__)
         return measured
 
     @property
@@ -208,13 +228,38 @@ class RunTables:
 
     @cached_property
     def interval_us(self) -> tuple[int, int]:
-        """The interval that time averages cover: a replicate's measurement interval, otherwise the whole run."""
+        """The span of :attr:`periods_us`: a replicate's measurement interval, otherwise the whole run."""
         begin, end = self.run.replicate.get("measure_from_us", 0), self.run.replicate.get("measure_to_us")
-        if end is None:
+        if end is None or self.run.replicate.get("includes_drain"):
             end = self.run.t_end_us
         elif (self.with_warm_up.replicas["state"] == states.STILL_RUNNING).any():
             end = min(end, self.run.t_end_us)  # a horizon cut the run off; otherwise the cluster stays idle
         return begin, max(begin, end)
+
+    @cached_property
+    def periods_us(self) -> list[tuple[int, int]]:
+        """The periods that time averages cover. There are several where windows with gaps are measured together."""
+        last = self.interval_us[1]
+        periods = self.run.replicate.get("periods") or [self.interval_us]
+        return [(min(begin, last), min(end, last)) for begin, end in periods]
+
+    @property
+    def duration_us(self) -> int:
+        """The total length of :attr:`periods_us`."""
+        return sum(end - begin for begin, end in self.periods_us)
+
+    def is_measured(self, times_us: npt.ArrayLike) -> npt.NDArray[np.bool_]:
+        """Test each time for lying in the run's window, windows or draw; without those, every time does."""
+        replicate = self.run.replicate
+        periods = replicate.get("periods") or [(replicate.get("measure_from_us", 0), replicate.get("measure_to_us"))]
+        edges = np.array([np.inf if time is None else time for period in periods for time in period], dtype=np.float64)
+        times = np.asarray(times_us, dtype=np.float64)
+        return np.asarray(np.searchsorted(edges, times, side="right") % 2 == 1)
+
+    def in_window(self, table: str) -> pd.DataFrame | None:
+        """Read an optional table that has a column ``t_us``; for a window of a replay, only the rows within it."""
+        rows = self.optional(table)
+        return rows[self.is_measured(rows["t_us"])] if rows is not None and self.run.is_window_of_replay else rows
 
     def of_measured_jobs(self, table: str) -> pd.DataFrame | None:
         """Read an optional table that has a column ``workload``, without the rows of jobs outside the interval."""
@@ -227,53 +272,62 @@ class RunTables:
     def _derived(self) -> dict[str, pa.Table]:
         return {} if "jobs" in self.run.counts else self.run._derive_accounts()
 
-    def _account(self, table: str) -> pd.DataFrame:
-        return to_pandas(self._derived.pop(table)) if table in self._derived else self.run.table(table)
+    def _shared(self, name: str) -> pd.DataFrame | None:
+        """Return a table of the whole replay, if this is a window of one."""
+        return getattr(self.replay, name) if self._replay or self.run.is_window_of_replay else None
+
+    def _table(self, table: str) -> pd.DataFrame:
+        if (shared := self._shared("job_records" if table == "jobs" else table)) is not None:
+            return shared
+        is_derived = table in ("pods", *_ACCOUNTS) and table in self._derived
+        return to_pandas(self._derived.pop(table)) if is_derived else self.run.table(table)
 
     @cached_property
     def pods(self) -> pd.DataFrame:
         """One row per attempt of a replica. Tables stored by earlier versions are corrected to today's schema."""
-        return self._account("pods")
+        return self._table("pods")
 
     @cached_property
     def replicas(self) -> pd.DataFrame:
         """One row per pod that a job asked for, over all its attempts."""
-        return self._account("replicas")
+        return self._table("replicas")
 
     @cached_property
     def job_records(self) -> pd.DataFrame:
         """The result table ``jobs``, in every replay mode."""
-        return self._account("jobs")
+        return self._table("jobs")
 
     @cached_property
     def held_node(self) -> npt.NDArray[np.bool_]:
         """For each row of ``pods``, whether it was bound to a node that accepted it."""
+        if self._replay:
+            return self._replay.held_node
         return held_node(pa.table({name: pa.array(self.pods[name]) for name in ("t_scheduled_us", "reason")}))
 
     @cached_property
     def replica_rows(self) -> npt.NDArray[np.intp]:
         """For each row of ``pods``, the position of its replica in ``replicas``; -1 for a surplus pod."""
-        return find_replicas(self.pods, self.replicas)
+        return self._replay.replica_rows if self._replay else find_replicas(self.pods, self.replicas)
 
     @cached_property
     def nodes(self) -> pd.DataFrame:
         """One row per node."""
-        return self.run.table("nodes")
+        return self._table("nodes")
 
     @cached_property
     def samples(self) -> pd.DataFrame:
         """The state of the cluster over time."""
-        return self.run.table("samples")
+        return self._table("samples")
 
     @cached_property
     def decisions(self) -> pd.DataFrame:
         """One row per scheduling decision."""
-        return self.run.table("decisions")
+        return self._table("decisions")
 
     @cached_property
     def events(self) -> pd.DataFrame:
         """Events of the run."""
-        return self.run.table("events")
+        return self._table("events")
 
     @cached_property
     def fragmentation(self) -> pd.DataFrame | None:
@@ -319,7 +373,7 @@ class RunTables:
 
     def _subset(self, kept: npt.NDArray[np.bool_], replicas: npt.NDArray[np.bool_]) -> RunTables:
         limited = RunTables(self.run)
-        limited._unmeasured = self._unmeasured
+        limited._unmeasured, limited._replay = self._unmeasured, self._replay
         limited._optional = self._optional
         for name in ("nodes", "samples", "resources"):
             if name in self.__dict__:
@@ -418,6 +472,10 @@ class Results:
         noted = read_json(self.directory / STOP_FILE)
         return str(noted["text"]) if noted.get("run_ids") == sorted({run.run_id for run in self.finished}) else ""
 
+    def where(self, key: str) -> str:
+        """Locate a key of the experiment file, for an error."""
+        return f"{self.directory / 'experiment.yaml'}: {key}"
+
     def of_seeds(self, seeds: Sequence[str]) -> Results:
         """Restrict the results to some seeds."""
         kept = set(seeds)
@@ -475,6 +533,8 @@ class Results:
         ``where`` keeps runs by axis value::
 
         results.table("samples", ["t_us", "allocated_cpu"], policy="best-fit")
+
+        A window of a replay has the rows of the jobs submitted in it or, in a table with ``t_us``, those of its time.
         """
         for axis in where:
             if axis not in self.axes:
@@ -485,16 +545,29 @@ class Results:
                     hint=f"did you mean {guess!r}?" if guess else f"axes: {', '.join(self.axes)}",
                 )
         frames = []
-        for run in self.finished:
-            if all(run.axes.get(axis) == str(value) for axis, value in where.items()):
-                frame = run.table(name, columns).rename(columns=displaced_columns(name, self.axis_columns.values()))
-                free = axis_columns(self.axis_columns.values(), list(frame.columns))
-                for position, (axis, column) in enumerate(self.axis_columns.items()):
-                    frame.insert(position, free[column], run.axes.get(axis))
-                frames.append(frame)
+        runs = [run for run in self.finished if all(run.axes.get(axis) == str(value) for axis, value in where.items())]
+        for run, rows in _rows_by_cell(runs, name, columns):
+            frame = rows.rename(columns=displaced_columns(name, self.axis_columns.values()))
+            free = axis_columns(self.axis_columns.values(), list(frame.columns))
+            for position, (axis, column) in enumerate(self.axis_columns.items()):
+                frame.insert(position, free[column], run.axes.get(axis))
+            frames.append(frame)
         return (
             pd.concat(frames, ignore_index=True) if frames else pd.DataFrame(columns=list(self.axis_columns.values()))
         )
+
+
+def _rows_by_cell(runs: Sequence[Run], name: str, columns: Sequence[str] | None) -> Iterator[tuple[Run, pd.DataFrame]]:
+    """Read a table of each cell. The consecutive windows of a replay share one reading."""
+    for _, group in groupby(runs, key=lambda run: run.run_id):
+        cells = list(group)
+        table, times = cells[0].arrow(name, columns), None
+        if cells[0].is_window_of_replay:
+            with cells[0]._open(name) as file:
+                keys = [key for key in ("t_us", "job", "workload") if key in file.schema_arrow.names]
+            times = row_times(cells[0], cells[0].arrow(name, keys)) if keys else None
+        for run in cells:
+            yield run, to_pandas(table if times is None else table.filter(pa.array(RunTables(run).is_measured(times))))
 
 
 def natural_key(text: str) -> tuple[int, float, str]:

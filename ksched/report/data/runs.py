@@ -20,7 +20,7 @@ import pandas as pd
 
 from ksched.errors import InputError, nearest
 from ksched.report.data.opening import open_results
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import SEED_AXIS, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.result_directory.axes import axis_columns, axis_filter, check_axis
 from ksched.result_directory.layout import (
@@ -93,14 +93,12 @@ def list_runs(directory: Path | str) -> Listing:
 def _runs(directory: ResultDirectory, plan: Mapping[str, Any]) -> Iterator[ListedRun]:
     planned = {run["run_id"]: run for run in plan["runs"]}
     for run_id, run in planned.items():
-        yield ListedRun(
-            run_id,
-            directory.state(run_id),
-            run["axes"],
-            run["cells"],
-            directory.facts(run_id),
-            directory.timing(run_id),
-        )
+        by_seed: dict[str | None, list[Mapping[str, str]]] = {}
+        for cell in run["cells"]:  # each window of a replay has a row
+            by_seed.setdefault(cell.get(SEED_AXIS), []).append(cell)
+        state, facts, timing = directory.state(run_id), directory.facts(run_id), directory.timing(run_id)
+        for seed, cells in by_seed.items():
+            yield ListedRun(run_id, state, run["axes"] | ({SEED_AXIS: seed} if seed else {}), cells, facts, timing)
     for run_id in directory.run_ids():
         if run_id not in planned:
             facts = directory.facts(run_id)
@@ -114,9 +112,9 @@ def results(
     status: str | None = None,
     metrics: Iterable[Metric | str] = (),
 ) -> pd.DataFrame:
-    """Return one row per run: its axes, then RUN_COLUMNS of ksched.result_directory.layout: run_id, status, version of
-    Kubernetes, numbers of pods and decisions, end in virtual seconds, wall-clock and CPU seconds, peak memory of its
-    process, ``error`` if it failed.
+    """Return one row per run or window: its axes, then RUN_COLUMNS of ksched.result_directory.layout: run_id, status,
+    version of Kubernetes, numbers of pods and decisions, end in virtual seconds, wall-clock and CPU seconds, peak
+    memory of its process, ``error`` if it failed.
 
     ``only`` and ``status`` filter as on the command line; ``metrics`` (names, or ``file.py:function``) adds a column
     each, NaN for runs that are not finished; an axis called like one of them is the column ``axis_<name>``. Several
@@ -209,7 +207,9 @@ def _frame(
     names = axis_columns(listing.axes, measured)
     frame = pd.DataFrame(
         [
-            _summary(run) | {names.get(axis, axis): value for axis, value in axes.items()} | values.get(run.run_id, {})
+            _summary(run)
+            | {names.get(axis, axis): value for axis, value in axes.items()}
+            | values.get((run.run_id, axes.get(SEED_AXIS)), {})
             for run, axes in rows
         ],
         columns=[*names.values(), *(name for name in RUN_COLUMNS if name not in listing.axes), *measured],
@@ -238,16 +238,16 @@ def _summary(run: ListedRun) -> dict[str, Any]:
     return dict(zip(RUN_COLUMNS, values, strict=True))
 
 
-def _values(listing: Listing, metrics: Sequence[Metric]) -> dict[str, dict[str, float]]:
-    """Map run id -> column -> value; a metric with parts has a column for each, ``allocation_mean.gpu``."""
-    wanted = {run.run_id for run in listing.runs if run.status == "done"}
+def _values(listing: Listing, metrics: Sequence[Metric]) -> dict[tuple[str, str | None], dict[str, float]]:
+    """Map (run id, seed) -> column -> value; a metric with parts has a column for each, ``allocation_mean.gpu``."""
+    wanted = {(run.run_id, run.axes.get(SEED_AXIS)) for run in listing.runs if run.status == "done"}
     if not metrics or not wanted:
         return {}
-    found: dict[str, dict[str, float]] = {}
+    found: dict[tuple[str, str | None], dict[str, float]] = {}
     for run in open_results(listing.directory.root).finished:
-        if run.run_id in wanted and run.run_id not in found:
+        if (key := (run.run_id, run.axes.get(SEED_AXIS))) in wanted and key not in found:
             tables = RunTables(run)
-            found[run.run_id] = {
+            found[key] = {
                 f"{metric.name}.{part}" if part else metric.name: value
                 for metric in metrics
                 for part, value in metric(tables).items()
@@ -314,6 +314,7 @@ def _find(reference: str) -> ListedRun:
         found = [run for run in listing.select(selector.split(",")).runs if run.status in ("done", "failed")]
     else:
         found = [run for run in listing.runs if run.facts and run.run_id.startswith(selector.removesuffix(FAILED))]
+    found = list({run.run_id: run for run in found}.values())
     if len(found) == 1:
         return found[0]
     raise InputError(

@@ -22,7 +22,7 @@ from ksched.report.data.job_classes import (
 )
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import REDUCED, Metric, metric
-from ksched.report.views.shares import capacity, held, integral, owner_codes, shares_over_time
+from ksched.report.views.shares import capacity, held, integral, mean_shares, owner_codes
 
 _STATISTICS = ("mean", "p99")
 _VALUES = {
@@ -81,8 +81,7 @@ def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
 
 def _share(by: str) -> Metric:
     def function(run: RunTables) -> Mapping[str, float]:
-        shares = shares_over_time(run.with_warm_up, by, points=1)
-        return {str(name): 100 * float(values.iloc[0]) for name, values in shares.items()}
+        return {name: 100 * share for name, share in mean_shares(run.with_warm_up, by).items()}
 
     return Metric(
         f"share_by_{by}", f"Share by {by}", "%", "none", function,

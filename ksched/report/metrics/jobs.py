@@ -50,10 +50,9 @@ JOB_COUNTS = (
 @metric("goodput", title="Goodput", unit="%", better="higher")
 def goodput(run: RunTables) -> Mapping[str, float]:
     """Useful CPU-seconds and GPU-seconds, at nominal speed, as a share of the cluster's capacity over the run."""
-    begin, end = run.interval_us
-    if not run.run.pending_time_meaningful or begin == end:
+    if not run.run.pending_time_meaningful or not run.duration_us:
         return {}
-    offered = {resource: milli / 1000 * (end - begin) / 1e6 for resource, milli in mean_capacity(run).items()}
+    offered = {resource: milli / 1000 * run.duration_us / 1e6 for resource, milli in mean_capacity(run).items()}
     return {part: 100 * _useful_work(run, part) / offered[part] for part in _WORK_RESOURCES if part in offered}
 
 

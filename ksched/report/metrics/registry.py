@@ -33,7 +33,7 @@ import numpy as np
 
 from ksched import features
 from ksched.errors import InputError, PluginError, nearest
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import Results, RunTables
 
 Better = Literal["lower", "higher", "none"]
 Outcome = float | Mapping[str, float]
@@ -137,6 +137,14 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     for given in extra:
         _add(found, _of(given, "metrics"), "metrics")
     return found
+
+
+def metrics_of(results: Results, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
+    """Collect the metrics of some results: built-in, installed, named in the experiment file, and ``more``."""
+    named, where = results.experiment.get("metrics") or [], results.where("metrics")
+    if not isinstance(named, list):
+        raise InputError("expected a list of module:function or path/to/file.py:function", where=where)
+    return all_metrics([*(find_metric(str(one), base=results.origin, where=where) for one in named), *more])
 
 
 def find_metric(reference: str, *, base: Path | None = None, where: str | None = None) -> Metric:

@@ -35,10 +35,10 @@ def headline_columns(comparison: Comparison) -> list[Column]:
     timed = any(run.pending_time_meaningful for run in comparison.results.finished)
     statistic = "mean" if timed else "final"
     resources = resources_by_pressure(comparison)
-    wanted = [*comparison.primary, ("scheduled_pods", ""), ("job_completion_mean", ""), ("pending_p95", "")]
+    wanted = [*comparison.primary, ("scheduled_pods", ""), ("job_completion_mean", ""), ("job_wait_p95", "")]
     wanted += [(f"stranded_{statistic}", r) for r in resources[:1]]
     wanted += [(f"imbalance_{statistic}", r) for r in resources[:1]]
-    wanted += [("pending_p50", ""), ("makespan", ""), ("nodes_used", "")]
+    wanted += [("job_wait_p50", ""), ("makespan", ""), ("nodes_used", "")]
     wanted += [(f"imbalance_{statistic}", r) for r in resources[1:]]
     wanted += [(f"stranded_{statistic}", r) for r in resources[1:]]
     present = comparison.defined
@@ -65,7 +65,8 @@ def main_columns(comparison: Comparison) -> list[Column]:
     """
     busiest = comparison.resources[:1]
     if any(run.pending_time_meaningful for run in comparison.results.finished):
-        wait = "pending" if any(name.startswith("pending_") for name, _ in comparison.primary) else "job_wait"
+        chosen = {name.rpartition("_")[0] for name, _ in comparison.primary}
+        wait = "pending" if "pending" in chosen and "job_wait" not in chosen else "job_wait"
         keys = [(name, "") for name in ("job_completion_mean", f"{wait}_mean", f"{wait}_p99", "makespan")]
         keys += [("allocation_mean", resource) for resource in busiest]
     else:

@@ -168,7 +168,7 @@ def _context(comparison: Comparison) -> list[tuple[str, str]]:
     return [
         ("workloads", ", ".join(comparison.workloads[:3]) if few else str(len(comparison.workloads))),
         (f"{comparison.replicate_name}s", str(max(1, len(comparison.seeds)))),
-        ("runs", f"{len(results.finished)} of {results.planned}"),
+        ("runs", f"{len({run.run_id for run in results.finished})} of {results.planned}"),
     ]
 
 

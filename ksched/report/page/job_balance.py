@@ -40,9 +40,8 @@ def job_counts(comparison: Comparison) -> Matrix:
     ]
     workloads = len(comparison.workloads)
     corner = "jobs" if workloads == 1 else f"jobs of {workloads} workloads"
-    return Matrix(
-        "", heads, rows, corner=f"{corner} per {comparison.replicate_name}" if len(comparison.seeds) > 1 else corner
-    )
+    is_mean = len(comparison.seeds) > 1 and len(comparison.continuous) < workloads
+    return Matrix("", heads, rows, corner=f"{corner} per {comparison.replicate_name}" if is_mean else corner)
 
 
 def _total(comparison: Comparison, policy: str, metric: str) -> float:

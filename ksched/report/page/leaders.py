@@ -5,10 +5,14 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
+import numpy as np
+
 from ksched.report import statistics
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.estimates import Estimate
 from ksched.report.page.headlines import Column
 from ksched.report.page.unequal_rules import preemption_conflict
+from ksched.report.statistics.batch_means import merged
 
 FEWEST_WORKLOADS = 5
 FEWEST_POLICIES = 3
@@ -24,6 +28,8 @@ class Leaders:
     equal: tuple[str, ...]
     open: tuple[str, ...]
     excluded: tuple[str, ...] = ()
+    untested: tuple[str, ...] = ()
+    """Those of ``open`` whose difference from the leader could not be tested."""
 
 
 def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | None:
@@ -44,7 +50,9 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     seeds = {seed: 0.0 for known in differences.values() for seed in known}
     differences = {comparison.baseline: seeds, **differences}
     sign = -1 if better == "lower" else 1
-    gains = {policy: sign * sum(known.values()) / len(known) for policy, known in differences.items()}
+    estimates = {policy: comparison.estimate(policy, workload, column.metric, column.part) for policy in differences}
+    rows = {policy: comparison.row(policy, workload, column.metric, column.part) for policy in differences}
+    gains = {policy: sign * row["diff"] if row else 0.0 for policy, row in rows.items()}
     eligible = [policy for policy in gains if not comparison.shortfalls(policy, workload)]
     if not eligible:
         return None
@@ -54,9 +62,22 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     found = {policy: _difference(differences[best], differences[policy], f"{best}\0{policy}") for policy in others}
     equal = tuple(p for p in others if found[p].n and found[p].difference == 0 and _without_spread(found[p]))
     rest = [p for p in others if p not in equal]
-    p_values = statistics.holm([found[p].p for p in rest])
+    is_replay = workload in comparison.continuous
+    p_values = statistics.holm(
+        [_p_of_batches(estimates[best], estimates[p]) if is_replay else found[p].p for p in rest]
+    )
     untold = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if not p_holm < SIGNIFICANT)
-    return Leaders(best, equal, untold, excluded)
+    untested = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if math.isnan(p_holm))
+    return Leaders(best, equal, untold, excluded, untested)
+
+
+def _p_of_batches(mine: Estimate | None, other: Estimate | None) -> float:
+    """Test the difference between two policies' replays from their differences to the baseline, which is None."""
+    count = min(one.batches for one in (mine, other) if one)
+    if not count:
+        return math.nan
+    x, y = (np.zeros(count) if one is None or one.parts is None else merged(one.parts, count) for one in (mine, other))
+    return statistics.paired_difference(x, y, interval="t").p
 
 
 def _defined(differences: dict[str, float]) -> dict[str, float]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Sequence
 from statistics import fmean
 
@@ -38,7 +39,8 @@ def describe_workload(comparison: Comparison, workload: str) -> str:
     jobs, pods, nodes, span = (
         fmean(getattr(p, name) for p in profiles) for name in ("jobs", "pods", "nodes", "span_s")
     )
-    text += f", mean per {run.replicate['kind']}" if run.replicate else ""
+    if run.replicate:
+        text += ", measured windows" if workload in comparison.continuous else f", mean per {run.replicate['kind']}"
     text += f": {jobs:,.0f} jobs ({pods:,.0f} pods) on {nodes:,.0f} nodes"
     text += f", submitted over {scale('s', span).value(span)}." if span else "."
     loads = {name: fmean(p.load.get(resource, 0.0) for p in profiles) for resource, name in RESOURCE_NAMES.items()}
@@ -60,13 +62,27 @@ def scope(comparison: Comparison) -> str:
     sentences = []
     if comparison.replicate_kinds:
         varied = " or ".join(dict.fromkeys(_VARIED[kind] for kind in comparison.replicate_kinds.values()))
-        sentences += [f"The workload varies over {count} {varied}.", *_wins(comparison)]
+        opening = f"The workload varies over {count} {varied}."
+        if comparison.replicate_kinds.keys() == comparison.continuous:
+            is_whole = not any(runs[0].replicate for w in comparison.continuous for runs in comparison.runs[w].values())
+            extent = "the whole replay, which has" if is_whole else "one replay per policy, measured in"
+            opening = f"Values are those of {extent} {count} windows."
+        sentences += [opening, *_wins(comparison)]
     if fixed:
         aspects = dict.fromkeys(a for w in fixed for a in seed_variation(comparison.fingerprints.get(w, ()))[0])
         subject = f"On {listed(fixed)}, the" if sentences else "The"
         effect = f"vary {listed(list(aspects))}" if aspects else "replay the same jobs"
         sentences.append(f"{subject} {count} seeds {effect}, {only}.")
-    return " ".join(sentences)
+    return " ".join([*sentences, *_percentile_note(comparison, [separating_column(comparison)])])
+
+
+def _percentile_note(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
+    """Label percentiles that are averaged over runs. Those of the windows of a replay are pooled."""
+    if len(comparison.seeds) < 2 or comparison.continuous.issuperset(comparison.workloads):
+        return []
+    if not any(re.search(r"_p\d+$", column.metric) for column in columns):
+        return []
+    return [f"A percentile is the mean of the percentiles of the {comparison.replicate_name}s, not pooled."]
 
 
 def replicate_wins(comparison: Comparison, policy: str, column: Column) -> tuple[int, int, int]:
@@ -107,14 +123,13 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
             f"unadjusted]; pp: percentage points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm "
             "correction)."
         )
+    notes += _percentile_note(comparison, columns)
     for column in columns:
         if column.metric == "makespan":
             if any(math.isnan(comparison.mean(*cell, "makespan")) for cell in comparison.cells):
                 notes.append("Makespan is defined only if every job finishes.")
-        elif column.metric == "pending_mean":
-            notes.append("JCT is per job, wait per pod.")
         elif column.metric == "allocation_mean":
-            windowed = len(comparison.replicate_kinds)
+            windowed = sum(bool(next(iter(runs.values()))[0].replicate) for runs in comparison.runs.values())
             if windowed in (0, len(comparison.workloads)):
                 period = "the measurement interval" if windowed else "the whole run, including the drain"
                 notes.append(f"Utilisation is averaged over {period}.")

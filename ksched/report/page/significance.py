@@ -9,6 +9,7 @@ from enum import Enum
 from typing import Any
 
 from ksched.report import statistics
+from ksched.report.analysis.batches import REASONS
 from ksched.report.analysis.comparison import INCOMPARABLE, SIGNIFICANT
 from ksched.report.page.numbers import p_text
 
@@ -31,6 +32,7 @@ class Significance(Enum):
     OPEN = "the interval has zero in it"
     ONE_SEED = "a single pair has no interval"
     ONE_RUN = "all seeds give the same run"
+    ONE_REPLAY = "the windows of one replay give no independent batches"
 
 
 def significance(row: Mapping[str, Any]) -> Significance:
@@ -39,6 +41,8 @@ def significance(row: Mapping[str, Any]) -> Significance:
         return Significance.EQUAL
     if row["verdict"] in ("better", "worse", "higher", "lower", INCOMPARABLE):
         return Significance.SHOWN
+    if str(row["note"]).startswith(REASONS):
+        return Significance.ONE_REPLAY
     if row["n"] == 1:
         return Significance.ONE_SEED
     if str(row["note"]).startswith(statistics.NO_REPLICATION):
@@ -52,7 +56,7 @@ def significance(row: Mapping[str, Any]) -> Significance:
 
 
 def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
-    """State why a difference is not significant, or return "". ``tested`` is the size of the Holm family."""
+    """State why a difference has no verdict, or return "". ``tested`` is the size of the Holm family."""
     found = significance(row)
     if found in (Significance.EQUAL, Significance.SHOWN):
         return ""
@@ -60,6 +64,8 @@ def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
         return "one replicate, no CI"
     if found is Significance.ONE_RUN:
         return "identical replicates, no CI"
+    if found is Significance.ONE_REPLAY:
+        return f"no CI, because {str(row['note']).partition(';')[0]}"
     if row["verdict"] == "exploratory":
         return "not tested"
     if found is Significance.OPEN:

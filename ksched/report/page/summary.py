@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from typing import Any
 
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
+from ksched.report.analysis.grid import joined
 from ksched.report.analysis.rules import DIFFERENT_RULES
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.headlines import (
@@ -23,7 +25,7 @@ from ksched.report.page.headlines import (
 from ksched.report.page.job_balance import less_work_sentences
 from ksched.report.page.leaders import Leaders, leaders, ranks
 from ksched.report.page.numbers import Scale, change, listed, row_scale
-from ksched.report.page.overview import scope
+from ksched.report.page.overview import MOST_NAMED, scope
 from ksched.report.page.significance import Significance, caveat, significance
 from ksched.report.page.terms import clause, name_of, row_name
 from ksched.report.page.unequal_rules import preemption_conflict
@@ -54,12 +56,13 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     shown = sorted(by_significance[Significance.SHOWN], key=lambda row: order.get(row["verdict"], 2))
     found = [Statement(_qualified(row), row["verdict"] if row["verdict"] in order else "neutral") for row in shown]
     by_caveat: dict[str, list[str]] = {}
-    for one in (Significance.LIKELY, Significance.ONE_SEED, Significance.ONE_RUN):
+    for one in (Significance.LIKELY, Significance.ONE_SEED, Significance.ONE_RUN, Significance.ONE_REPLAY):
         for row in by_significance[one]:
             by_caveat.setdefault(caveat(row), []).append(_qualified(row))
     found += [Statement(f"{', '.join(wording)}; {note}", "undecided") for note, wording in by_caveat.items()]
-    if undecided := [row_name(row) for row in by_significance[Significance.OPEN]]:
-        found.append(Statement(f"not significant: {', '.join(undecided)}", "undecided"))
+    for note in dict.fromkeys(map(caveat, by_significance[Significance.OPEN])):
+        names = [row_name(row) for row in by_significance[Significance.OPEN] if caveat(row) == note]
+        found.append(Statement(f"{note}: {', '.join(names)}", "undecided"))
     same = [clause(row) for row in by_significance[Significance.EQUAL] if row["metric"] == "scheduled_pods"]
     return [*found, *(Statement(text, "equal") for text in same)]
 
@@ -82,9 +85,9 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     records = [{str(name): value for name, value in record.items()} for record in selected.to_dict("records")]
     words = {"better": "better", "worse": "worse", "higher": "higher", "lower": "lower", "equal": "equal"}
     words[INCOMPARABLE] = "incomparable"
-    counts = dict.fromkeys([*words.values(), "not significant"], 0)
-    for row in records:
-        counts[words.get(row["verdict"], "not significant")] += 1
+    words["undecided"] = "not significant"
+    counts = Counter(dict.fromkeys(words.values(), 0))
+    counts.update(words.get(row["verdict"]) or _untested(row) for row in records)
     wording = [f"{word} on {count}" for word, count in counts.items() if count]
     one = records[0]
     relative = one["unit"] != "%" and bool(selected["relative"].notna().all())
@@ -98,12 +101,47 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     return Statement(text, tone if better or worse else "undecided")
 
 
+def _untested(row: Row) -> str:
+    """Give the direction of a difference that was not tested, and the reason."""
+    direction = "higher" if row["diff"] > 0 else "lower" if row["diff"] < 0 else "unchanged"
+    return f"{direction} ({caveat(row).partition(', because')[0]})"
+
+
 def finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
     limits = [scope(comparison)] if len(comparison.frame) else []
+    best = _best_variants(comparison) if comparison.variants and len(comparison.frame) else []
     axes = [] if POLICY_AXIS in comparison.compared else [f"Comparing values of {listed(comparison.compared)}."]
-    return " ".join([*axes, *empty, *less_work_sentences(comparison), _answer(comparison), *limits])
+    return " ".join([*axes, *empty, *less_work_sentences(comparison), _answer(comparison), *best, *limits])
+
+
+def _best_variants(comparison: Comparison) -> list[str]:
+    """Name, for each policy that has variants, the axis values with the best mean in the metric of the finding."""
+    column = separating_column(comparison)
+    metric = comparison.metrics[column.metric]
+    sign, sentences = -1 if metric.better == "higher" else 1, []
+    for workload in comparison.workloads[:MOST_NAMED] if metric.better != "none" else ():
+        families: dict[str, dict[str, float]] = {}
+        for policy in comparison.policies:
+            axes = comparison.cells.get((policy, workload), {})
+            mean = comparison.mean(policy, workload, column.metric, column.part)
+            if axes.keys() & set(comparison.variants) and not (
+                math.isnan(mean) or comparison.shortfalls(policy, workload)
+            ):
+                families.setdefault(joined(axes, comparison.compared), {})[policy] = sign * mean
+        for family, means in list(families.items())[:MOST_NAMED]:
+            best = [policy for policy, mean in means.items() if mean == min(means.values())]
+            values = " or ".join(policy.removeprefix(f"{family}, ") for policy in best[:MOST_NAMED])
+            place = f" on {workload}" if len(comparison.workloads) > 1 else ""
+            name = name_of(column.metric, metric.label(column.part), column.part)
+            value = mean_text(comparison, best[0], workload, column)
+            sentences.append(
+                f"The variants of {family} have equal {name}{place}."
+                if len(best) == len(means) > 1
+                else f"The best {name} of {family}{place} is at {values} ({value})."
+            )
+    return sentences
 
 
 def _answer(comparison: Comparison) -> str:
@@ -152,16 +190,20 @@ def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> s
     level = [p for p in (ahead.best, *ahead.equal) if p != baseline]
     if level:
         wording += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"
-    if ahead.open:
-        wording += f". The lead of {baseline} over {listed(ahead.open)} is {_unproven(comparison)}"
-    return f"{wording}."
+    return f"{wording}.{_unproven(comparison, ahead, f'The lead of {baseline}', {p: p for p in ahead.open})}"
 
 
-def _unproven(comparison: Comparison) -> str:
-    """Describe a lead that the test of the leader against all other policies does not establish."""
-    if comparison.frame["p"].isna().all():
-        return "not tested"
-    return "not significant" + (" after Holm correction over the policies" if len(comparison.policies) > 2 else "")
+def _unproven(comparison: Comparison, ahead: Leaders, subject: str, rivals: Mapping[str, str]) -> str:
+    """Describe the leads that the test of the leader against all other policies does not establish.
+
+    ``rivals`` maps policies to their names in the sentence.
+    """
+    correction = " after Holm correction over the policies" if len(comparison.policies) > 2 else ""
+    groups = {
+        f"not significant{correction}": [text for policy, text in rivals.items() if policy not in ahead.untested],
+        "not tested": [text for policy, text in rivals.items() if policy in ahead.untested],
+    }
+    return "".join(f" {subject} over {listed(names)} is {state}." for state, names in groups.items() if names)
 
 
 def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: Leaders) -> str:
@@ -188,10 +230,8 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     if jct is not None and jct is not row:
         wording += f". Mean JCT: {change(jct) if jct['diff'] else 'equal'}"
     wording += f".{_trade_off(comparison, workload, ahead.best)}{others}"
-    rivals = [f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline]
-    if rivals:
-        wording += f" The lead over {listed(rivals)} is {_unproven(comparison)}."
-    return wording
+    rivals = {p: f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline}
+    return wording + _unproven(comparison, ahead, "The lead", rivals)
 
 
 def _better(comparison: Comparison, workload: str, column: Column) -> list[str]:
@@ -228,8 +268,12 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
     )
     if not most and (excluded or not subset["comparable"].all()):
         wording = f"No overall winner in {name}, because the policies did unequal work."
+    elif not most and len(subset) and subset["p_holm"][subset["verdict"] != "equal"].isna().all():
+        untested = [s for p in comparison.policies[1 : MOST_NAMED + 1] if (s := _across_text(comparison, p, column))]
+        wording = f"No difference from {comparison.baseline} was tested. {' '.join(untested)}"
     elif not most:
-        wording = f"No policy is significantly better than {comparison.baseline} in {name} on any workload."
+        scope = "any workload with a CI" if (subset["verdict"] == "untested").any() else "any workload"
+        wording = f"No policy is significantly better than {comparison.baseline} in {name} on {scope}."
     else:
         best = [policy for policy in wins if wins[policy] == most]
         lost = [int(((subset["policy"] == p) & (subset["verdict"] == "worse")).sum()) for p in best]
@@ -240,6 +284,11 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
         )
         wording += "; no other policy is better on as many." if len(wins) > len(best) and not excluded else "."
     return f"{wording}{_rank_sentence(comparison, column)}"
+
+
+def _across_text(comparison: Comparison, policy: str, column: Column) -> str:
+    statement = _across(comparison, policy, column)
+    return f"{policy}, {statement.text}." if statement else ""
 
 
 def _mostly_did_less(comparison: Comparison, policy: str) -> bool:

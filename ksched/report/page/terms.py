@@ -19,7 +19,12 @@ FEW = 0.01
 """Relative differences below this percentage are reported only as being below it."""
 
 
-_TIMES = {"pending": "wait", "job_wait": "job wait", "job_completion": "JCT", "completion": "pod completion time"}
+_TIMES = {
+    "pending": "wait per pod",
+    "job_wait": "job wait",
+    "job_completion": "JCT",
+    "completion": "pod completion time",
+}
 _STATES = {"allocation": "utilisation", "imbalance": "load imbalance", "stranded": "fragmentation"}
 TERMS: Mapping[str, str] = {
     **{
@@ -52,7 +57,7 @@ TERMS: Mapping[str, str] = {
 
 
 def name_of(metric: str, title: str, part: str) -> str:
-    """Name a metric in a sentence: "mean wait", "CPU load imbalance"."""
+    """Name a metric in a sentence: "mean job wait", "CPU load imbalance"."""
     for terms in (TERMS, *(getattr(module, "TERMS", {}) for module in features.modules("report"))):
         if metric in terms:
             return str(terms[metric].format(part=_part(part)))
@@ -65,7 +70,7 @@ def display_name(metric: Metric, part: str = "") -> str:
 
 
 def clause(row: Mapping[str, Any]) -> str:
-    """State a difference from the baseline, without its significance: "90% lower mean wait"."""
+    """State a difference from the baseline, without its significance: "90% lower mean JCT"."""
     if row["diff"] == 0:
         return f"no change in {row_name(row)}"
     up, down = ("more", "fewer") if row["unit"] in COUNTED else ("higher", "lower")

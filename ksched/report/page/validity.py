@@ -6,16 +6,23 @@ import math
 import re
 from collections.abc import Mapping
 
+import pandas as pd
+
 from ksched.report import statistics
+from ksched.report.analysis.batches import CORRELATED, GROWING, NOT_OVERALL
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, ordered
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
+from ksched.report.page.terms import row_name
 from ksched.report.page.unequal_rules import rule_warnings
+from ksched.report.statistics.heavy_tails import CALIBRATED_FROM
 
-FEW_REPLICATES = 8
-"""Below this many windows or draws, coverage on skewed waits is poor; see ksched.report.statistics.coverage."""
+SEPARATE_WINDOWS = (
+    "Each window was replayed separately, without the backlog, time of day and run-time history of the simulated "
+    "cluster, and nothing arrived while it drained. Waits can be far too short, and a policy that favours new jobs can "
+    "win here although it is worse on the whole trace. Run the experiment again without `separate` for a verdict on it."
+)
 
 
 def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:
@@ -40,11 +47,12 @@ def warnings(comparison: Comparison) -> list[str]:
     found += _lost(comparison)
     found += _never_ran(comparison)
     found += _replication(comparison)
+    found += _windows(comparison)
     if comparison.failed_metrics:
         names = listed(list(comparison.failed_metrics))
         found.append(f"Metrics omitted because they failed on a run: {names}.")
     results = comparison.results
-    done = len(results.finished)
+    done = len({run.run_id for run in results.finished})
     if results.failed:
         found.append(f"{len(results.failed)} of {results.planned} runs failed and are left out; the errors are below.")
     if results.stopped:
@@ -68,14 +76,18 @@ def _of_imports(comparison: Comparison) -> list[str]:
 
 def of_runs(comparison: Comparison) -> list[str]:
     """Collect the runs' own warnings, naming policies and workloads unless all are affected."""
-    cell_of = {tuple(sorted(axes.items())): cell for cell, axes in comparison.cells.items()}
     concerned: dict[str, dict[tuple[str, str], None]] = {}
     examples: dict[str, str] = {}
+    cell_of = {frozenset(axes.items()): cell for cell, axes in comparison.cells.items()}
+    namings = {frozenset(axes) for axes in comparison.cells.values()}  # a policy names only the axes that it uses
     for run in comparison.results.finished:
-        cell = cell_of[tuple(sorted((name, value) for name, value in run.axes.items() if name != SEED_AXIS))]
+        keys = (frozenset(item for item in run.axes.items() if item[0] in names) for names in namings)
+        cell = next(cell_of[key] for key in keys if key in cell_of)
         for text in run.facts.get("warnings") or ():
             shown = text
-            if run.replicate:  # each window repeats a warning with its own counts
+            if run.replicate and not run.replicate.get(
+                "continuous"
+            ):  # each replicate repeats a warning with its own counts
                 example = f"{text} (first in {run.replicate['label']})"
                 shown = examples.setdefault(re.sub(r"\d[\d,.]*", "#", text), example)
             concerned.setdefault(shown, {})[cell] = None
@@ -109,13 +121,13 @@ def _never_ran(comparison: Comparison) -> list[str]:
         return []
     messages: dict[str, list[str]] = {}
     for policy in comparison.policies:
-        rows = comparison.per_run[comparison.per_run["policy"] == policy]
+        rows = comparison.per_replay[comparison.per_replay["policy"] == policy]
         means = rows.groupby(["metric", "part"])["value"].sum() / max(
             len(rows[["workload", "seed"]].drop_duplicates()), 1
         )
         missed = float(means.get(("unscheduled_pods", ""), 0.0))
         if missed:
-            total = float(comparison.censoring.loc[comparison.censoring["policy"] == policy, "created"].mean())
+            total = _per_replay(comparison, comparison.censoring, policy, "created")
             reasons = means[means.index.get_level_values("metric") == "unscheduled_by_reason"].droplevel("metric")
             shown = scale("pods", total).plain if missed >= 1 else "{:,.2f}".format
             detail = ", ".join(
@@ -126,6 +138,13 @@ def _never_ran(comparison: Comparison) -> list[str]:
     return [
         text if len(who) == len(comparison.policies) else f"{listed(who)}: {text}" for text, who in messages.items()
     ]
+
+
+def _per_replay(comparison: Comparison, counts: pd.DataFrame, policy: str, column: str) -> float:
+    """Average a policy's count over its runs; the windows of a replay add up to one run."""
+    rows = counts[counts["policy"] == policy]
+    runs = rows["seed"].mask(rows["workload"].isin(comparison.continuous), "")
+    return float(rows.groupby([rows["workload"], runs])[column].sum().mean())
 
 
 def _same_outcome(comparison: Comparison) -> list[str]:
@@ -148,12 +167,35 @@ def _replication(comparison: Comparison) -> list[str]:
         return [f"One {comparison.replicate_name} only: there are no confidence intervals or significance tests."]
     if len(decided) and decided["note"].astype(str).str.startswith("no replication").all():
         return ["The seed changes nothing: differences are exact for this workload and have no confidence interval."]
-    if comparison.replicate_kinds and len(notes) and (count := comparison.frame["n"].max()) < FEW_REPLICATES:
+    counts = comparison.frame["n"][comparison.frame["lo"].notna()]
+    if comparison.replicate_kinds and len(counts) and (count := counts.max()) < CALIBRATED_FROM:
+        is_merged = count < len(comparison.seeds) and comparison.continuous
+        name = "independent batches of windows" if is_merged else f"{comparison.replicate_name}s"
         return [
-            f"With only {count} {comparison.replicate_name}s, intervals of skewed metrics such as wait may be too "
-            f"narrow; use at least {FEW_REPLICATES}."
+            f"With only {count} {name}, intervals of skewed metrics such as wait may be too narrow; use at least "
+            f"{CALIBRATED_FROM}."
         ]
     return []
+
+
+def _windows(comparison: Comparison) -> list[str]:
+    """Warn about windows that were replayed separately, or that do not support a test of the primary metrics."""
+    runs = comparison.results.finished
+    is_separate = any(run.replicate.get("kind") == "window" and not run.is_window_of_replay for run in runs)
+    found = [SEPARATE_WINDOWS] if is_separate else []
+    rows = comparison.frame[comparison.frame["family"] == "primary"]
+    consequences = {
+        GROWING: "The difference is exact for this trace, and depends on its length.",
+        CORRELATED: "The difference is exact for this trace; a longer trace or draws show whether it generalises.",
+        NOT_OVERALL: "The jobs outside the windows offset the difference.",
+    }
+    for reason, consequence in consequences.items():
+        affected = rows[rows["note"].astype(str).str.startswith(reason)]
+        if len(affected):
+            names = listed(list(dict.fromkeys(map(row_name, affected.to_dict("records"))))[:3])  # type: ignore[arg-type]
+            place = f" on {listed(list(affected['workload'].unique()))}" if len(comparison.workloads) > 1 else ""
+            found.append(f"No confidence interval for {names}{place}: {reason}. {consequence}")
+    return found
 
 
 def describe_seed_variation(comparison: Comparison) -> str:
@@ -179,7 +221,7 @@ def describe_power(comparison: Comparison, workload: str, column: Column) -> lis
             & (pairs["metric"] == column.metric)
             & (pairs["part"] == column.part)
         ]
-        if row is None or not len(selected):
+        if row is None or not len(selected) or workload in comparison.continuous:
             continue
         tests = comparison.frame[
             (comparison.frame["policy"] == policy)
@@ -223,6 +265,8 @@ def censoring_table(comparison: Comparison) -> list[tuple[str, list[str]]]:
     found = []
     for policy in ordered(list(means.index), comparison.policies):
         mean = dict(zip(map(str, means.columns), means.loc[[policy]].to_numpy(dtype=float)[0].tolist(), strict=True))
+        for name in ("created", "never_scheduled", "unfinished", "still_running"):
+            mean[name] = _per_replay(comparison, comparison.censoring, policy, name)
         counts = scale("pods", mean["created"], mean["never_scheduled"], mean["unfinished"])
         cells = [counts.plain(mean["created"]), counts.plain(mean["never_scheduled"]), _shares(mean)]
         found.append((policy, [*cells, counts.plain(mean["still_running"])]))
@@ -243,7 +287,9 @@ def different_pods(comparison: Comparison) -> list[str]:
         if not len(selected):
             continue
         for word, verb in (("scheduled", "placed"), ("finished", "finished")):
-            here, there = (float(selected[f"{word}_{where}_only"].mean()) for where in ("here", "there"))
+            here, there = (
+                _per_replay(comparison, selected, policy, f"{word}_{side}_only") for side in ("here", "there")
+            )
             if here or there:
                 counts = scale("pods", here, there)
                 messages.append(

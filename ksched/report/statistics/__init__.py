@@ -6,6 +6,8 @@ difference, so most functions work on paired differences.
 Modules:
     paired: The complete comparison of two policies.
     intervals: Confidence intervals of a mean.
+    heavy_tails: Intervals over draws or windows of a workload.
+    batch_means: Independent batches from the windows of one replay.
     paired_tests: Significance tests and Holm's correction.
     effect_sizes: Standardized, rank-based and relative effects.
     power: Required seeds and detectable differences.

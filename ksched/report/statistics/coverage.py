@@ -11,13 +11,12 @@ import math
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache
 
 import numpy as np
 
 from ksched.common.randomness import resampling_generator
-from ksched.report.statistics.effect_sizes import relative_difference, relative_is_usable
-from ksched.report.statistics.intervals import Method, mean_interval, skew_adjusted_interval, t_interval
+from ksched.report.statistics.intervals import Method, mean_interval, t_interval
+from ksched.report.statistics.queue_coverage import PAIRS, QUEUES, draw_coverage, window_coverage
 from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.stopping import enough
 
@@ -105,57 +104,22 @@ def stopping_table(rounds: int = ROUNDS, seed: int = SEED) -> list[str]:
     return lines
 
 
-QUEUES = {"steady load": (0.0, 1.0), "heavy-tailed jobs": (0.0, 1.8), "load varies by window": (0.4, 1.0)}
-"""Name -> sigma of the lognormal load of a window, and of the lognormal job sizes."""
-WINDOWS = (3, 5, 8, 16)
-
-
-@cache
-def simulated_waits(queue: str, seed: int = SEED) -> tuple[Floats, Floats]:
-    """Simulate 5,000 windows of 300 jobs in a FIFO queue at 70% mean load, by Lindley's recursion.
-
-    Returns:
-        Each window's mean wait under a policy that shortens service by about 10%, and under the baseline.
-    """
-    windows, jobs = 5000, 300
-    load_sigma, size_sigma = QUEUES[queue]
-    rng = resampling_generator(f"{seed}/{queue}")
-    load = 0.7 * rng.lognormal(-(load_sigma**2) / 2, load_sigma, windows)
-    service = np.array([[0.9], [1.0]]) * rng.lognormal(0.0, 0.03, (2, windows))
-    wait, total = np.zeros((2, 2, windows))
-    for _ in range(jobs):
-        size = rng.lognormal(-(size_sigma**2) / 2, size_sigma, windows)
-        wait = np.maximum(0.0, wait + size * service - rng.exponential(1 / load))
-        total += wait
-    return total[0] / jobs, total[1] / jobs
-
-
-def wait_coverage(queue: str, n: int, *, rounds: int = ROUNDS, seed: int = SEED) -> Floats:
-    """Measure the coverage of intervals from ``n`` windows.
-
-    Returns:
-        The coverage of t, of skew-adjusted t, and of the interval that a report displays: Fieller's where
-        ``relative_is_usable``, otherwise skew-adjusted t.
-    """
-    policy, baseline = simulated_waits(queue, seed)
-    truth = float((policy - baseline).mean())
-    relative_truth = 100 * truth / baseline.mean()
-    covered = np.zeros(3)
-    for rows in resampling_generator(f"{seed}/{queue}/{n}").integers(0, len(policy), (rounds, n)):
-        plain, adjusted = (method(policy[rows] - baseline[rows]) for method in (t_interval, skew_adjusted_interval))
-        hits = [low <= truth <= high for low, high in (plain, adjusted)]
-        _, low, high = relative_difference(policy[rows], baseline[rows])
-        covered += [*hits, low <= relative_truth <= high if relative_is_usable((low, high), adjusted) else hits[1]]
-    return covered / rounds
+REPLICATES = (("draws", 8), ("draws", 16), ("windows", 8))
 
 
 def wait_table(rounds: int = ROUNDS, seed: int = SEED) -> list[str]:
-    """Format the coverage on simulated waits, as markdown."""
-    lines = [_row("waits", "windows", "t", "skew-adjusted t", "as displayed"), "|---|---:|---:|---:|---:|"]
+    """Format the coverage of the difference in mean wait on simulated queues, as markdown."""
+    lines = [_row("queue", "replicates", "with a CI", *PAIRS, "A/A significant"), f"|---|---|{'---:|' * 5}"]
     for queue in QUEUES:
-        for n in WINDOWS:
-            shares = wait_coverage(queue, n, rounds=rounds, seed=seed)
-            lines.append(_row(queue, n, *(f"{share:.0%}" for share in shares)))
+        for kind, n in REPLICATES:
+            measure = draw_coverage if kind == "draws" else window_coverage
+            found = {pair: measure(queue, pair, n, rounds=rounds, seed=seed) for pair in PAIRS}
+            cells = (
+                "-" if math.isnan(one.student) else " / ".join(f"{100 * share:.0f}" for share in one[1:4])
+                for one in found.values()
+            )
+            shown, false = found["SJF"].with_interval, found["A/A"].significant
+            lines.append(_row(queue, f"{n} {kind}", f"{shown:.0%}", *cells, f"{false:.1%}"))
     return lines
 
 
@@ -185,7 +149,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         f"on, for the width that {STOP_AT} values would give if their spread were known.\n\n"
     )
     sys.stdout.write("\n".join(stopping_table(options.rounds, options.seed)) + "\n")
-    sys.stdout.write("\nCoverage for the difference in mean wait over windows of a simulated queue.\n\n")
+    sys.stdout.write("\nCoverage (%) of the difference in mean wait: Student's t / absolute / relative interval.\n\n")
     sys.stdout.write("\n".join(wait_table(options.rounds, options.seed)) + "\n")
 
 

@@ -6,12 +6,13 @@ import math
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
+from typing import Literal, TypeVar
 
 import numpy as np
 import numpy.typing as npt
 
 from ksched.report.statistics.effect_sizes import hedges_g, rank_biserial
+from ksched.report.statistics.heavy_tails import WIDENED, widened_interval
 from ksched.report.statistics.intervals import CONFIDENCE, RESAMPLES, Method, mean_interval
 from ksched.report.statistics.paired_tests import permutation_p, t_test_p, wilcoxon_p
 from ksched.report.statistics.samples import Floats, differences, pairs
@@ -67,13 +68,13 @@ def paired_difference(
     key: str = "",
     confidence: float = CONFIDENCE,
     resamples: int = RESAMPLES,
-    interval: Method = "auto",
+    interval: Method | Literal["widened"] = "auto",
 ) -> PairedDifference:
     """Compare two equally long samples pair by pair. Pairs with a NaN on either side are left out.
 
     ``key`` names the comparison; it alone seeds the random draws, so the same comparison always gives the same
-    interval. ``interval`` picks another interval than the default (t below 30 pairs, BCa from 30 on). Raises ValueError
-    when the lengths differ.
+    interval. ``interval`` picks another interval than the default (t below 30 pairs, BCa from 30 on); reports use
+    "widened" for draws and windows. Raises ValueError when the lengths differ.
     """
     x, y = pairs(values, baseline)
     n = len(x)
@@ -92,7 +93,10 @@ def paired_difference(
         p = wilcoxon_p(d)
         note = TIED if mean == 0.0 else CONSTANT
         return known(rank_biserial=rank_biserial(d), p=p, p_wilcoxon=p, p_permutation=p, method="signs only", note=note)
-    low, high, method = mean_interval(d, key=key, confidence=confidence, resamples=resamples, method=interval)
+    if interval == "widened":
+        (low, high), method = widened_interval(x, y, confidence=confidence), WIDENED
+    else:
+        low, high, method = mean_interval(d, key=key, confidence=confidence, resamples=resamples, method=interval)
     return known(
         low=low,
         high=high,

@@ -133,7 +133,7 @@ def bin_means(times: Floats, values: Floats, edges: Floats) -> Floats:
 
 def failures(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Return columns policy, reason, pods, lo, hi: unscheduled pods by reason, mean, lowest and highest over seeds."""
-    rows = comparison.per_run[comparison.per_run["workload"] == workload]
+    rows = comparison.per_replay[comparison.per_replay["workload"] == workload]
     reasons = rows[rows["metric"] == "unscheduled_by_reason"]
     runs = rows[["policy", "run_id"]].drop_duplicates()
     found = []
@@ -177,7 +177,7 @@ def _gain(frame: pd.DataFrame, policy: str, baseline: str, grid: Floats) -> Floa
 
 def unscheduled_table(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Compute the mean unscheduled pods by reason (rows) and policy (columns), the most frequent reason first."""
-    rows = comparison.per_run
+    rows = comparison.per_replay
     selected = rows[(rows["workload"] == workload) & (rows["metric"] == "unscheduled_by_reason")]
     if not len(selected):
         return pd.DataFrame()

@@ -54,15 +54,28 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
     The index is the middle of each span in seconds, a column is an owner. The dominant share is that of the resource of
     which it has most (Ghodsi et al., 2011), 0 to 1, of the mean node capacity over the run.
     """
+    begin, end = (0.0, until_s) if until_s else (time / 1e6 for time in run.interval_us)
+    edges = np.linspace(begin, end, points + 1)
+    held_s = _held_seconds(run, by, edges) if end > begin else {}
+    shares = {name: parts.max(axis=0) / np.diff(edges) for name, parts in held_s.items()}
+    return pd.DataFrame(shares, index=pd.Index((edges[1:] + edges[:-1]) / 2, name="time_s") if shares else None)
+
+
+def mean_shares(run: RunTables, by: str) -> dict[str, float]:
+    """Compute each owner's dominant share over all measured periods."""
+    held_s = _held_seconds(run, by, np.ravel(run.periods_us) / 1e6) if run.duration_us else {}
+    return {name: float(parts[:, ::2].sum(axis=1).max()) * 1e6 / run.duration_us for name, parts in held_s.items()}
+
+
+def _held_seconds(run: RunTables, by: str, edges: Floats) -> dict[str, Floats]:
+    """Integrate each owner's share of the cluster: a row per resource, a column per span between ``edges``."""
     names, codes = owner_codes(run, by)
     submitters = run.optional("submitters")
-    begin, end = (0.0, until_s) if until_s else (time / 1e6 for time in run.interval_us)
-    if submitters is None or not (names and end > begin and capacity(run) and run.run.pending_time_meaningful):
-        return pd.DataFrame()
+    if submitters is None or not (names and capacity(run) and run.run.pending_time_meaningful):
+        return {}
     pods = run.pods
     owner = codes[positions(pods["workload"], submitters["workload"])]
     begins, ends = held(run)
-    edges = np.linspace(begin, end, points + 1)
     total = capacity(run)
     shares = {}
     requests = {asked: pods[asked].to_numpy(dtype="float64") for asked in total}
@@ -70,8 +83,8 @@ def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: flo
         mask = owner == code
         amounts = {asked: values[mask] for asked, values in requests.items()}
         parts = [np.diff(integral(begins[mask], ends[mask], amounts[asked], edges)) / total[asked] for asked in total]
-        shares[name] = np.max(parts, axis=0) / np.diff(edges)
-    return pd.DataFrame(shares, index=pd.Index((edges[1:] + edges[:-1]) / 2, name="time_s"))
+        shares[str(name)] = np.array(parts)
+    return shares
 
 
 @once_a_run

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 
 import pandas as pd
 
-from ksched.report.analysis.collection import joined
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.grid import joined
 from ksched.report.data.results import SEED_AXIS
 from ksched.report.page.headlines import Column
 
@@ -41,14 +41,17 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.Da
     others = [a for a, values in comparison.results.axes.items() if len(values) > 1 and a not in (axis, SEED_AXIS)]
     rows = []
     for (policy, workload), cell in comparison.cells.items():
-        if axis not in cell:
+        if axis not in cell and axis not in comparison.variants:
             continue
-        line = joined(cell, others) if others else axis
+        # A policy that does not use the axis has the same result at all its values.
+        values = [cell[axis]] if axis in cell else comparison.results.axes[axis]
+        named = [name for name in others if name in cell]
+        line = joined(cell, named) if named else axis
         less_work = int(bool(comparison.shortfalls(policy, workload)))
         for column in columns:
             point = _point(comparison, policy, workload, column)
             if point is not None:
-                rows.append((line, float(cell[axis]), column.metric, column.part, *point, less_work))
+                rows += [(line, float(value), column.metric, column.part, *point, less_work) for value in values]
     frame = pd.DataFrame(rows, columns=COLUMNS)
     lines = list(dict.fromkeys(frame["line"]))
     order = frame["line"].map(lines.index) if len(frame) else frame["line"]
@@ -65,6 +68,8 @@ def _point(comparison: Comparison, policy: str, workload: str, column: Column) -
         return None
     y = base + row["diff"]
     low, high = (y if math.isnan(row[side]) else base + row[side] for side in ("lo", "hi"))
+    if min(row["value"], row["baseline"], y) >= 0:
+        low = max(low, 0.0)
     return y, low, high, 0, own, str(row["verdict"])
 
 

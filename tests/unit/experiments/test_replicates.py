@@ -31,11 +31,29 @@ def plan(trace, **keys):
         (1, {"starts": ["95s", "30s"], "length": "30s", "warm_up": "12s"}, [range(10, 13), range(3, 6)]),
     ],
 )
-def test_the_measured_interval_holds_exactly_the_jobs_of_its_window(run, options, expected):
+def test_a_separate_window_measures_exactly_its_jobs(run, options, expected):
+    options = options | {"separate": True}
     for spec, numbers in zip(plan({"path": steady(run=run), "replicates": options}), expected, strict=True):
         jobs, replicate = ksched.RunSession(spec).finish()["jobs"], spec.config["replicate"]
         measured = jobs["t_submit_us"].between(replicate["measure_from_us"], replicate["measure_to_us"] - 1)
         assert set(jobs["job"][measured]) == {f"j{number}" for number in numbers}
+
+
+@pytest.mark.parametrize(
+    ("options", "replay", "expected"),
+    [
+        ({"windows": 2}, {}, [(0, 90), (90, 170)]),
+        ({"windows": 2, "warm_up": "20s"}, {}, [(20, 100), (100, 170)]),
+        ({"windows": 2}, {"horizon": "75s"}, [(0, 40), (40, 70)]),
+        ({"windows": 2, "length": "40s"}, {}, [(50, 90), (130, 170)]),
+        ({"starts": ["95s", "30s"], "length": "30s"}, {}, [(95, 125), (30, 60)]),
+    ],
+)
+def test_all_windows_are_one_run_of_the_whole_trace(options, replay, expected):
+    (spec,), (whole,) = (plan({"path": steady(), "replay": replay, **more}) for more in ({"replicates": options}, {}))
+    windows = spec.config["replicate"]["windows"]
+    assert [(one["measure_from_us"] // 10**6, one["measure_to_us"] // 10**6) for one in windows] == expected
+    assert (spec.trace, spec.seed) == (whole.trace, whole.seed)
 
 
 def test_policies_share_each_draw_and_a_stored_trace_draws_from_its_generator():
@@ -52,6 +70,7 @@ def test_policies_share_each_draw_and_a_stored_trace_draws_from_its_generator():
     [
         ({"draws": 3}, {}, "generator"),
         ({"draws": 3, "windows": 3}, {}, "one of"),
+        ({"draws": 3, "separate": True}, {}, "separate"),
         ({"windows": 30}, {}, "30"),
         ({"windows": 3, "length": "1h"}, {}, "3"),
         ({"windows": 3, "length": "soon"}, {}, "length"),
@@ -66,7 +85,7 @@ def test_impossible_replicates_are_refused(options, keys, named):
         plan({"path": steady(), "replicates": options}, **keys)
 
 
-@pytest.mark.parametrize(("shape", "seeds"), [((400,), 8), ((200,), 4), ((199,), 3), ((400, 0), 3), ((400, 1, 900), 3)])
-def test_a_bare_trace_is_cut_only_if_it_has_enough_short_jobs(shape, seeds, tmp_path):
+@pytest.mark.parametrize(("shape", "seeds"), [((400,), 8), ((200,), 4), ((199,), 3), ((400, 0), 3), ((400, 1, 900), 8)])
+def test_a_bare_trace_has_windows_only_if_it_has_enough_jobs(shape, seeds, tmp_path):
     write_trace(steady(*shape), tmp_path)
     assert len(load_experiment(tmp_path, replicate=True).axes["seed"].values) == seeds

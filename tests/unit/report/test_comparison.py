@@ -41,7 +41,7 @@ def test_the_first_policy_is_the_baseline_and_has_no_rows_of_its_own(found: Comp
 
 PLANTED = [
     ("free-memory", "scheduled_pods", "", "worse", 5),
-    ("free-memory", "pending_p99", "", "worse", 5),
+    ("free-memory", "job_wait_p99", "", "worse", 5),
     ("best-fit", "stranded_mean", "cpu", "better", 4),
     ("default-again", "scheduled_pods", "", "equal", 5),
     ("default-again", "pending_mean", "", "equal", 5),
@@ -133,7 +133,7 @@ def test_metrics_that_restate_each_other_share_their_p(small: Path) -> None:
 
 @pytest.mark.slow
 def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: Comparison) -> None:
-    pods, times = [("scheduled_pods", "")], [("pending_p99", ""), ("pending_mean", "")]
+    pods, times = [("scheduled_pods", "")], [("job_wait_p99", ""), ("job_wait_mean", "")]
     states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance", "allocation")]
     assert list(found.primary) == [*pods, *times, *states, ("failed_pods", "")]
     states = [(f"{name}_final", "cpu") for name in ("stranded", "imbalance", "allocation")]

@@ -13,7 +13,7 @@ from ksched.report import Comparison, Results, Run, RunTables, all_metrics, comp
 from ksched.report.analysis.diagnosis import Refusals
 from ksched.report.analysis.workload import workload_profile
 from ksched.report.export.latex import main_table
-from ksched.report.page import overview, summary
+from ksched.report.page import overview, summary, validity
 from ksched.report.page.headlines import Column
 from ksched.report.views import gantt, series
 from tests.unit.messages import Mentions
@@ -82,7 +82,8 @@ def test_the_headline_counts_windows(windows: Comparison) -> None:
     assert summary.finding(windows) == Mentions(MINE, "better in 2 of 3 windows", "worse in 1")
     row = windows.row(MINE, "workload", "pending_mean")
     assert row["diff"] == pytest.approx(-8 / 3)
-    assert row["diff"] - row["lo"] > 1.2 * (row["hi"] - row["diff"]), "wider on the side of the outlier"
+    assert row["method"] == "widened t" and row["lo"] < 0 < row["hi"]
+    assert validity.SEPARATE_WINDOWS in validity.warnings(windows)
 
 
 @pytest.mark.slow

@@ -1,0 +1,131 @@
+"""Estimate the difference between two policies in one metric, from seeds, draws or the windows of one replay."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from ksched.report import statistics
+from ksched.report.analysis import batches
+from ksched.report.analysis.collection import Collected
+from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
+from ksched.report.data.windows import ALL_WINDOWS
+from ksched.report.metrics.registry import Metric
+from ksched.report.statistics.batch_means import Batching, merged
+from ksched.report.statistics.heavy_tails import widened_interval, widened_relative_interval
+from ksched.report.statistics.samples import Floats, differences
+
+
+@dataclass(frozen=True)
+class Estimate:
+    """A difference with its tests, and the same in percent of the baseline as (estimate, low, high).
+
+    For the windows of a replay, ``parts`` are their contributions to the difference, which form ``batches`` batches.
+    """
+
+    found: statistics.PairedDifference
+    relative: tuple[float, float, float]
+    parts: Floats | None = None
+    batches: int = 0
+
+
+def pair_values(
+    collected: Collected, metric: Metric, part: str, cell: tuple[str, str, str], baseline: str
+) -> tuple[float, float]:
+    """Return (the policy's value, the baseline's) of one pair; of common pods where the metric asks for them."""
+    if metric.common is not None:
+        return collected.common.get(cell, {}).get(metric.name, {}).get(part, (math.nan, math.nan))
+    workload, pair, _ = cell
+    default = metric.parts_default
+    base = collected.values[workload, pair, baseline]
+    return collected.values[cell][metric.name].get(part, default), base[metric.name].get(part, default)
+
+
+def of_replicates(
+    values: Floats, baseline: Floats, *, key: str, varied: bool, confidence: float = statistics.CONFIDENCE
+) -> Estimate:
+    """Estimate from independent pairs. ``varied``: they differ in their workload, not only in tie-breaks."""
+    found = statistics.paired_difference(
+        values, baseline, key=key, confidence=confidence, interval="widened" if varied else "auto"
+    )
+    relative = statistics.relative_difference(values, baseline, confidence=confidence)
+    if varied:
+        relative = (relative[0], *widened_relative_interval(values, baseline, confidence=confidence))
+    return Estimate(found, (relative[0], math.nan, math.nan) if varied and math.isnan(found.low) else relative)
+
+
+def of_batches(
+    values: Floats, baseline: Floats, *, key: str, bounded: bool = False, confidence: float = statistics.CONFIDENCE
+) -> Estimate:
+    """Estimate from batches of one replay. A ``bounded`` metric, such as a share, has no long tail to allow for."""
+    estimate = of_replicates(values, baseline, key=key, varied=True, confidence=confidence)
+    if bounded or math.isnan(estimate.found.low):
+        return estimate
+    low, high = widened_interval(values, baseline, confidence=confidence, batches=True)
+    bounds = widened_relative_interval(values, baseline, confidence=confidence, batches=True)
+    return Estimate(replace(estimate.found, low=low, high=high), (estimate.relative[0], *bounds))
+
+
+def of_replay(
+    grid: Grid,
+    collected: Collected,
+    metric: Metric,
+    part: str,
+    cell: tuple[str, str],
+    confidence: float = statistics.CONFIDENCE,
+) -> Estimate:
+    """Estimate from the windows of one replay per policy. ``cell`` is (policy, workload).
+
+    The difference is that of all windows measured together. It is tested only if they form independent batches.
+    """
+    policy, workload = cell
+    starts = {pair: runs[policy].replicate["measure_from_us"] for pair, runs in grid.of(workload)}
+    pairs = sorted(starts, key=starts.__getitem__)
+
+    def values(pair: str) -> Floats:
+        return np.array(pair_values(collected, metric, part, (workload, pair, policy), grid.baseline))
+
+    key = f"{policy}\0{workload}\0{metric.name}\0{part}"
+    windows, pooled = np.array([values(pair) for pair in pairs]), values(ALL_WINDOWS)
+    whole = of_replicates(pooled[:1], pooled[1:], key=key, varied=False)
+    known = windows[np.isfinite(windows).all(axis=1)]
+    if not whole.found.n or len(pairs) == 1:
+        return whole
+
+    def untested(note: str) -> Estimate:
+        return replace(whole, found=replace(whole.found, n=max(len(known), 1), note=note))
+
+    if not whole.found.difference and not differences(known[:, 0], known[:, 1]).any():
+        return untested(statistics.TIED)
+    parts = batches.contributions(windows, pooled, _weights(collected, metric, cell, grid.baseline, pairs))
+    if parts is None:
+        return untested(batches.NOT_A_MEAN)
+    sides = (collected.batching[side, workload][not parts.is_per_job] for side in (policy, grid.baseline))
+    batching: Batching = batches.fewer(*sides)
+    if not batching.count:
+        return untested(batches.GROWING if batching.growing else batches.CORRELATED)
+    x, y = merged(parts.values, batching.count), merged(parts.baseline, batching.count)
+    tested = of_batches(x, y, key=key, bounded=metric.unit == "%", confidence=confidence)
+    if (workload, WHOLE_REPLAY, policy) in collected.values and not tested.found.low <= 0 <= tested.found.high:
+        # A policy can gain in the windows by delaying the jobs outside them.
+        overall = differences(*values(WHOLE_REPLAY)[:, None])[0]
+        if not overall * whole.found.difference > 0:
+            return untested(batches.NOT_OVERALL)
+    note = f"{len(pairs)} windows merged into {batching.count} batches" if batching.count < len(pairs) else ""
+    exact = {name: getattr(whole.found, name) for name in ("value", "baseline", "difference")}
+    found = replace(tested.found, **exact, note="; ".join(filter(None, [tested.found.note, note])))
+    return Estimate(found, (whole.relative[0], *tested.relative[1:]), parts.values - parts.baseline, batching.count)
+
+
+def _weights(
+    collected: Collected, metric: Metric, cell: tuple[str, str], baseline: str, pairs: list[str]
+) -> list[tuple[Floats, bool]]:
+    """List what the metric may be a mean over: common jobs or pods, all jobs, all replicas, and time."""
+    policy, workload = cell
+    sizes = np.array([[collected.sizes[workload, pair, side] for side in (policy, baseline)] for pair in pairs], float)
+    weights = [(sizes[:, :, 0], True), (sizes[:, :, 1], True), (sizes[:, :, 2], False)]
+    if common := collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs)):
+        weights.insert(0, (np.array([[common[pair][0]] * 2 for pair in pairs], float), True))
+    return weights

@@ -1,0 +1,167 @@
+"""Arrange the finished runs of an experiment as workloads, replicates and policies."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ksched.errors import InputError, nearest
+from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, natural_key
+from ksched.report.data.windows import ALL_WINDOWS, pool_windows, whole_replay
+
+WHOLE_REPLAY = "whole"
+"""The seed of a replay whose windows leave a part of it out."""
+
+
+def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict[str, str]:
+    """Return the baseline as axis -> value name, checked against the axes that ran."""
+    axes = results.axes
+    if given is None:
+        given = results.plan.get("baseline") or results.experiment.get("baseline") or _default_baseline(axes)
+    if isinstance(given, str):
+        axis = POLICY_AXIS if POLICY_AXIS in axes else next(iter(_default_baseline(axes)))
+        given = {axis: given}
+    chosen = {str(name): str(value) for name, value in given.items()}
+    for name, value in chosen.items():
+        if name not in axes or name == SEED_AXIS:
+            raise InputError(
+                f"the baseline names the axis {name!r}, which is not one of {', '.join(axes)}",
+                where=str(results.directory),
+            )
+        if value not in axes[name]:
+            guess = nearest(value, axes[name])
+            raise InputError(
+                f"no finished run has {name}={value}, so it cannot be the baseline",
+                where=str(results.directory),
+                hint=f"did you mean {guess!r}?" if guess else f"there are: {', '.join(axes[name])}",
+            )
+    return chosen
+
+
+def _default_baseline(axes: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    if len(axes.get(POLICY_AXIS, ())) > 1:
+        return {POLICY_AXIS: axes[POLICY_AXIS][0]}
+    varied = [name for name, values in axes.items() if len(values) > 1 and name != SEED_AXIS]
+    name = varied[0] if len(varied) == 1 else POLICY_AXIS if POLICY_AXIS in axes else next(iter(axes))
+    return {name: axes[name][0]}
+
+
+class Grid:
+    """The finished runs arranged as workload -> pair -> policy.
+
+    Attributes:
+        variants: Axes that the baseline does not name and that change only policies. Their values make variants of the
+            policies that use them; the baseline has their first values.
+        continuous: The workloads whose pairs are windows of one replay per policy.
+    """
+
+    def __init__(self, results: Results, reference: Mapping[str, str]) -> None:
+        axes = results.axes
+        self.reference = reference
+        self._users = _variant_axes(results, reference)
+        self.variants = tuple(self._users)
+        self.baseline = self.policy_of({name: axes[name][0] for name in self.variants} | dict(reference))
+        compared = [*reference, *self.variants]
+        rest = [name for name in axes if name not in compared and name != SEED_AXIS]
+        self._shown = [name for name in rest if len(axes[name]) > 1] or [n for n in rest if n == "trace"]
+        self.pairs: dict[str, dict[str, dict[str, Run]]] = {}
+        self.cells: dict[tuple[str, str], dict[str, str]] = {}
+        policies: dict[str, tuple[Any, ...]] = {}
+        order: dict[str, tuple[Any, ...]] = {}
+        for run in results.finished:
+            policy = self.policy_of(run.axes)
+            workload = joined(run.axes, self._shown) or "workload"
+            policies[policy] = _rank(run.axes, compared, axes)
+            named = {*self._naming_axes(run.axes), *rest}
+            self.cells[policy, workload] = {name: value for name, value in run.axes.items() if name in named}
+            order[workload] = _rank(run.axes, self._shown, axes)
+            pair = run.axes.get(SEED_AXIS, str(run.seed))
+            self.pairs.setdefault(workload, {}).setdefault(pair, {})[policy] = run
+        self.continuous = frozenset(
+            workload
+            for workload, pairs in self.pairs.items()
+            if all(run.is_window_of_replay for runs in pairs.values() for run in runs.values())
+        )
+        others = sorted((p for p in policies if p != self.baseline), key=lambda p: policies[p])
+        self.policies = (self.baseline, *others) if self.baseline in policies else tuple(others)
+        self.workloads = tuple(sorted(order, key=lambda w: order[w]))
+
+    def _naming_axes(self, axes: Mapping[str, str]) -> list[str]:
+        policy = joined(axes, list(self.reference))
+        return [*self.reference, *(name for name, users in self._users.items() if policy in users)]
+
+    def policy_of(self, axes: Mapping[str, str]) -> str:
+        """Name the policy of a cell, with the values of the variant axes that it uses."""
+        return joined(axes, self._naming_axes(axes))
+
+    def replays(self, workload: str, *, windows: bool = True) -> list[dict[str, dict[str, Run]]]:
+        """Group a workload's pairs (pair -> policy -> run) by the stored runs that they measure.
+
+        The windows of a replay form one group. Its first pair, ALL_WINDOWS, measures them together, and WHOLE_REPLAY
+        measures all jobs if that is more. Without ``windows``, it has only the first.
+        """
+        pairs = dict(self.of(workload))
+        if workload not in self.continuous:
+            return [{pair: runs} for pair, runs in pairs.items()]
+        policies = next(iter(pairs.values()))
+        group = {ALL_WINDOWS: {p: pool_windows([runs[p] for runs in pairs.values() if p in runs]) for p in policies}}
+        if windows and any(run.replicate for run in group[ALL_WINDOWS].values()):
+            group[WHOLE_REPLAY] = {policy: whole_replay(run) for policy, run in group[ALL_WINDOWS].items()}
+        return [group | pairs if windows else group]
+
+    def of(self, workload: str) -> list[tuple[str, dict[str, Run]]]:
+        """Return (pair, policy -> run) of a workload, by seed."""
+        return sorted(self.pairs[workload].items(), key=lambda item: natural_key(item[0]))
+
+    def unpaired(self) -> list[str]:
+        """Describe the runs that could not be paired."""
+        lost = []
+        for workload in self.workloads:
+            for pair, runs in self.of(workload):
+                missing = [p for p in self.policies if p not in runs]
+                if self.baseline in missing:
+                    lost.append(f"{workload}, seed {pair}: the baseline has no finished run, nothing was compared")
+                elif missing:
+                    lost.append(f"{workload}, seed {pair}: no finished run of {', '.join(missing)}")
+        return lost
+
+
+def _variant_axes(results: Results, reference: Mapping[str, str]) -> dict[str, set[str]]:
+    """Find the axes that change nothing but policies, each with the compared policies that it changes."""
+    varied = [name for name, values in results.axes.items() if len(values) > 1 and name != SEED_AXIS]
+    users = {name: _policies_changed_by(results, name, list(reference)) for name in varied if name != POLICY_AXIS}
+    if not all(name == POLICY_AXIS or users.get(name) for name in reference):
+        return {}  # clusters or workloads are compared, under each policy
+    return {name: changed for name, changed in users.items() if changed and name not in reference}
+
+
+def _policies_changed_by(results: Results, axis: str, compared: Sequence[str]) -> set[str]:
+    """Return the policies whose runs differ along an axis; none if anything else about a run differs."""
+    first: dict[tuple[tuple[str, str], ...], Run] = {}
+    changed = set()
+    for run in results.finished:
+        other = first.setdefault(tuple(sorted(item for item in run.axes.items() if item[0] != axis)), run)
+        (policy, rest), (other_policy, other_rest) = _inputs(run), _inputs(other)
+        if rest != other_rest:
+            return set()
+        if policy != other_policy:
+            changed.add(joined(run.axes, compared))
+    return changed
+
+
+def _inputs(run: Run) -> tuple[object, object]:
+    """Split what a stored run was made from into its policy and everything else."""
+    config = run.facts.get("config", run.config)
+    return (config.get("policy"), run.facts.get("plugins")), (run.trace, {**config, "policy": None})
+
+
+def joined(axes: Mapping[str, str], names: Sequence[str]) -> str:
+    """Build one name for the values of some axes: "best-fit", or "best-fit, weight 5"."""
+    if len(names) == 1:
+        return axes.get(names[0], "-")
+    plain = (POLICY_AXIS, "trace", "cluster")
+    return ", ".join(axes.get(n, "-") if n in plain else f"{n} {axes.get(n, '-')}" for n in names)
+
+
+def _rank(axes: Mapping[str, str], names: Sequence[str], known: Mapping[str, Sequence[str]]) -> tuple[int, ...]:
+    return tuple(known[n].index(axes[n]) if n in axes else -1 for n in names)

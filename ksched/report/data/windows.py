@@ -1,0 +1,67 @@
+"""The windows of a continuous replay: several cells of the grid that measure parts of one stored run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import numpy.typing as npt
+import pyarrow as pa
+import pyarrow.compute as pc
+
+if TYPE_CHECKING:
+    from ksched.report.data.results import Run
+
+ALL_WINDOWS = "all"
+"""The seed of the windows of a replay taken together."""
+
+
+def select_window(run: Run) -> Run:
+    """Narrow a stored run to the window that its cell's seed selects; return any other run unchanged."""
+    windows, seed = run.replicate.get("windows"), run.axes.get("seed", "")
+    if not windows:
+        return run
+    if not seed.isdecimal():  # without plan.json there is one cell
+        return pool_windows([select_window(replace(run, axes={"seed": str(n + 1)})) for n in range(len(windows))], run)
+    window = {"kind": "window", "index": int(seed), "continuous": True, **windows[int(seed) - 1]}
+    if window.get("includes_drain"):
+        window["measure_to_us"] = max(window["measure_to_us"], run.t_end_us + 1)
+    return replace(run, seed=int(seed), config={**run.config, "replicate": window})
+
+
+def pool_windows(windows: Sequence[Run], like: Run | None = None) -> Run:
+    """Return the run that measures some windows of one replay together, with the axes of ``like`` or of the first."""
+    run = like or replace(windows[0], axes={**windows[0].axes, "seed": ALL_WINDOWS})
+    periods: list[tuple[int, int]] = []
+    for begin, end in sorted((one.replicate["measure_from_us"], one.replicate["measure_to_us"]) for one in windows):
+        periods.append((periods.pop()[0] if periods and periods[-1][1] == begin else begin, end))
+    drains = any(one.replicate.get("includes_drain") for one in windows)
+    if drains and len(periods) == 1 and periods[0][0] == 0:
+        return whole_replay(run)
+    pooled = {"kind": "window", "label": "whole replay", "continuous": True, "includes_drain": drains}
+    pooled |= {"measure_from_us": periods[0][0], "measure_to_us": periods[-1][1], "periods": periods}
+    return replace(run, config={**run.config, "replicate": pooled})
+
+
+def whole_replay(run: Run) -> Run:
+    """Return the run that measures all of a window's replay."""
+    return replace(run, config={**run.config, "replicate": {}})
+
+
+def row_times(run: Run, table: pa.Table) -> npt.NDArray[np.float64]:
+    """Return the time that assigns each row to a window: its ``t_us``, or when its job or workload was submitted."""
+    if "t_us" in table.column_names:
+        times = table["t_us"]
+    else:
+        jobs, replicas = run.arrow("jobs", ["job", "t_submit_us"]), run.arrow("replicas", ["workload", "job"])
+        has_job = "job" in table.column_names
+        names = table["job"] if has_job else _look_up(table["workload"], replicas["workload"], replicas["job"])
+        times = _look_up(names, jobs["job"], jobs["t_submit_us"])
+    # What belongs to no submitted job, such as a pod of a DaemonSet, is there from the start.
+    return np.asarray(times.fill_null(0).to_numpy(), dtype=np.float64)
+
+
+def _look_up(names: Any, keys: Any, values: Any) -> Any:
+    return values.take(pc.index_in(names.cast(pa.large_string()), keys.cast(pa.large_string())))

@@ -1,0 +1,168 @@
+"""Windows as batches of one continuous replay, policy variants, and what a report says without a test."""
+
+import shutil
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.errors import PluginError
+from ksched.report import RunTables, all_metrics
+from ksched.report.analysis import batches
+from ksched.report.page import summary, validity
+from ksched.report.statistics.batch_means import backlog, batching, correlation_time, merged
+
+from . import random_windows
+from .invented import invented
+from .window_policies import Lifo
+
+NODE = [{"name": "n0", "cpu": 4, "mem_gb": 64}]
+ENERGY = {"carbon": [400] * 9 + [200] * 7 + [400] * 8, "switch_off_empty": True}
+
+
+def evaluate(policies, submits, run=100, **keys):
+    jobs = pd.DataFrame({"job": [f"j{i}" for i in range(len(submits))], "submit": submits, "run": run})
+    keys = {"replay": {"expand": "pods"}, "primary": ["job_wait_mean"], **keys}
+    return ksched.evaluate(policies, jobs.assign(cpu=4, mem_gb=1), nodes=NODE, jobs=1, progress=False, **keys)
+
+
+def delay(**args):
+    return {"plugins": [f"{random_windows.FILE}:Delay"], "args": {"Delay": args}}
+
+
+@pytest.fixture(scope="module")
+def overloaded():
+    """48 jobs of 100 s arrive every 80 s, so that job i waits 20 i seconds under Fifo."""
+    return evaluate({"fifo": "Fifo", "lifo": Lifo}, 80 * np.arange(48), replicates={"windows": 4}, energy=ENERGY)
+
+
+@pytest.mark.slow
+def test_every_headline_value_is_that_of_the_whole_replay(overloaded):
+    whole = evaluate({"fifo": "Fifo", "lifo": Lifo}, 80 * np.arange(48), energy=ENERGY)
+    columns = ["metric", "part", "value", "baseline", "diff"]
+    pd.testing.assert_frame_equal(overloaded.comparison.frame[columns], whole.comparison.frame[columns])
+    pd.testing.assert_frame_equal(overloaded.summary(), whole.summary())
+    assert overloaded.summary("job_wait_mean")["job_wait_mean"].tolist() == [470, 470]
+    assert len(overloaded.sweep.plan.runs) == 2
+
+
+@pytest.mark.slow
+def test_a_window_has_its_own_jobs_and_the_backlog_of_the_earlier_ones(overloaded):
+    expected = [110, 350, 590, 830]
+    jobs = overloaded.table("jobs", policy="fifo")
+    assert jobs["job"].is_unique and jobs.groupby("seed")["wait_s"].mean().tolist() == expected
+    assert len(overloaded.table("pods", ["node"], policy="fifo", seed=2)) == 12
+    assert overloaded.table("decisions", ["t_us"], seed=2)["t_us"].between(960e6, 1920e6, inclusive="left").all()
+    listed = ksched.results(overloaded.directory, only=["policy=fifo"], metrics=["job_wait_mean"])
+    assert (listed["seed"].tolist(), listed["job_wait_mean"].tolist()) == (list("1234"), expected)
+    energy = overloaded.comparison.per_run.query("metric == 'energy' and policy == 'fifo'")["value"]
+    assert energy.sum() == pytest.approx(overloaded.summary("energy")["energy"]["fifo"])
+
+
+@pytest.mark.slow
+def test_a_growing_queue_has_no_verdict_and_the_report_says_why(overloaded, tmp_path):
+    row = overloaded.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
+    assert (row["verdict"], row["diff"], row["note"]) == ("untested", 0, batches.GROWING)
+    text = " ".join(repr(overloaded).split())
+    assert "no steady state" in text and "not significant" not in text
+    assert "2 of 2" in overloaded.report(tmp_path, figures=False).read_text()
+
+
+@pytest.mark.slow
+def test_windows_reopen_as_the_run_that_was_stored(overloaded):
+    session = ksched.open_run(overloaded.directory, policy="lifo", seed=3)
+    assert session.spec.run_id == overloaded.results.finished[-1].run_id
+
+
+@pytest.mark.slow
+def test_independent_windows_give_a_verdict():
+    rng = np.random.default_rng(1)
+    result = evaluate({"fifo": "Fifo", "late": delay()}, rng.exponential(300, 100).cumsum(), replicates={"windows": 8})
+    row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
+    assert row["verdict"] == "worse" and row["lo"] < row["diff"] == pytest.approx(20) and row["diff"] < row["hi"]
+
+
+@pytest.mark.slow
+def test_waiting_that_is_moved_onto_the_warm_up_wins_nothing():
+    submits = np.concatenate([np.zeros(8), 100 + 105 * np.arange(40)])
+    policies = {"fifo": "Fifo", "hold": delay(seconds=5000, before_s=1)}
+    result = evaluate(policies, submits, replicates={"windows": 2, "warm_up": "50s"})
+    row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
+    assert row["diff"] < 0 and row["verdict"] != "better" and "does best" not in summary.finding(result.comparison)
+
+
+@pytest.mark.slow
+def test_sampled_windows_keep_the_clock_and_are_weighted_by_time():
+    submits = [0, *(3600 * (24 * day + 10) + 200 * i for day in (1, 2, 3) for i in range(day))]
+    result = evaluate({"fifo": "Fifo"}, submits, replicates={"starts": ["72h", "24h"], "length": "24h"}, energy=ENERGY)
+    values = result.summary(["submitted_jobs", "allocation_mean.cpu", "carbon", "energy"]).iloc[0]
+    assert values["submitted_jobs"] == 4 and values["allocation_mean.cpu"] == pytest.approx(100 * 400 / (2 * 86400))
+    assert 1000 * values["carbon"] / values["energy"] == pytest.approx(200)
+    assert [all_metrics()["submitted_jobs"](RunTables(run))[""] for run in result.results.finished] == [3, 1]
+
+
+@pytest.mark.slow
+def test_separate_windows_warn_and_those_of_earlier_releases_reopen(tmp_path):
+    result = evaluate({"fifo": "Fifo"}, 80 * np.arange(16), replicates={"windows": 2, "separate": True})
+    assert validity.SEPARATE_WINDOWS in validity.warnings(result.comparison)
+    earlier = shutil.copytree(result.directory, tmp_path / "earlier")
+    file = earlier / "experiment.yaml"
+    file.write_text(file.read_text().replace("separate: true", "separate: false"))
+    assert ksched.open_run(earlier, seed=2).spec.run_id == result.results.finished[1].run_id
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(2))
+def test_random_workloads_agree_with_their_whole_replay(seed, tmp_path):
+    assert random_windows.check(seed, tmp_path)
+
+
+@pytest.mark.slow
+def test_an_axis_that_only_policies_use_makes_variants():
+    late = delay(seconds="${hold}")
+    result = evaluate({"fifo": "Fifo", "late": late}, 500 * np.arange(6), axes={"hold": [30, 10]}, seed=[1, 2])
+    comparison = result.comparison
+    assert comparison.policies == ("fifo", "late, hold 30", "late, hold 10") and len(comparison.workloads) == 1
+    assert result.summary("job_wait_mean")["job_wait_mean"].tolist() == [0, 30, 10]
+    assert "late is at hold 10" in summary.finding(comparison)
+
+
+@pytest.mark.slow
+def test_a_summary_computes_only_the_metrics_asked_for():
+    def broken(run):
+        raise AssertionError
+
+    result = evaluate({"fifo": "Fifo"}, [0, 50], metrics=[broken])
+    assert result.summary("job_wait_mean").to_numpy().tolist() == [[25]]
+    with pytest.raises(PluginError, match="broken"):
+        result.summary()
+
+
+def test_one_replicate_on_several_workloads_is_not_called_not_significant():
+    comparison = invented({w: {"a": {"job_wait_mean": [1.0]}, "b": {"job_wait_mean": [9.0]}} for w in ("x", "y")})
+    (statement,) = summary.statements(comparison, "b")
+    assert "higher (one replicate, no CI) on 2 of 2" in statement.text
+
+
+def test_the_correlation_time_is_that_of_an_autoregressive_series():
+    series = np.zeros(50_000)
+    for i, noise in enumerate(np.random.default_rng(0).normal(size=len(series) - 1)):
+        series[i + 1] = 0.9 * series[i] + noise
+    assert correlation_time(series) == pytest.approx(1.9 / 0.1, rel=0.15)
+    counts = [batching(series, step * np.arange(8.0)).count for step in (100, 30, 10)]
+    assert counts == [8, 4, 0]
+
+
+def test_backlog_and_merging():
+    assert backlog(np.array([0.0, 1, 2, 9]), np.array([0, 5, np.inf, 0])).tolist() == [0, 1, 2, 1]
+    assert merged(np.array([1.0, 3, 5, 7]), 2).tolist() == [2, 6]
+
+
+@pytest.mark.parametrize(
+    ("pooled", "expected"), [((4, 8), (2, 6)), ((2.5, 5), (0.5, 4.5)), ((3, 6), None)], ids=["total", "mean", "peak"]
+)
+def test_a_metric_is_split_among_windows_only_if_the_parts_add_up(pooled, expected):
+    weights = [(np.array([[1.0, 1], [3, 3]]), True)]
+    parts = batches.contributions(np.array([[1.0, 2], [3, 6]]), np.array(pooled), weights)
+    assert (parts and tuple(parts.values)) == expected
