@@ -16,4 +16,4 @@ trace:
   # Before this, the trace needs more than the 48 GPUs of the six nodes for weeks on end.
   edit: {from: 1296h, where: "run <= 12h and gpus <= 8", nodes: nodes.csv}
   replicates: {windows: 8}
-  replay: {mode: timestamp, expand: pods}
+  replay: {mode: timestamp, expand: pods, decisions: counted}

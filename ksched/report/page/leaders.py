@@ -60,9 +60,12 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     excluded = tuple(policy for policy in gains if policy not in eligible and gains[policy] >= gains[best])
     others = [policy for policy in eligible if policy != best]
     found = {policy: _difference(differences[best], differences[policy], f"{best}\0{policy}") for policy in others}
-    equal = tuple(p for p in others if found[p].n and found[p].difference == 0 and _without_spread(found[p]))
-    rest = [p for p in others if p not in equal]
     is_replay = workload in comparison.continuous
+    if is_replay:
+        equal = tuple(p for p in others if gains[p] == gains[best])
+    else:
+        equal = tuple(p for p in others if found[p].n and found[p].difference == 0 and _without_spread(found[p]))
+    rest = [p for p in others if p not in equal]
     p_values = statistics.holm(
         [_p_of_batches(estimates[best], estimates[p]) if is_replay else found[p].p for p in rest]
     )

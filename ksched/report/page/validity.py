@@ -85,9 +85,8 @@ def of_runs(comparison: Comparison) -> list[str]:
         cell = next(cell_of[key] for key in keys if key in cell_of)
         for text in run.facts.get("warnings") or ():
             shown = text
-            if run.replicate and not run.replicate.get(
-                "continuous"
-            ):  # each replicate repeats a warning with its own counts
+            # Each replay repeats a warning with its own counts.
+            if run.replicate and not run.replicate.get("continuous"):
                 example = f"{text} (first in {run.replicate['label']})"
                 shown = examples.setdefault(re.sub(r"\d[\d,.]*", "#", text), example)
             concerned.setdefault(shown, {})[cell] = None

@@ -150,7 +150,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     )
     sys.stdout.write("\n".join(stopping_table(options.rounds, options.seed)) + "\n")
     sys.stdout.write("\nCoverage (%) of the difference in mean wait: Student's t / absolute / relative interval.\n\n")
-    sys.stdout.write("\n".join(wait_table(options.rounds, options.seed)) + "\n")
+    sys.stdout.write("\n".join(wait_table(-(-options.rounds // 2), options.seed)) + "\n")
 
 
 def _positive(text: str) -> int:
