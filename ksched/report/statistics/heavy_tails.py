@@ -22,7 +22,7 @@ CALIBRATED_FROM = 8
 _UNSEEN_TAIL = 32.0
 _ONE_REPLAY = 4.0
 """Further widening for batches: the test of their independence favours calm replays. A ratio needs half of it."""
-_UNEQUAL_WEIGHTS = 1.5
+_UNEQUAL_WEIGHTS = 3.0
 _UNBOUNDED = math.log(100)
 
 
@@ -65,8 +65,10 @@ def widened_relative_interval(
         return math.nan, math.nan
     n, estimate, variation = len(x), math.log(x.sum() / y.sum()), _variation(x, y)
     pseudo_values = (n - 1) * (estimate - np.log((x.sum() - x) / (y.sum() - y)))
+    d = differences(x, y)
+    is_established = abs(d.mean()) > _margin(d, confidence)
     # A few replicates carry most of a ratio of sums, so the bound next to zero needs a margin too.
-    near = 1 + _UNEQUAL_WEIGHTS * variation / math.sqrt(n)
+    near = 1 + _UNEQUAL_WEIGHTS * variation / math.sqrt(n) if is_established else None
     low, high = _bounds(estimate, pseudo_values, variation * (_ONE_REPLAY / 2 if batches else 1), near, confidence)
     if not 0 < high - estimate < _UNBOUNDED:
         return math.nan, math.nan
@@ -79,12 +81,18 @@ def _variation(x: Floats, y: Floats) -> float:
     return max((float(size.std(ddof=1) / size.mean()) for size in sizes if size.any()), default=0.0)
 
 
-def _bounds(estimate: float, sample: Floats, variation: float, near: float, confidence: float) -> tuple[float, float]:
+def _margin(sample: Floats, confidence: float) -> float:
+    return t_quantile(len(sample) - 1, 0.5 + confidence / 2) * standard_error(sample)
+
+
+def _bounds(
+    estimate: float, sample: Floats, variation: float, near: float | None, confidence: float
+) -> tuple[float, float]:
     """Scale Student's margin: by ``near`` towards zero if the sign is established, otherwise for the unseen tail."""
-    n = len(sample)
-    margin = t_quantile(n - 1, 0.5 + confidence / 2) * standard_error(sample)
-    far = max(near, 1 + _UNSEEN_TAIL * variation / max(n, CALIBRATED_FROM))
-    return (
-        estimate - margin * (near if estimate > margin else far),
-        estimate + margin * (near if estimate < -margin else far),
-    )
+    margin = _margin(sample, confidence)
+    far = margin * max(near or 1, 1 + _UNSEEN_TAIL * variation / max(len(sample), CALIBRATED_FROM))
+    size = abs(estimate)
+    if near is None or size <= margin:
+        return estimate - far, estimate + far
+    nearest = max(size - margin * near, (size - margin) / near)  # never across zero
+    return (nearest, estimate + far) if estimate > 0 else (estimate - far, -nearest)
