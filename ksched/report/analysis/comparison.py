@@ -167,9 +167,9 @@ class Comparison:
         """Workload -> policy -> its finished runs, ordered by seed; the windows of a replay are one run."""
         found: dict[str, dict[str, list[Run]]] = {w: {p: [] for p in self.policies} for w in self.workloads}
         for workload in self.workloads:
-            for group in self._grid.replays(workload, windows=False) if self._grid else ():
-                for policy, run in next(iter(group.values())).items():
-                    found[workload][policy].append(run)
+            groups = self._grid.replays(workload, windows=False) if self._grid else []
+            for policy, run in (item for group in groups for runs in group.values() for item in runs.items()):
+                found[workload][policy].append(run)
         return {w: {policy: runs for policy, runs in group.items() if runs} for w, group in found.items()}
 
     @property

@@ -111,7 +111,7 @@ class Grid:
 
     def of(self, workload: str) -> list[tuple[str, dict[str, Run]]]:
         """Return (pair, policy -> run) of a workload, by seed."""
-        return sorted(self.pairs[workload].items(), key=lambda item: natural_key(item[0]))
+        return sorted(self.pairs.get(workload, {}).items(), key=lambda item: natural_key(item[0]))
 
     def unpaired(self) -> list[str]:
         """Describe the runs that could not be paired."""

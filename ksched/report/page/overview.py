@@ -82,7 +82,7 @@ def _percentile_note(comparison: Comparison, columns: Sequence[Column]) -> list[
         return []
     if not any(re.search(r"_p\d+$", column.metric) for column in columns):
         return []
-    return [f"A percentile is the mean of the percentiles of the {comparison.replicate_name}s, not pooled."]
+    return [f"Percentiles are the mean of each {comparison.replicate_name}'s percentile."]
 
 
 def replicate_wins(comparison: Comparison, policy: str, column: Column) -> tuple[int, int, int]:

@@ -12,6 +12,8 @@ from ksched.benchmark.suite import load_suite, shipped_scores
 from ksched.errors import InputError
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.inline import Inputs
+from ksched.report import PairedDifference
+from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.work import Work
 
 SUITE = load_suite()
@@ -39,6 +41,18 @@ def test_verdict_and_score(values, work, verdict, score):
     assert set(scorecard.frame["verdict"]) == {verdict}
     assert scorecard.score == pytest.approx(score, rel=1e-3, nan_ok=True)
     assert "nan" not in str(scorecard)
+
+
+def test_a_public_trace_is_judged_by_its_whole_replay():
+    assert all(
+        one.experiment["trace"]["replicates"] == {"windows": 8} for one in SUITE.scenarios.values() if one.public_trace
+    )
+    # Holding the first window's jobs halves the times of the others: the geometric mean would be a speed-up.
+    values, whole = {"default": [100] * 4, "mine": [700, 50, 50, 50]}, {"default": 100, "mine": 212.5}
+    estimate = Estimate(PairedDifference(4), (-52.9, math.nan, math.nan))
+    measured = Measurements(values, {}, whole, {"default": estimate})
+    row = Scorecard("mine", "mine", {"kth": measured}, Path()).frame.iloc[0]
+    assert (row["speedup"], row["value"], row["verdict"]) == (100 / 212.5, 212.5, "no CI")
 
 
 def test_stored_scores_cover_the_suite():

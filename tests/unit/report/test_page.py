@@ -170,8 +170,8 @@ def figure(comparison: Comparison, name: str, workload: str = "demo") -> charts.
 
 def test_the_forest_plot_holds_the_rows_of_the_comparison(found: Comparison) -> None:
     drawn = data_of(figure(found, "differences"))
-    rows = found.frame[found.frame["metric"] == "pending_p99"].set_index("policy")
-    panel = drawn[drawn["panel"] == "P99 wait (s)"].set_index("policy")
+    rows = found.frame[found.frame["metric"] == "job_wait_p99"].set_index("policy")
+    panel = drawn[drawn["panel"] == "P99 job wait (s)"].set_index("policy")
     for policy in ("free-memory", "best-fit"):
         assert panel.loc[policy, ["diff", "lo", "hi"]].tolist() == pytest.approx(
             rows.loc[policy, ["diff", "lo", "hi"]].tolist(), rel=1e-4

@@ -7,6 +7,7 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.cli.report import report_if_changed
 from ksched.errors import PluginError
 from ksched.report import RunTables, all_metrics
 from ksched.report.analysis import batches
@@ -137,6 +138,22 @@ def test_a_summary_computes_only_the_metrics_asked_for():
     assert result.summary("job_wait_mean").to_numpy().tolist() == [[25]]
     with pytest.raises(PluginError, match="broken"):
         result.summary()
+
+
+@pytest.mark.slow
+def test_compare_prints_its_verdict_first_and_draws_figures_on_request(overloaded, tmp_path, monkeypatch, capsys):
+    directory, calls = shutil.copytree(overloaded.directory, tmp_path / "results"), []
+
+    def write_report(directory, *, comparison, figures):
+        calls.append((figures, "no steady state" in " ".join(capsys.readouterr().out.split())))
+
+    monkeypatch.setattr("ksched.report.write.write_report", write_report)
+    monkeypatch.setattr("ksched.report.cache.is_cacheable", lambda experiment: False)
+    shutil.rmtree(directory / "report", ignore_errors=True)
+    report_if_changed(directory)
+    (directory / "report" / "figures").mkdir(parents=True)
+    report_if_changed(directory)
+    assert calls == [(False, True), (True, True)]
 
 
 def test_one_replicate_on_several_workloads_is_not_called_not_significant():
