@@ -15,4 +15,5 @@ def to_pandas(table: pa.Table) -> pd.DataFrame:
     if not with_nulls:
         return frame
     masked = table.select([n for n in table.column_names if n in with_nulls]).to_pandas(types_mapper=nullable.get)
-    return pd.concat([frame, masked], axis=1)[table.column_names]
+    frame = pd.concat([frame, masked], axis=1)[table.column_names]
+    return frame

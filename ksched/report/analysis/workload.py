@@ -38,8 +38,8 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
     span, immediate, weights = 0.0, math.nan, np.ones(len(replicas))
     if run.run.pending_time_meaningful and len(replicas):
         submitted = seconds(replicas["t_submit_us"])
-        begin, end = np.nanmin(submitted), np.nanmax(submitted)
-        span = float(end - begin)
+        begin, end = float(np.nanmin(submitted)), float(np.nanmax(submitted))
+        span = end - begin
         if run.run.replicate.get("measure_to_us") is not None:
             end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
         if span:

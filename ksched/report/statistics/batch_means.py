@@ -10,7 +10,7 @@ Geyer, "Practical Markov chain Monte Carlo", Statistical Science 7 (1992).
 from __future__ import annotations
 
 import math
-from typing import NamedTuple
+from dataclasses import dataclass
 
 import numpy as np
 
@@ -27,7 +27,8 @@ _TREND = 0.7
 """The correlation of the backlog with the number of arrivals from which it counts as growing."""
 
 
-class Batching(NamedTuple):
+@dataclass(frozen=True)
+class Batching:
     """How many independent batches the windows of a replay form (0: too few), and whether its backlog grows."""
 
     count: int
@@ -74,4 +75,4 @@ def batching(series: Floats, firsts: Floats) -> Batching:
 
 def merged(contributions: Floats, count: int) -> Floats:
     """Merge adjacent values into ``count`` batches that have the same mean."""
-    return np.array([part.sum() for part in np.array_split(contributions, count)]) * count / len(contributions)
+    return np.array([part.sum() * count / len(contributions) for part in np.array_split(contributions, count)])
