@@ -49,10 +49,9 @@ def replay_batching(run: RunTables, windows: Sequence[Run]) -> tuple[Batching, B
     edges = sorted(window.replicate["measure_from_us"] for window in windows)
     firsts = np.searchsorted(arrivals, np.array([*edges, max(one.replicate["measure_to_us"] for one in windows)]) / 1e6)
     stays = (jobs["wait_s"].to_numpy(dtype="float64", na_value=np.nan), seconds(jobs["t_end_us"]) - arrivals)
-    waiting, present = (
-        batching(backlog(arrivals, np.nan_to_num(stay, nan=np.inf))[firsts[0] : firsts[-1]], firsts[:-1] + 0.0)
-        for stay in stays
-    )
+    started = jobs["t_start_us"].notna().to_numpy()  # jobs that fit no node pile up, but delay no other
+    series = (backlog(arrivals, np.where(started, np.nan_to_num(stay, nan=np.inf), 0.0)) for stay in stays)
+    waiting, present = (batching(one[firsts[0] : firsts[-1]], firsts[:-1] + 0.0) for one in series)
     return waiting, fewer(waiting, present)
 
 
