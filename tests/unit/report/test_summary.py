@@ -169,19 +169,19 @@ EFFECTS = {"much better": -80.0, "slightly better": -1.0, "equal": 0.0, "slightl
 def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: float) -> None:
     """Over the range of seeds, effects and spreads, with several metrics tested or only one."""
     for name, effect in EFFECTS.items():
-        for primary in (None, ["pending_p95"], []):
+        for primary in (None, ["job_wait_p95"], []):
             mine = [max(0.0, v + effect + spread * math.sin(9 * i)) for i, v in enumerate(around(100, seeds=seeds))]
             other = [v + spread * math.cos(5 * i) for i, v in enumerate(around(10, seeds=seeds))]
             values = {
-                "default": {"pending_p95": around(100, seeds=seeds), "imbalance_mean.cpu": around(10, seeds=seeds)},
-                "other": {"pending_p95": mine, "imbalance_mean.cpu": other},
+                "default": {"job_wait_p95": around(100, seeds=seeds), "imbalance_mean.cpu": around(10, seeds=seeds)},
+                "other": {"job_wait_p95": mine, "imbalance_mean.cpu": other},
             }
             comparison = invented(values, primary=primary)
             text = summary.finding(comparison)
             told = summary.statements(comparison, "other")
             case = (name, primary, text, told)
             assert not FORBIDDEN.search(" ".join([text, *(one.text for one in told)])), case
-            rows = [comparison.row("other", "demo", *key) for key in (("pending_p95", ""), ("imbalance_mean", "cpu"))]
+            rows = [comparison.row("other", "demo", *key) for key in (("job_wait_p95", ""), ("imbalance_mean", "cpu"))]
             sure = {terms.clause(row) for row in rows if row["verdict"] in ("better", "worse")}
             for one in told:
                 assert (one.tone in ("better", "worse")) == (one.text in sure), case
