@@ -76,11 +76,14 @@ class Measurements:
         if np.array_equal(own, other, equal_nan=True):
             return EQUAL, math.nan, math.nan
         if self.whole:
-            low, high = (1 + bound / 100 for bound in self.estimates[baseline].relative[1:])
+            gain, (_, *percent) = self.estimates[baseline].found, self.estimates[baseline].relative
+            low, high = (1 + bound / 100 for bound in percent)  # NaN if the ratio is unbounded
         else:
             gain = statistics.paired_difference(other, own, confidence=_confidence(self.values), interval="t")
             low, high = math.exp(gain.low), math.exp(gain.high)
-        return UNTESTED if math.isnan(low) else WIN if low > 1 else LOSS if high < 1 else UNDECIDED, low, high
+        if math.isnan(gain.low):
+            return UNTESTED, low, high
+        return WIN if gain.low > 0 else LOSS if gain.high < 0 else UNDECIDED, low, high
 
 
 def _confidence(policies: Sized) -> float:

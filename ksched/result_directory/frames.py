@@ -12,8 +12,7 @@ def to_pandas(table: pa.Table) -> pd.DataFrame:
     # Columns without nulls are plain numpy: faster, and what everybody expects.
     with_nulls = {name for name in table.column_names if table[name].null_count}
     frame: pd.DataFrame = table.select([n for n in table.column_names if n not in with_nulls]).to_pandas()
-    if not with_nulls:
-        return frame
-    masked = table.select([n for n in table.column_names if n in with_nulls]).to_pandas(types_mapper=nullable.get)
-    frame = pd.concat([frame, masked], axis=1)[table.column_names]
+    if with_nulls:
+        masked = table.select([n for n in table.column_names if n in with_nulls]).to_pandas(types_mapper=nullable.get)
+        frame = pd.concat([frame, masked], axis=1)[table.column_names]
     return frame
