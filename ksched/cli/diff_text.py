@@ -34,11 +34,11 @@ def print_diff(found: RunDiff, *, limit: int) -> None:
     console = Console(highlight=False, soft_wrap=False)
     for side, run in (("a", found.a), ("b", found.b)):
         console.print(Text(f"{side}: {run.label} (run {run.run_id})"))
-    for note in dict.fromkeys(note for decision in found.decisions for note in decision.notes):
+    for note in dict.fromkeys([*found.notes, *(note for decision in found.decisions for note in decision.notes)]):
         console.print(Text(note, style="dim"))
     if found.repeats_omitted:
-        console.print(Text("Repeated failures are left out of the count (decisions: counted).", style="dim"))
-    if not found.differing:
+        console.print(Text("Repeated failures are left out of the count (decisions: counted or none).", style="dim"))
+    if found.differing == 0:
         console.print(Text("\nno decision differs", style=_TITLE))
     for number, decision in enumerate(found.decisions, start=1):
         console.print(Text(f"\nDiffering decision {number} of {found.differing}", style=_TITLE))

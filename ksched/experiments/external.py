@@ -91,6 +91,7 @@ def check_cluster(setup: Setup, where: str) -> None:
     reasons = [
         None if setup.is_timed else "a replay mode other than timestamp",
         "several scheduler instances" if options.scheduler.instances > 1 else None,
+        "`decisions: none`, which relies on re-simulation" if setup.replay.get("decisions") == "none" else None,
         "etcd options" if options.etcd != type(options.etcd)() else None,
         *(feature.needs_modelled_scheduler() for feature in setup.features()),
     ]

@@ -126,6 +126,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         "path": output.path,
         "path_reason": output.path_reason,
         **({"uncached_plugins": list(output.uncached)} if output.uncached else {}),
+        **({"attempts": output.attempts} if spec.config.get("replay", {}).get("decisions") == "none" else {}),
         "notes": list(output.notes),
         **({"warnings": list(output.warnings)} if output.warnings else {}),
         "counts": {name: table.num_rows for name, table in sorted(output.tables.items())},
@@ -133,7 +134,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
 
 
 def _timing(output: RunOutput, wall: float, cpu: float) -> dict[str, Any]:
-    decisions = output.tables["decisions"].num_rows if "decisions" in output.tables else 0
+    decisions = output.attempts or (output.tables["decisions"].num_rows if "decisions" in output.tables else 0)
     return {
         "wall_s": round(wall, 4),
         "cpu_s": round(cpu, 4),

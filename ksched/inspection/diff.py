@@ -17,9 +17,11 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.errors import InputError
 from ksched.inspection.explain import RunExplainer
+from ksched.inspection.recall import recall
 from ksched.inspection.recorded_choices import Choice, RecordedChoices, Streak
 from ksched.inspection.reopen import RecordedRun, cells_of, check_known, find_run, open_directory, pods_table
 from ksched.inspection.side_by_side import Row, compared
+from ksched.inspection.specs import check_experiment_exists, fallback_note
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -66,16 +68,18 @@ class RunDiff:
     ``differing`` counts decisions; ``decisions`` are the first of them. ``pods`` is one row per pod whose outcome
     differs: workload, index, incarnation, then pod, outcome, node and t_scheduled_us of a and of b (``_a``, ``_b``).
     ``counts`` says how many pods there are, and how many differ in which way. ``repeats_omitted`` is true if a run
-    used ``decisions: counted``, so that ``differing`` leaves out repeated failures.
+    used ``decisions: counted`` or ``none``, so that ``differing`` leaves out repeated failures. If a run stored no
+    decisions and cannot be simulated again, ``differing`` is None and ``notes`` say why.
     """
 
     a: RecordedRun
     b: RecordedRun
-    differing: int
+    differing: int | None
     decisions: tuple[DecisionDiff, ...]
     pods: pd.DataFrame
     counts: Mapping[str, int]
     repeats_omitted: bool = False
+    notes: tuple[str, ...] = ()
 
     def to_json(self, pods: int | None = None) -> dict[str, Any]:
         """Convert to JSON values, listing at most ``pods`` pods."""
@@ -86,6 +90,7 @@ class RunDiff:
             "repeats_omitted": self.repeats_omitted,
             "decisions": [each.to_json() for each in self.decisions],
             "counts": dict(self.counts),
+            "notes": list(self.notes),
             "pods": self.pods.head(pods if pods is not None else len(self.pods))
             .astype(object)
             .where(self.pods.notna(), None)
@@ -117,7 +122,13 @@ def diff(
             f"the two runs replayed different traces ({first.label}; {second.label})",
             hint="decisions can be compared for the same workload only",
         )
-    choices = RecordedChoices.read(first.folder), RecordedChoices.read(second.folder)
+    check_experiment_exists(experiment)
+    try:
+        first, second = (recall(run, experiment=experiment, data=data) for run in (first, second))
+    except InputError as error:
+        notes = fallback_note(error), "Only pods are compared, because no decisions were stored (decisions: none)."
+        return RunDiff(first, second, None, (), *_outcomes(first, second, 0), notes=notes)
+    choices = RecordedChoices.of(first), RecordedChoices.of(second)
     pairs = list(_differing(_Attempts(first, choices[0]), _Attempts(second, choices[1])))
     shown = tuple(_explain_pairs(first, second, pairs[:count], choices, experiment, data)) if count else ()
     pods, counts = _outcomes(first, second, choices[0].offset_us - choices[1].offset_us)

@@ -15,6 +15,7 @@ Up to their first different choice two runs of one workload are the same run, so
        "decisions": [812, 815],                how many decisions each run made, policy first
        "decision": 17,                         `seq` of it in the tables `decisions` of both; null: they never part,
                                                and then everything below is null too, and "rows" is empty
+                                               (also null, with a "pod", if it was found in the tables `pods` alone)
        "time_us": 3000000, "pod": "default/w3-0", "attempt": 1,
        "node": "n4", "baseline_node": "n1",    what each chose; null: no node
        "nodes": 100,                           nodes of the cluster
@@ -29,6 +30,8 @@ Up to their first different choice two runs of one workload are the same run, so
 A raw score that is no finite number is null. ``total`` is null and ``scores`` is empty for a node that is not
 feasible; ``reason`` then says which filter rejected it and why. ``looked_at`` is false for a node that
 percentageOfNodesToScore left out of the search.
+
+Runs with ``decisions: none`` are simulated again up to their first different binding, if that is early enough.
 """
 
 from __future__ import annotations
@@ -38,16 +41,21 @@ from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing
 from dataclasses import asdict, dataclass
 from itertools import chain
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
+import pyarrow.compute as pc
+
+from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.store import ResultStore, pretty_json
 from ksched.experiments.worker_process import SPAWN, begin_worker
 from ksched.inspection.explain import RunExplainer
+from ksched.inspection.recall import bindings, recall
 from ksched.inspection.recorded_choices import Choice, RecordedChoices
-from ksched.inspection.reopen import RecordedRun, cells_of
+from ksched.inspection.reopen import RecordedRun, cells_of, read_table
 from ksched.inspection.side_by_side import Row, compared
 from ksched.result_directory.layout import ResultDirectory, read_json
 
@@ -55,13 +63,15 @@ FILE = "divergence.json"
 VERSION = 1
 MOST = 50
 """Departures that are computed; a sweep over hundreds of weights is not looked at one by one."""
+MOST_PODS, MOST_ATTEMPTS = 2_000, 200_000
+"""Limits on the part of a run without decisions that is simulated again."""
 
 
 @dataclass(frozen=True)
 class Divergence:
     """The first decision in which two runs differ; the fields are those of an entry of ``divergence.json``."""
 
-    decision: int
+    decision: int | None
     time_us: int
     pod: str
     attempt: int
@@ -89,12 +99,7 @@ class Pair:
 
 def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
     """Explain the first decision that differs between two recorded runs; return None if all are equal."""
-    choices = RecordedChoices.read(run.folder), RecordedChoices.read(baseline.folder)
-    number = first_difference(*choices)
-    if number is None:
-        return None
-    with closing(RunExplainer(baseline, choices[1])) as explainer:
-        return _divergence(run, explainer, choices, number)
+    return _divergences([run], baseline)[0]
 
 
 def divergences(
@@ -157,22 +162,75 @@ def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
 
 def _entries_of_group(group: list[Pair]) -> list[dict[str, Any]]:
     """Build the entries of pairs that share a baseline."""
-    baseline = RecordedChoices.read(group[0].baseline.folder)
-    choices = {pair: (RecordedChoices.read(pair.run.folder), baseline) for pair in group}
-    entries: dict[Pair, dict[str, Any]] = {}
+    return list(map(_entry, group, _divergences([pair.run for pair in group], group[0].baseline)))
+
+
+def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Divergence | None]:
+    """Find the first divergence of several runs from one baseline."""
+    found: dict[RecordedRun, Divergence | None] = dict.fromkeys(runs)
+    until_us: dict[RecordedRun, int] = {}
+    for run in runs:
+        if not (run.omits_decisions or baseline.omits_decisions):
+            until_us[run] = 0
+        elif (binding := _first_different_binding(run, baseline)) is not None:
+            found[run] = binding
+            if _is_early(run, binding.time_us) and _is_early(baseline, binding.time_us):
+                until_us[run] = binding.time_us
+    if not until_us or (baseline_run := _recalled(baseline, max(until_us.values()))) is None:
+        return list(found.values())
+    theirs, departures = RecordedChoices.of(baseline_run), []
+    for run, time_us in until_us.items():
+        if (recalled := _recalled(run, time_us)) is not None:
+            mine = RecordedChoices.of(recalled)
+            number = first_difference(mine, theirs)
+            # A recovered table ends early, which is no difference.
+            if number is not None and (found[run] is None or number < min(mine.total, theirs.total)):
+                departures.append((number, run, recalled, mine))
     # The baseline is simulated once: departures from it are visited in the order they happen.
-    with closing(RunExplainer(group[0].baseline, baseline)) as explainer:
-        for pair in sorted(group, key=lambda p: first_difference(*choices[p]) or 0):
-            entries[pair] = _entry(pair, choices[pair], explainer)
-    return [entries[pair] for pair in group]
+    with closing(RunExplainer(baseline_run, theirs)) as explainer:
+        for number, run, recalled, mine in sorted(departures, key=itemgetter(0)):
+            found[run] = _divergence(recalled, explainer, (mine, theirs), number)
+    return list(found.values())
 
 
-def _entry(pair: Pair, choices: tuple[RecordedChoices, RecordedChoices], baseline: RunExplainer) -> dict[str, Any]:
+def _recalled(run: RecordedRun, until_us: int) -> RecordedRun | None:
+    try:
+        return recall(run, until_us)
+    except InputError:
+        return None
+
+
+def _is_early(run: RecordedRun, time_us: int) -> bool:
+    """Return whether a run is cheap to simulate up to a time."""
+    pods = read_table(run.folder, "pods", ["t_create_us", "t_scheduled_us", "attempts"])
+    attempts = pc.sum(pods["attempts"].filter(pc.less_equal(pods["t_scheduled_us"], time_us))).as_py() or 0
+    return len(pods.filter(pc.less_equal(pods["t_create_us"], time_us))) <= MOST_PODS and attempts <= MOST_ATTEMPTS
+
+
+def _first_different_binding(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
+    """Find the earliest binding that only one of two runs has."""
+    tables, columns = (bindings(run), bindings(baseline)), ["pod", "t_scheduled_us", "node"]
+    unmatched = [
+        (row, side)
+        for side in (0, 1)
+        for row in tables[side]
+        .join(tables[1 - side].select(columns), columns, join_type="left anti", use_threads=False)
+        .sort_by([("t_scheduled_us", "ascending"), ("row", "ascending")])[:1]
+        .to_pylist()
+    ]
+    if not unmatched:
+        return None
+    first, side = min(unmatched, key=lambda each: (each[0]["t_scheduled_us"], each[0]["row"]))
+    pod, time_us, other = first["pod"], first["t_scheduled_us"], tables[1 - side]
+    is_same_pod = pc.and_(pc.equal(other["pod"], pod), pc.equal(other["t_scheduled_us"], time_us))
+    nodes = first["node"], next(iter(other["node"].filter(is_same_pod).to_pylist()), None)
+    note = "No decisions were stored; `ksched diff` simulates both runs again to explain the difference."
+    return Divergence(None, time_us, pod, first["attempts"], nodes[side], nodes[1 - side], 0, (0, 0), note, ())
+
+
+def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
     found: dict[str, Any] = dict.fromkeys(Divergence.__dataclass_fields__)
-    found |= {"rows": [], "note": ""}
-    number = first_difference(*choices)
-    if number is not None:
-        found = asdict(_divergence(pair.run, baseline, choices, number))
+    found |= {"rows": [], "note": ""} if divergence is None else asdict(divergence)
     return {
         "policy": {axis: pair.run.axes[axis] for axis in pair.policy_axes},
         "baseline": {axis: pair.baseline.axes[axis] for axis in pair.policy_axes},
@@ -181,7 +239,10 @@ def _entry(pair: Pair, choices: tuple[RecordedChoices, RecordedChoices], baselin
         "trace": str(pair.run.facts["trace"]["name"]),
         "run": pair.run.run_id,
         "baseline_run": pair.baseline.run_id,
-        "decisions": [c.total for c in choices],
+        "decisions": [
+            run.facts["attempts"] if "attempts" in run.facts else RecordedChoices.of(run).total
+            for run in (pair.run, pair.baseline)
+        ],
         **found,
     }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -11,6 +12,7 @@ from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.framework.explain.explanation import Explanation
 from ksched.inspection.pod_names import find_pod
+from ksched.inspection.recall import recall
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import RecordedRun, equals, find_run
 from ksched.inspection.session import RunSession
@@ -123,6 +125,23 @@ def _same_reasons(simulated: Decision, row: TableRow) -> bool:
     return simulated.top[:TOP] == candidates(row) and {each[:3] for each in simulated.rejections} == recorded
 
 
+def _recall_pod(run: RecordedRun, pod: TableRow, experiment: Path | str | None, data: Path | str | None) -> RecordedRun:
+    """Recover the decisions up to a pod's last one, or report what the table ``pods`` says about it."""
+    check_experiment_exists(experiment)
+    until_us = next((pod[name] for name in ("t_scheduled_us", "t_end_us") if pod[name] is not None), inf)
+    try:
+        return recall(run, until_us, experiment, data)
+    except InputError as error:
+        stored = f"was bound to {pod['node']} at {until_us / 1e6:g} s" if pod["node"] else "was never bound"
+        reason = f"; reason: {pod['reason']}" if pod["reason"] else ""
+        raise InputError(
+            f"the run stored no decisions (decisions: none) and cannot be simulated again: {error.message}. "
+            f"According to the table `pods`, {pod['pod']} {stored} (attempts: {pod['attempts']}{reason})",
+            where=error.where or run.label,
+            hint=f"{error.hint}; otherwise run the experiment again" if error.hint else "run the experiment again",
+        ) from error
+
+
 def explain_run(
     results: Path | str,
     pod: str,
@@ -140,16 +159,19 @@ def explain_run(
     ``pod`` may be the name of a job, which selects its pod that was placed last; ``notes`` list the others.
     The run is selected as in :func:`open_run`, and ``fit_on`` is as in :func:`ksched.explain`. If re-simulation does
     not reproduce the decision, the answer comes from the stored tables, which hold the points of the best nodes and
-    counts of rejections. The explanation's ``notes`` say so. Raises InputError for an unknown run, pod or node.
+    counts of rejections. The explanation's ``notes`` say so. Raises InputError for an unknown run, pod or node,
+    and if a run that stored no decisions cannot be reproduced.
     """
     found = find_run(results, run, only=only, axes=axes)
-    choices = RecordedChoices.read(found.folder)
     key, others = find_pod(found, pod)
-    pods = found.rows("pods", equals("pod", key)) if "job_events" in found.facts["counts"] else []
+    pods = found.rows("pods", equals("pod", key))
     history = [f"at {t_us / 1e6:g} s {text}" for t_us, _, text in job_events(found, pods)[-_JOB_EVENTS:]]
     if history and not any(row["attempts"] for row in pods):
         note = f"{found.label}: its job was never admitted, so no node was tried (run {found.run_id})"
         return replace(unadmitted_explanation(found, pods[-1], fit_on), notes=(note, *others, *history))
+    if found.omits_decisions:
+        found = _recall_pod(found, pods[-1], experiment, data)
+    choices = RecordedChoices.of(found)
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
     explanation = RunExplainer(found, choices, experiment, data).explain(number, tuple(fit_on)).explanation
     streak, *following = (each for each in choices.about(key) if each.number >= number)

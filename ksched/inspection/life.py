@@ -22,6 +22,7 @@ from ksched.errors import InputError
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
 from ksched.inspection.pod_names import find_pod
+from ksched.inspection.recall import ScheduleCheck, with_decisions
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import RecordedRun, equals, find_run
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
 _TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us", "t_end_us", "t_deleted_us")
+_NO_ATTEMPTS = "Scheduling attempts are not shown, because the run stored none (decisions: none)."
 _AFTERMATH_US = 1_000_000
 """After the last recorded change so much time is left for what follows from it, such as a Job's finalizer."""
 
@@ -104,7 +106,7 @@ def life(
     except InputError as error:
         events, notes = (
             sorted([*stored_life(found, pods), *job_events(found, pods)], key=itemgetter(0)),
-            (fallback_note(error),),
+            (fallback_note(error), *([_NO_ATTEMPTS] if found.omits_decisions else [])),
         )
     return Life(key, f"{found.label} (run {found.run_id})", events, (*others, *notes))
 
@@ -119,11 +121,12 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -
     stop_us = end_us - choices.offset_us
 
     def check(decision: Decision) -> None:
-        if decision.time_ns // 1000 <= stop_us:
+        if decision.time_ns // 1000 <= stop_us and not run.omits_decisions:
             choices.check(simulation.recorder.decisions.attempts - 1, decision)
 
     with rare_collections():
-        simulation = Simulation(spec, lambda done, total: None)
+        simulation = Simulation(with_decisions(spec), lambda done, total: None)
+        check_schedule = ScheduleCheck(run, simulation, stop_us) if run.omits_decisions else None
         with closing(simulation.cluster) as cluster:
             for scheduler in cluster.schedulers:
                 scheduler.on_decision.append(check)
@@ -132,6 +135,10 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -
             observer = _Observer(simulation, pods[0]["pod"])
             while simulation.step() and cluster.kernel.now // 1000 <= stop_us:
                 checked = simulation.recorder.decisions.attempts
+                if check_schedule is not None:
+                    check_schedule()
+            if check_schedule is not None:
+                check_schedule(is_over=True)
     events = [(time + choices.offset_us, who, what) for time, who, what in observer.rows if time <= stop_us]
     if spec.run_id != run.run_id:
         if (skipped := choices.at(checked)) is not None and skipped.t_us < end_us:

@@ -17,11 +17,14 @@ import pyarrow.compute as pc
 
 from ksched.errors import InputError, nearest
 from ksched.framework import Decision
-from ksched.inspection.reopen import open_table, read_table
+from ksched.inspection.reopen import RecordedRun, open_table, read_table
 from ksched.result_directory.layout import read_json
 
 _MEASURES = ("feasible", "score")
 """Checked too, because a changed plugin may choose the same node for other reasons."""
+NOT_REPRODUCED = (
+    "ksched or a plugin changed, or a plugin depends on the wall clock, a global random generator or the order of a set"
+)
 
 
 class Choice(NamedTuple):
@@ -85,6 +88,16 @@ class RecordedChoices:
                 choices._group = group
                 choices._starts = [stored.row_group(i).column(0).statistics.min for i in range(stored.num_row_groups)]
                 choices.total = pc.sum(file.read(["count"])["count"]).as_py() if choices.is_counted else stored.num_rows
+        return choices
+
+    @classmethod
+    def of(cls, run: RecordedRun) -> RecordedChoices:
+        """Open the decisions of a run, stored or recovered."""
+        choices = cls.read(run.folder)
+        if run.recalled is not None:
+            table = run.recalled.select(["seq", *Choice._fields, *_MEASURES, "count"]).combine_chunks()
+            choices._group = lambda index: table
+            choices.total, choices.is_counted = pc.sum(table["count"]).as_py() or 0, True
         return choices
 
     def _groups(self, first: int = 0) -> Iterator[pa.Table]:
@@ -179,11 +192,7 @@ class RecordedChoices:
 
     def mismatch(self, number: int, difference: str) -> InputError:
         """Build the error for a re-simulated decision that differs from the recorded one."""
-        return InputError(
-            f"decision {number} differs from the recording: {difference}",
-            hint="ksched or a plugin changed, or a plugin depends on the wall clock, a global random generator or "
-            "the order of a set",
-        )
+        return InputError(f"decision {number} differs from the recording: {difference}", hint=NOT_REPRODUCED)
 
     def check_end(self, made: int) -> None:
         """InputError if more decisions were recorded than were ``made``."""

@@ -29,6 +29,13 @@ class RecordedRun:
     directory: ResultDirectory
     run_id: str
     axes: Mapping[str, str]
+    recalled: pa.Table | None = None
+    """Replaces the empty table ``decisions``; see :mod:`ksched.inspection.recall`."""
+
+    @property
+    def omits_decisions(self) -> bool:
+        """Whether it stored no decisions, and they have not been recovered."""
+        return self.recalled is None and self.facts.get("config", {}).get("replay", {}).get("decisions") == "none"
 
     @property
     def folder(self) -> Path:
@@ -47,6 +54,9 @@ class RecordedRun:
 
     def rows(self, table: str, keep: RowFilter | None = None, columns: list[str] | None = None) -> list[dict[str, Any]]:
         """Read rows of one of its tables, as they were stored."""
+        if table == "decisions" and self.recalled is not None:
+            batches = (self.recalled if columns is None else self.recalled.select(columns)).to_batches()
+            return [row for batch in batches for row in (batch.filter(keep(batch)) if keep else batch).to_pylist()]
         return list(read_table(self.folder, table, columns, keep).to_pylist())
 
 

@@ -24,8 +24,9 @@ from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import twin
 from ksched.framework.explain.variants import with_args, with_plugin, with_weights
+from ksched.inspection.recall import ScheduleCheck, with_decisions
 from ksched.inspection.recorded_choices import RecordedChoices
-from ksched.inspection.reopen import find_run
+from ksched.inspection.reopen import RecordedRun, find_run
 from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
@@ -42,8 +43,17 @@ class RunSession:
     Make one with :func:`open_run`, :func:`start_run` or :func:`start_trace`. ``spec`` is what the run is made of.
     """
 
-    def __init__(self, spec: RunSpec, recorded: RecordedChoices | None = None, notes: tuple[str, ...] = ()) -> None:
+    def __init__(
+        self,
+        spec: RunSpec,
+        recorded: RecordedChoices | None = None,
+        notes: tuple[str, ...] = (),
+        *,
+        schedule_of: RecordedRun | None = None,
+    ) -> None:
         self.spec = spec
+        self._schedule_of = schedule_of
+        """A run without decisions, whose bindings are checked instead."""
         self._notes = notes
         self._recorded = recorded
         self._offset_ns = 0 if recorded is None else recorded.offset_us * 1000
@@ -51,12 +61,15 @@ class RunSession:
 
     def _begin(self) -> None:
         self._output: RunOutput | None = None
+        self._attempts: dict[str, int] = {}
+        """The latest attempt of each pod, apart from those that failed in bulk."""
         self._over = False
         self.position = 0
         """Number of decisions made; also the number of the next one, its ``seq`` in the table ``decisions``."""
         self.decision: Decision | None = None
         """The decision made last."""
-        self._simulation = Simulation(self.spec, lambda done, total: None)
+        self._simulation = Simulation(with_decisions(self.spec), lambda done, total: None)
+        self._check_schedule = self._schedule_of and ScheduleCheck(self._schedule_of, self._simulation)
         self._scheduler = self._simulation.scheduler
         if self._scheduler.peers:
             raise InputError(
@@ -155,6 +168,8 @@ class RunSession:
                 self._run_to_number(self._recorded.find(key, attempt, self.position))
                 if not self._recorded.is_counted:
                     return self
+            if self._schedule_of is not None and attempt is not None and self._attempts.get(key, 0) >= attempt:
+                self._begin()
             return self._run_until(
                 lambda: self.pod == key and attempt in (None, self.attempt), f"there is no later decision about {key}"
             )
@@ -213,6 +228,8 @@ class RunSession:
         while self._scheduler.held is None and not self._over:
             self._over = not simulation.step()
         self.position = simulation.recorder.decisions.attempts
+        if self._check_schedule is not None:
+            self._check_schedule(is_over=self._over)
         if self._over and self._recorded is not None:
             self._recorded.check_end(self.position)
 
@@ -220,6 +237,7 @@ class RunSession:
         if self._recorded is not None:
             self._recorded.check(self.position, decision)
         self.decision = decision
+        self._attempts[decision.pod.key] = decision.attempt
         self.position += 1
 
     def _held(self) -> QueuedPod:
@@ -311,6 +329,8 @@ def open_run(
     """
     found = find_run(results, run, only=only, axes=axes)
     spec = spec_of(found, experiment=experiment, data=data)
+    if found.omits_decisions:
+        return RunSession(spec, None, change_notes(found, spec), schedule_of=found)
     return RunSession(spec, RecordedChoices.read(found.folder), change_notes(found, spec))
 
 

@@ -113,6 +113,8 @@ class RunOutput:
     path_reason: str = ""
     uncached: tuple[str, ...] = ()
     """The plugins whose ``node_local`` proved false."""
+    attempts: int = 0
+    """The number of scheduling attempts, with or without a row in ``decisions``."""
 
 
 Simulate = Callable[[RunSpec, Progress], RunOutput]

@@ -242,6 +242,7 @@ class Simulation:
             pending_time_meaningful=self._mode == "timestamp",
             notes=self._driver.notes(),
             timing=timing or {},
+            attempts=self.recorder.decisions.attempts,
         )
 
 

@@ -850,7 +850,7 @@ def untimed(s, rng):
         s.configure(kubelet={"enabled": rng.random() < 0.5})
 
 
-@feature(0.6, needs="direct")
+@feature(0.6)
 def no_decisions(s, rng):
     s.replay["decisions"] = "none"
 

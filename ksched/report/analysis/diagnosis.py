@@ -109,9 +109,12 @@ class Refusals:
     """Maximum nodes evaluated in one decision."""
     counts: Counter[tuple[str, str]] = field(default_factory=Counter)
     """(plugin, reason) -> nodes rejected."""
+    reasons: Counter[str] = field(default_factory=Counter)
+    """The pods by their reason, for runs that stored no decisions."""
 
     def add(self, run: RunTables) -> None:
         """Count the decisions of one more run."""
+        self.reasons.update(run.pods["reason"].dropna())
         for decisions in run.run.batches("decisions", ["evaluated", "rejections", "count"]):
             self.nodes = max(self.nodes, pc.max(decisions["evaluated"]).as_py() or 0)
             each = pa.Table.from_struct_array(pc.list_flatten(decisions["rejections"]))
@@ -125,6 +128,8 @@ class Refusals:
 
     def sentence(self) -> str:
         """Summarize the rejections: "all 1,213 nodes rejected by SsdMemory: no SSD"."""
+        if not self.counts and self.reasons:
+            return "; ".join(f"{reason} (pods: {pods:,})" for reason, pods in self.reasons.most_common(3))
         if not self.counts:
             return "no node was evaluated"
         (plugin, reason), most = self.counts.most_common(1)[0]

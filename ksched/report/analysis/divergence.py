@@ -30,7 +30,7 @@ _SCORE_COLUMNS = [
 
 @dataclass(frozen=True)
 class Divergence:
-    """One policy on one workload. ``entry`` is the file's; ``decision`` None means that the two never diverge."""
+    """One policy on one workload. ``entry`` is the file's; ``decision`` is its number, if it is known."""
 
     policy: str
     baseline: str
@@ -39,13 +39,23 @@ class Divergence:
     entry: Mapping[str, Any]
 
     @property
+    def diverges(self) -> bool:
+        """Whether the two runs differ."""
+        return self.decision is not None or self.entry.get("pod") is not None
+
+    @property
     def sentence(self) -> str:
         """A sentence that names the pod and its nodes."""
         entry = self.entry
-        if self.decision is None:
+        if not self.diverges:
             return f"{self.policy} never diverges from {self.baseline} (seed {entry['seed']})."
         at = scale("s", entry["time_us"] / 1e6).value(entry["time_us"] / 1e6)
         own, base = (f"to {node}" if node else "nowhere" for node in (entry["node"], entry["baseline_node"]))
+        if self.decision is None:
+            return (
+                f"The schedules of seed {entry['seed']} first differ at {at}: pod {entry['pod']} goes {own} under "
+                f"{self.policy} and {base} under {self.baseline}. {entry['note']}"
+            )
         moment = f"Decision {self.decision:,} of seed {entry['seed']}, at {at}: pod {entry['pod']} goes {own} under"
         if not entry["nodes"]:  # the two decisions cannot be compared node by node, and the note says why
             return f"{moment} {self.policy}; {entry['note']}."
@@ -108,7 +118,7 @@ def divergence_table(found: Sequence[Divergence]) -> pd.DataFrame:
             "workload": one.workload,
             "seed": str(one.entry["seed"]),
             "decision": one.decision,
-            "time_s": None if one.decision is None else one.entry["time_us"] / 1e6,
+            "time_s": one.entry["time_us"] / 1e6 if one.diverges else None,
             **{name: one.entry.get(name) for name in ("pod", "attempt", "node", "baseline_node")},
         }
         for one in found

@@ -228,7 +228,7 @@ def _summary(run: ListedRun) -> dict[str, Any]:
         run.status,
         kubernetes_of(run.facts),
         counts.get("pods"),
-        counts.get("decisions"),
+        run.facts.get("attempts", counts.get("decisions")),
         None if t_end_us is None else t_end_us / 1e6,
         run.timing.get("wall_s"),
         run.timing.get("cpu_s"),

@@ -69,7 +69,8 @@ NODES = Table(
 DECISIONS = Table(
     "decisions",
     "One row per attempt to place a pod, in order. With `replay: {decisions: counted}`, a pod's consecutive identical "
-    "failures share the row of the first, and a further column `count` gives their number.",
+    "failures share the row of the first, and a further column `count` gives their number. With `decisions: none` it has "
+    "no rows; `pods` still has `attempts` and `reason`.",
     (
         Column("seq", "integer", "Number of the decision, from 0."),
         time_column("t_us", "When it was made."),
@@ -120,7 +121,7 @@ SAMPLES = Table(
 
 EVENTS = Table(
     "events",
-    "One row per Kubernetes event, in order of first occurrence.",
+    "One row per Kubernetes event, in order of first occurrence. With `replay: {decisions: none}` it has no rows.",
     (
         time_column("t_us", "When it first occurred."),
         Column("kind", "text", "Kind of the object, for example Pod."),
@@ -167,7 +168,7 @@ _LISTED = {
     "status": Column("status", "text", "done, failed, missing, or stale (not in the current plan)."),
     "kubernetes": Column("kubernetes", "text", "The version whose scheduler and api-server were modelled."),
     "n_pods": Column("n_pods", "integer", "Rows of `pods`.", "pods"),
-    "n_decisions": Column("n_decisions", "integer", "Rows of `decisions`."),
+    "n_decisions": Column("n_decisions", "integer", "Rows of `decisions`; with `decisions: none`, attempts."),
     "t_end_s": Column("t_end_s", "number", "When the run ended.", "s of virtual time"),
     "wall_s": Column("wall_s", "number", "Elapsed time.", "s of wall clock"),
     "cpu_s": Column("cpu_s", "number", "CPU time of its process.", "s"),

@@ -72,7 +72,7 @@ def comparison_table(
 
 def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None) -> list[Text]:
     """Describe the first decision at which each policy diverges from the baseline."""
-    divergences = [one for one in first_divergences(comparison, entries) if one.decision is not None]
+    divergences = [one for one in first_divergences(comparison, entries) if one.diverges]
     lines = []
     for one in divergences[:MOST_DIVERGENCES]:
         scope = f" on {one.workload}" if len(comparison.workloads) > 1 else ""

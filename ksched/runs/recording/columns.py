@@ -110,6 +110,9 @@ class Labels:
         """Append ``count`` copies of a value."""
         self.codes.extend(array("i", [self._codes[text]]) * count)
 
+    def __getitem__(self, row: int) -> str | None:
+        return None if self.codes[row] == NEVER else self._codes.texts[self.codes[row]]
+
     def __setitem__(self, row: int, text: str | None) -> None:
         self.codes[row] = self._codes[text]
 

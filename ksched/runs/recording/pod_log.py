@@ -183,6 +183,12 @@ class PodLog:
         self.running += 1
         self.scheduled += 1
 
+    def binding(self, row: int) -> tuple[int, str | None] | None:
+        """Return when and where a pod was bound; None if it has not been created or bound."""
+        if row >= len(self) or self._t_scheduled[row] == NEVER:
+            return None
+        return self._t_scheduled[row], self._node[row]
+
     def started(self, row: int, node: str, t_us: int) -> None:
         """Record that a pod was bound and runs at once."""
         self._bound(row, node, t_us)
