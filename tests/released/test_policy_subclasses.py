@@ -6,6 +6,7 @@ The expected schedules are those of that release. A pod fills a node unless it s
 from __future__ import annotations
 
 from collections import Counter
+from operator import attrgetter
 from typing import ClassVar
 
 import numpy as np
@@ -196,10 +197,23 @@ class Vetoes(Backfill):
         return np.where(pods.estimated_run_s == 100, -1, super().place(cycle, pods, nodes))
 
 
+class VetoesByName(Backfill):
+    name = "VetoesByName"
+
+    def place(self, cycle, pods, nodes):
+        return np.where(pods.estimated_run_s == 100, -1, attrgetter("place")(super())(cycle, pods, nodes))
+
+
+class VetoesPlannedJobs(Vetoes):
+    name = "VetoesPlannedJobs"
+    places_planned_jobs = True
+
+
 class ShortestFirstBackfill(Backfill):
     name = "ShortestFirstBackfill"
 
     def place(self, cycle, pods, nodes):
+        assert "gated" not in cycle.queue.place
         waiting, rows = WaitingJobs(cycle, pods, nodes), np.full(len(pods), -1)
         forecast = Forecast(waiting.room.free, waiting.releases())
         for job in sorted(waiting, key=lambda job: job.length):
@@ -215,12 +229,17 @@ class ShortestFirstBackfill(Backfill):
 @pytest.mark.parametrize(
     ("plugin", "jobs", "expected"),
     [
-        (Vetoes, [(0, 1000), (100, 500, 2), (200, 2000), (300, 200), (5000, 100)], [1000, 1500, 3500, 500]),
+        *(
+            (vetoes, [(0, 1000), (100, 500, 2), (200, 2000), (300, 200), (5000, 100)], [1000, 1500, 3500, 500])
+            for vetoes in (Vetoes, VetoesByName, VetoesPlannedJobs)
+        ),
         (ShortestFirstBackfill, [(0, 1000), (100, 5000, 2), (200, 500, 2), (300, 2000)], [1000, 8500, 1500, 3500]),
     ],
 )
 def test_a_subclass_of_backfill(tmp_path, plugin, jobs, expected):
-    assert ends(replay(tmp_path, {"place": ref(plugin)}, jobs, cores=2)) == expected
+    output = replay(tmp_path, {"place": ref(plugin)}, jobs, cores=2)
+    assert ends(output) == expected
+    assert ("job_events" in output.tables) == (plugin is VetoesPlannedJobs)
 
 
 class DoublesA(DominantResourceFairness):

@@ -14,7 +14,7 @@ from ksched.framework.jobs.capacity import count_fitting, tightest_nodes
 from ksched.framework.pod_groups import GroupName
 from ksched.framework.queue_view import QueuedPods
 from ksched.tables import NodeView, PodView, SpecInfo
-from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 from ksched.tables.pod_columns import PodColumns
 from ksched_plugins.capacity import FreeCapacity
 from ksched_plugins.kubernetes.node_selection import selected_by
@@ -162,6 +162,28 @@ class WaitingJobs:
         """Return the nodes on which each pod passes the filters now; :meth:`suitable` for pods outside the batch."""
         pairs = zip(job.numbers, self.suitable(job), strict=True)
         return [nodes if number is None else self._batch.fitting(number) for number, nodes in pairs]
+
+
+def backfill_pods(cycle: Cycle, batch: Batch, nodes: NodeView, reservations: int | None) -> IntArray:
+    """Return a node row for each pod that starts now, and -1 for the others.
+
+    The first ``reservations`` jobs that have to wait, or all if it is None, are not delayed by later ones.
+    """
+    waiting, rows = WaitingJobs(cycle, batch, nodes), np.full(len(batch), -1, dtype=np.intp)
+    forecast = NodeForecast(waiting.room.free, waiting.releases())
+    left = inf if reservations is None else reservations
+    for job in waiting:
+        start = forecast.now(job.wanted, waiting.able(job), job.length) if job.has_its_turn else None
+        if start is not None:
+            for number, row in zip(job.numbers, start.rows, strict=True):
+                if number is not None:
+                    rows[number] = row
+        elif left:
+            start = forecast.later(job.wanted, waiting.suitable(job), job.length)
+            left -= start is not None
+        if start is not None:
+            forecast.take(start, job.wanted, job.length)
+    return rows
 
 
 def _pending(pods: QueuedPods) -> Iterator[_Pending]:
