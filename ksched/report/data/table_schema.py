@@ -69,8 +69,8 @@ NODES = Table(
 DECISIONS = Table(
     "decisions",
     "One row per attempt to place a pod, in order. With `replay: {decisions: counted}`, a pod's consecutive identical "
-    "failures share the row of the first, and a further column `count` gives their number. With `decisions: none` it has "
-    "no rows; `pods` still has `attempts` and `reason`.",
+    "failures share the row of the first, and a further column `count` gives their number. "
+    "With `decisions: none` it has no rows; `pods` still has `attempts` and `reason`.",
     (
         Column("seq", "integer", "Number of the decision, from 0."),
         time_column("t_us", "When it was made."),

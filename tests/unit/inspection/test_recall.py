@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import shutil
+import os
 
-import pyarrow as pa
-import pyarrow.parquet as pq
+import numpy as np
 import pytest
 
 import ksched
@@ -15,21 +14,28 @@ from ksched.experiments.plan import make_plan
 from ksched.inspection import divergence
 from ksched.inspection.recall import recall
 from ksched.inspection.reopen import find_run
-from ksched.result_directory.layout import read_json
 from tests.unit.experiments.small import S, experiment_file, make_trace
 
 pytestmark = pytest.mark.slow
 
-POLICIES = {"spread": {}, "pack": {"score": {"BestFit": 1}}}
+
+class RejectsByEnvironment:
+    name = "RejectsByEnvironment"
+
+    def filter(self, cycle, pod, nodes):
+        return np.full(len(nodes), pod.name != os.environ.get("REJECTED_POD"))
+
+
+POLICIES = {"spread": {}, "pack": {"score": {"BestFit": 1}, "filter": [f"{__name__}:RejectsByEnvironment"]}}
 SIDES = {"policy": "pack"}, {"policy": "spread"}
 
 
-def run(folder, decisions, policies=POLICIES):
+def run(folder, decisions):
     sizes = [1, 1, 2, 1, 2, 2, 1, 3, 1, 2]
     pods = [{"t_submit": 10 * i * S, "run_us": 45 * S, "cpu_milli": 1e3 * size} for i, size in enumerate(sizes)]
     make_trace(folder, pods, [{"cpu_milli": 2000.0}] * 2)
     trace = {"path": "trace", "replay": {"mode": "timestamp", "expand": "pods", "decisions": decisions}}
-    path = experiment_file(folder, trace=trace, baseline={"policy": "spread"}, axes={"policy": policies, "seed": [1]})
+    path = experiment_file(folder, trace=trace, baseline={"policy": "spread"}, axes={"policy": POLICIES, "seed": [1]})
     ksched.run_experiment(path, folder / "out", jobs=1)
     return folder / "out"
 
@@ -44,25 +50,13 @@ def none(tmp_path_factory):
     return run(tmp_path_factory.mktemp("none"), "none")
 
 
-@pytest.fixture
-def changed(none, tmp_path):
-    """The results, as if other code had bound w4 elsewhere."""
-    results = shutil.copytree(none, tmp_path / "out")
-    path = find_run(results, axes=SIDES[0]).folder / "pods.parquet"
-    pods = pq.read_table(path)
-    nodes = pods["node"].to_pylist()
-    nodes[4] = "n7"
-    pq.write_table(pods.set_column(pods.column_names.index("node"), "node", pa.array(nodes)), path)
-    return results
-
-
 def test_decisions_are_recovered_as_far_as_asked(counted, none):
     stored, found = find_run(counted, axes=SIDES[1]).rows("decisions"), find_run(none, axes=SIDES[1])
     assert found.rows("decisions") == []
     assert recall(found).rows("decisions") == stored
     assert [row["t_us"] for row in recall(found, 10 * S).rows("decisions")] == [0, 10 * S, 20 * S]
     assert found.facts["attempts"] == sum(row["count"] for row in stored) > len(stored)
-    assert read_json(found.folder / "timing.json")["decisions_per_s"] > 0
+    assert found.directory.timing(found.run_id)["decisions_per_s"] > 0
 
 
 @pytest.mark.parametrize("pod", ["w2", "w7"])
@@ -98,14 +92,15 @@ def test_a_session_goes_back_to_an_attempt(counted, none):
     assert (session.run_to(pod="w7", attempt=2).pod, session.attempt) == ("default/w7", 2)
 
 
-def test_another_schedule_is_noticed_from_where_it_differs(changed):
-    assert len(ksched.explain_run(changed, "w1", policy="pack").notes) == 1
-    with pytest.raises(InputError, match=r"stored no decisions.*default/w4 is bound to n\d.*was bound to n7"):
-        ksched.explain_run(changed, "w4", policy="pack")
+def test_another_schedule_is_noticed_from_where_it_differs(none, monkeypatch):
+    monkeypatch.setenv("REJECTED_POD", "w2")
+    assert len(ksched.explain_run(none, "w1", policy="pack").notes) == 1
+    with pytest.raises(InputError, match=r"stored no decisions.*default/w2 is not bound, but was bound to n\d at 20 s"):
+        ksched.explain_run(none, "w4", policy="pack")
     with pytest.raises(InputError, match="schedule differs"):
-        ksched.open_run(changed, policy="pack").finish()
-    assert "attempts are not shown" in ksched.life(changed, "w4", policy="pack").notes[-1]
-    found = ksched.diff(*SIDES, results=changed)
+        ksched.open_run(none, policy="pack").finish()
+    assert "attempts are not shown" in ksched.life(none, "w4", policy="pack").notes[-1]
+    found = ksched.diff(*SIDES, results=none)
     assert found.differing is None
     assert "schedule differs" in found.notes[0]
     assert found.counts["on_another_node"]
