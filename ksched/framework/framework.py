@@ -18,6 +18,7 @@ from ksched.framework.binding_cycle import PluginsBySpec, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
+from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.decide.evaluation import (
     DecidingPlugins,
     Evaluation,
@@ -203,29 +204,9 @@ class Framework(ReleasedFramework):
             decision.plugins |= {*asked}
         return decision
 
-    def select(self, pod: PodView, now: int) -> Decision | None:
-        """Return what :meth:`schedule` would in the first attempt of a pod that is in no gang and finds a node.
-
-        This is a refresh and an argmax. It returns None if there is no such node, or if anything needs a cycle.
-        """
-        cache, table = self._cache, self.table
-        if self.explains or cache is None or not self._searches_all or self.nominator.concerns(pod):
-            return None
-        entry = cache.entry(pod)
-        calls, state, draw = entry.uncached, entry.totals, pod.first_tie_break
-        if state is None or calls is None or calls.calls_scores or not calls.filters_are_cached or draw is None:
-            return None
-        if calls.contents != (self.objects.kinds_seen, table.counts.any_terms):
-            return None
-        if self._check is not None and not self._check.lets_pass():
-            return None
-        row, totals = cache.best_total(entry, needs_scores=False), state.totals
-        if row is None or (total := totals.item(row)) < 0:
-            return None
-        tied = (totals == total).nonzero()[0]
-        if len(tied) > 1:
-            row = tied.item(table.name_ranks()[tied].argmin() if self.tie_break is TieBreak.NAME else draw % len(tied))
-        return Decision(pod, Outcome.SCHEDULED, now, 1, table.n, table.n, 0, table.node_names[row])
+    def direct_choice(self) -> DirectChoice | None:
+        """Return a quicker way to choose nodes for the present cache, if the profile searches all nodes."""
+        return DirectChoice(self, self._cache, self._check) if self._cache is not None and self._searches_all else None
 
     def is_dormant(self, plugin: Any, pod: PodView) -> bool:
         """Return whether a plugin declares that nothing in the cluster makes it act on pods of this signature."""

@@ -279,8 +279,9 @@ class EventHandlers:
             self._gangs.put(pod)
         if pod.info.scheduler_name in self._scheduler.frameworks and (self._jobs is None or not self._jobs.add(pod)):
             self._progress.version += 1
-            self._queue.add(pod, self._kernel.now)
-            self._scheduler.wake()
+            if not self._scheduler.bypass(pod):
+                self._queue.add(pod, self._kernel.now)
+                self._scheduler.wake()
 
     def row_bound(self, pod: PodView) -> None:
         """Do :meth:`pod_updated` for a pod that has been bound to the node on which it is assumed."""
@@ -289,10 +290,6 @@ class EventHandlers:
         if self._jobs is not None:
             self._jobs.bound(pod.uid, pod.node_name)
         self._queue.delete(pod.uid)
-        self.row_confirmed(pod)
-
-    def row_confirmed(self, pod: PodView) -> None:
-        """Do the part of :meth:`row_bound` that also concerns a pod which was never queued."""
         self._cache.confirm(pod)
         new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
         self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)

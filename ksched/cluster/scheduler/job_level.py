@@ -30,7 +30,7 @@ from ksched.objects import Condition, Pod
 from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel, Timer
-from ksched.tables import PodView
+from ksched.tables import USAGE, PodView
 from ksched.tables.arrays import Int64Array
 
 if TYPE_CHECKING:
@@ -84,6 +84,8 @@ class JobLevel:
         self._vacating: dict[Job, None] = {}
         self._needs_plan = self._needs_step = self._is_scheduled = False
         self._planned_for: list[int] = []
+        self._as_planned: list[int] = []
+        """The version of the table at which the last plan is known to hold still."""
         self._timer: Timer | None = None
         self._plans = (0, 0, 0)
         """The current millisecond, the plans made in it, and their limit."""
@@ -221,6 +223,7 @@ class JobLevel:
         self._needs_plan = False
         plan, jobs = self.make_plan(now)
         self._planned_for, planned_before = self._table_version(), self._planned_for
+        self._as_planned = self._planned_for
         self._count_plan(len(jobs))
         reserves = bool(planner.leaving or planner.starting) or any(
             change.stops or change.limits is not None or plan.sizes[row] > jobs.pods[row]
@@ -335,7 +338,7 @@ class JobLevel:
                 job.start = None
                 del starting[job]
                 self._admitted.append((job, start, [pod.uid for pod in pods]))
-                self._enqueue(job, pods)
+                self._enqueue(job, pods, may_bypass=not self._in_batches)
                 if start.is_reserved or not self._in_batches:
                     break
             elif not start.is_reserved:
@@ -348,7 +351,7 @@ class JobLevel:
     def _confine(self, job: Job, start: Start, pods: list[PodView]) -> bool:
         """Return whether pods fit now, and if so keep them off the nodes that the plan has other uses for."""
         capacity = self._capacity
-        if not start.is_reserved and self._planned_for == self._table_version():
+        if not start.is_reserved and self._as_planned == self._table_version():
             return True
         free = usable = capacity.free()
         shapes, limits = list(map(capacity.shape_of, pods)), None
@@ -371,16 +374,19 @@ class JobLevel:
             self._limits.update(dict.fromkeys(uids, NodeLimits(self._by_name(room), uids, capacity.table)))
         return True
 
-    def _enqueue(self, job: Job, pods: list[PodView]) -> None:
+    def _enqueue(self, job: Job, pods: list[PodView], *, may_bypass: bool = False) -> None:
         self.reports.emit(job, "start", len(job.nodes) + len(pods), self.planner.policies[-1].name, "", pods)
-        self._add_to_queue(job, pods)
+        self._add_to_queue(job, pods, may_bypass=may_bypass)
 
-    def _add_to_queue(self, job: Job, pods: list[PodView]) -> None:
+    def _add_to_queue(self, job: Job, pods: list[PodView], *, may_bypass: bool = False) -> None:
         scheduler, attempts = self._scheduler, self.reports.attempts
+        may_bypass &= not attempts or attempts.keys().isdisjoint([pod.uid for pod in pods])
         self._store.dirty[job] = None
         scheduler.progress.version += 1
         for pod in pods:
             job.queued[pod.uid] = None
+            if may_bypass and scheduler.bypass(pod):
+                continue
             scheduler.queue.add(pod, self._kernel.now)
             if pod.uid in attempts and (queued := scheduler.queue.find(pod.uid)) is not None:
                 queued.attempts = attempts.pop(pod.uid)
@@ -399,7 +405,17 @@ class JobLevel:
                     self.planner.warn(f"job {job.template.job} found no place on its planned nodes and may use others")
             elif len(self._capacity.examples) > 1 and sorted(nodes) != sorted(start.nodes):
                 self._needs_plan = True  # other jobs may fit now
+            elif self.planner.starting and not self._capacity.shares_gpus and sorted(nodes) == sorted(start.nodes):
+                self._note_as_planned(start)
         self._limits.clear()
+
+    def _note_as_planned(self, start: Start) -> None:
+        """Let the plan hold still if the table has changed only by pods that went to the nodes planned for them."""
+        logs = self._capacity.table.logs
+        added = [len(start.nodes) if group == USAGE else 0 for group in logs]
+        expected = [position + count for position, count in zip(self._as_planned, added, strict=True)]
+        if len(set(start.shapes)) == 1 and expected == self._table_version():
+            self._as_planned = expected
 
     def _retry(self, uids: list[str]) -> None:
         self._scheduler.queue.activate(uids)

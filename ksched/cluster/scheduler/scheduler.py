@@ -182,6 +182,8 @@ class Scheduler:
         self.progress = Progress()
         self.stalls = StallDetector(kernel, lambda: len(self.pods.store))
         self.retries: BulkRetries | None = None
+        self.bypass: Callable[[PodView], bool] = lambda pod: False
+        """Is offered a pod before its first attempt. It returns True if it will place or queue it at this instant."""
         self.is_passive = False
         """Whether it only keeps its cache current, and leaves pending pods to an external scheduler."""
         self.stepwise = False

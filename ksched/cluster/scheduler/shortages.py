@@ -13,7 +13,6 @@ import numpy as np
 from ksched.framework import Cycle, Decision, Framework
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.signature_entry import SignatureEntry
-from ksched.framework.protocols import is_shipped
 from ksched.tables import NODE, USAGE
 from ksched.tables.arrays import BoolArray, Int64Array, grown
 
@@ -66,11 +65,12 @@ class Shortages:
         if decision.tally is None or entry.uncached is None or not entry.uncached.filters_are_cached:
             return
         # Filters before the first that reads usage always reject the same nodes. No node may have reached a later one.
-        first = next((i for i, column in enumerate(entry.columns) if column.groups & USAGE), None)
-        if first is None or not is_shipped(plugin := entry.columns[first].plugin):
-            return
-        asked = {column.plugin.name for column in entry.columns[: first + 1]}
-        if hasattr(plugin, "required_resources") and decision.plugins <= asked:
+        plugin, names = entry.resource_filter(), [column.plugin.name for column in entry.columns]
+        if (
+            plugin is not None
+            and not entry.uncached.selective
+            and decision.plugins <= {*names[: names.index(plugin.name) + 1]}
+        ):
             self._add(kind, pod.priority, call_plugin(plugin, "required_resources", pod))
             others = (column for column in entry.columns if column.plugin is not plugin)
             self._is_decisive[kind] = not any(column.rejects or column.groups & USAGE for column in others)

@@ -26,7 +26,8 @@ from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES, Verdicts
-from ksched.tables import ALL_GROUPS, NodeView, PodView
+from ksched.framework.protocols import is_shipped
+from ksched.tables import ALL_GROUPS, USAGE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
 from ksched.tables.changes import Rows
 
@@ -158,6 +159,15 @@ class SignatureEntry(CachedResults):
                 numbers[verdict] = numbers.get(verdict, 0) + 1
         self.count = numbers.get(PASSES, 0)
         return feasible
+
+    def resource_filter(self, *, alone: bool = False) -> Any:
+        """Return the first filter that reads usage, if it rejects exactly the nodes without its ``required_resources``.
+
+        With ``alone``, it must be the only one that reads usage.
+        """
+        plugins = [column.plugin for column in self.columns if column.groups & USAGE]
+        is_known = plugins and is_shipped(plugins[0]) and hasattr(plugins[0], "required_resources")
+        return plugins[0] if is_known and not (alone and len(plugins) > 1) else None
 
     def latest_filter(self, verdicts: Verdicts) -> int:
         """Return the order of the last filter that rejects some row, -1 where none does."""

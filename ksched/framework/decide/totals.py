@@ -18,7 +18,7 @@ from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.framework.normalizers import MAX_NODE_SCORE
 from ksched.tables import IMAGES, NODE, USAGE, NodeView
-from ksched.tables.arrays import AnyArray, Int32Array, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray
 from ksched.tables.changes import Rows, rows_where
 
 if TYPE_CHECKING:
@@ -76,7 +76,9 @@ class StateTotals:
         for column in reversed(entry.columns):
             if column.rejects and not column.groups & USAGE:
                 self._static = np.where(column.codes == PASSES, self._static, column.codes)
-        self._has_static = bool(self._static.any())
+        self.eligible: BoolArray = self._static == PASSES
+        """The nodes that the static filters pass."""
+        self._has_static = not self.eligible.all()
         exceptions = self._static.copy()
         for part in self._static_parts:  # Score may rely on feasibility, so it has not seen all nodes yet
             exceptions[part.column.stale & (exceptions == PASSES)] = _UNCHECKED

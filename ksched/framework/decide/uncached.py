@@ -9,7 +9,7 @@ from typing import Any
 from ksched.framework.decide.evaluation import DecidingPlugins, ZeroScores
 from ksched.framework.decide.invoke import always_skips, call_plugin
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
-from ksched.framework.protocols import has_method, serves_only_gangs
+from ksched.framework.protocols import has_method, is_shipped, serves_only_gangs
 from ksched.framework.status import Status
 from ksched.tables import PodView
 
@@ -41,6 +41,8 @@ class UncachedCalls:
         "outcome",
         "pre_filters",
         "scores",
+        "scores_are_pure",
+        "selective",
     )
 
     def __init__(
@@ -73,14 +75,18 @@ class UncachedCalls:
             elif not hasattr(plugin, "pre_score"):
                 self.scores.append((plugin, weight, ZeroScores(plugin.name, weight)))
         self.calls_scores = any(zeros is None for _, _, zeros in self.scores)
+        self.scores_are_pure = all(zeros is not None or is_shipped(plugin) for plugin, _, zeros in self.scores)
+        """Whether the Score plugins that are called keep no state, and read nothing about other pending pods."""
         self._outcomes: dict[tuple[str, ...], PreFilterOutcome] = {}
         self._filters: dict[frozenset[str], list[tuple[int, Any]]] = {}
+        self.selective = [plugin for plugin in self.pre_filters if is_shipped(plugin) and hasattr(plugin, "concerns")]
+        """Plugins that can tell without a cycle whether they would skip a pod."""
         self.filters_are_cached = (
             self.outcome == PreFilterOutcome(self.outcome.skipped)
-            and all(map(serves_only_gangs, self.pre_filters))
-            and not self.filters(self.outcome.skipped)
+            and all(serves_only_gangs(plugin) or plugin in self.selective for plugin in self.pre_filters)
+            and not self.filters(self.outcome.skipped | {plugin.name for plugin in self.selective})
         )
-        """Whether cached results alone tell where a pod fits that is in no gang."""
+        """Whether cached results tell where a pod fits that is in no gang and concerns no ``selective`` plugin."""
 
     def outcome_without(self, skipping: tuple[str, ...]) -> PreFilterOutcome:
         """Return the outcome where the filters of these plugins are skipped too."""

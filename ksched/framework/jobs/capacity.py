@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 CLAIMED_GPUS = "claimed GPUs"
 """A pseudo-resource, in thousandths, for GPUs that are claimed instead of requested."""
 _MANY = 1 << 31
+_FEW_COUNTS = 1024
+"""Shapes times nodes up to which counting all is quicker than leaving some out."""
 _CORDON = "node.kubernetes.io/unschedulable"
 _Constraints = tuple[str, Labels]
 """The node constraints of a pod's spec as text, and the node labels that a job policy requires."""
@@ -34,8 +36,9 @@ def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
         free: Free amounts, int64[resources, nodes]; negative where a node is overcommitted.
         request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
     """
-    requested = request > 0
-    counts: Int64Array = np.maximum(np.minimum.reduce(free[requested] // request[requested, None]), 0)
+    if 0 in request.tolist():
+        free, request = free[request > 0], request[request > 0]
+    counts: Int64Array = np.maximum(np.minimum.reduce(free // request[:, None]), 0)
     return counts
 
 
@@ -189,15 +192,25 @@ class Capacity:
 
     def total_room(self, shapes: IntArray, free: Int64Array, vacated: BoolArray) -> Int64Array:
         """Return the sum of :meth:`room` for each of many shapes; a large number for the mean of different pods."""
-        distinct, numbers = np.unique(shapes, return_inverse=True)
-        kinds, requests = self._kinds[distinct], self.requests[distinct]
-        nodes = (free.clip(0) >= requests.min(axis=0)[:, None]).all(axis=0).nonzero()[0]
-        counts, unlimited = np.full((len(distinct), len(nodes)), _MANY), np.full(len(vacated), _MANY)
-        for kind in np.unique(kinds[kinds >= 0]).tolist():
+        numbers: IntArray | slice = slice(None)
+        if len(shapes) * len(vacated) > _FEW_COUNTS:
+            shapes, numbers = np.unique(shapes, return_inverse=True)
+        kinds, requests, free = self._kinds[shapes], self.requests[shapes], np.maximum(free, 0)
+        nodes: IntArray | slice = slice(None)
+        if len(shapes) * len(vacated) > _FEW_COUNTS:
+            nodes = (free >= requests.min(axis=0)[:, None]).all(axis=0).nonzero()[0]
+        counts, unlimited = np.full((len(shapes), free[:, nodes].shape[1]), _MANY), np.full(len(vacated), _MANY)
+        for kind in set(kinds.tolist()) - {-1}:
             counts[kinds == kind] = self._usable(kind, unlimited, vacated)[nodes]
-        for amounts, request in zip(free[:, nodes].clip(0), requests.T[:, :, None], strict=True):
-            np.minimum(counts, amounts // request.clip(1), out=counts, where=request > 0)
+        for amounts, request in zip(free[:, nodes], requests.T[:, :, None], strict=True):
+            np.minimum(counts, amounts // np.maximum(request, 1), out=counts, where=request > 0)
         return np.asarray(np.where(kinds < 0, _MANY, counts.sum(axis=1))[numbers])
+
+    @property
+    def is_one_pool(self) -> bool:
+        """Whether the totals alone tell what fits: there is one node, and any pod may use it and share it."""
+        is_plain = self.table.n == 1 and len(self._first_of_kind) == 1 and not (self.shares_gpus or self.apart)
+        return is_plain and bool(self.eligible(0)[0])
 
     def fit(
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False

@@ -55,8 +55,12 @@ class PlannedNodes:
         self.labels: dict[str, Labels] = {}
         """The labels that a pod's node must have, by uid."""
 
+    def concerns(self, pod: PodView) -> bool:
+        """Return whether a plan restricts the pod's nodes."""
+        return pod.uid in self.limits or pod.uid in self.labels
+
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        return None if pod.uid in self.limits or pod.uid in self.labels else _SKIP
+        return None if self.concerns(pod) else _SKIP
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
         rejects = []

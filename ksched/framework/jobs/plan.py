@@ -54,7 +54,9 @@ class JobPlan:
         self.capacity = planner.capacity
         self.has_domains = planner.has_domains
         self.changes: dict[int, Change] = {}
-        self.size_limits: Int64Array = np.where(jobs.stalled & planner.allocates, self.sizes, jobs.gather("limit"))
+        self.size_limits: Int64Array = jobs.gather("limit")
+        if planner.allocates:
+            np.copyto(self.size_limits, self.sizes, where=jobs.stalled)
         self.reasons: Int64Array = np.zeros(len(jobs), dtype=np.int64)
         self.memories: dict[Hashable, FloatArray] = {}
         self.wake_ns: int | None = None
@@ -115,14 +117,16 @@ class JobPlan:
 
     def may_fit(self, rows: IntArray) -> BoolArray:
         """Rule out jobs by the total and the largest free amounts: a quick necessary condition for :meth:`start`."""
-        free, requests = np.maximum(self.free, 0), self.capacity.requests[self._jobs.shape[rows]]
-        fits = (requests * self.missing(rows)[:, None] <= free.sum(axis=1)) & (requests <= free.max(axis=1, initial=0))
+        free, requests = np.maximum(self.free, 0), self.capacity.requests.take(self._jobs.shape[rows], axis=0)
+        fits = requests * self.missing(rows)[:, None] <= np.add.reduce(free, axis=1)
+        if free.shape[1] != 1:
+            fits &= requests <= np.maximum.reduce(free, axis=1, initial=0)
         return np.asarray(fits.all(axis=1))
 
     def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
         """Refine :meth:`may_fit` node by node, which rules out a backlog that only fragmentation keeps waiting."""
         possible = self.may_fit(rows)
-        if len(self.capacity.examples) > 1 and len(rows := rows[possible]):
+        if len(self.capacity.examples) > 1 and not self.capacity.is_one_pool and len(rows := rows[possible]):
             room = self.capacity.total_room(self._jobs.shape[rows], self.free, self._vacated)
             possible[possible] = (room >= self.missing(rows)) | self._jobs.running[rows]  # it may stay where it is
         return possible

@@ -1,106 +1,138 @@
 """Place the pods of one instant without the scheduling queue, for as long as nothing could tell the difference.
 
 That holds while no other pod has its turn, each new one finds a node, and no plugin but Score and Reserve has a say in
-pods like it. The first pod for which it does not hold enters the queue, and with it all that follow.
+pods like it. A gang qualifies as a whole, if all its pods are certain to fit. The first pod for which it does not hold
+enters the queue, and with it all that follow.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from itertools import takewhile
 from typing import NamedTuple
 
 from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.scheduler import Considered, Scheduler
-from ksched.framework import Framework
+from ksched.framework import Decision, Framework, Outcome
+from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.protocols import is_shipped, serves_only_gangs
 from ksched.framework.signing import signs_retries
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.pod_row import PodRow
 from ksched.sim.kernel import Kernel
-from ksched.tables import Memo, SpecInfo
+from ksched.tables import Memo, PodView, SpecInfo
 
 _NO_ANNOTATIONS: dict[str, str] = {}
 
 
+_Placed = list[tuple[PodRow, str, dict[str, str]]]
+"""Pods with their nodes and the annotations that binding adds."""
+
+
 class _Route(NamedTuple):
-    """The framework of a spec's pods, and whether it has Reserve plugins for them."""
+    """The framework of a spec's pods, whether it has Reserve plugins for them, and whether gangs of them qualify."""
 
     framework: Framework
+    choice: DirectChoice | None
     reserves: bool
+    takes_gangs: bool
+    is_direct: bool
+    """Whether ``choice`` may replace a scheduling cycle."""
 
 
 class Placement:
-    """Hands new rows to the scheduler, or places them itself."""
+    """Receives pods that are rows in place of the scheduling queue, and passes on those that it cannot place."""
 
     def __init__(self, kernel: Kernel, scheduler: Scheduler, nodes: Nodes) -> None:
         self._kernel, self._scheduler, self._nodes = kernel, scheduler, nodes
         self._table, self._events = scheduler.cache.table, scheduler.events
         self._new: deque[PodRow] = deque()
-        """Pods of this instant that the scheduler has not been told about."""
+        """Pods of this instant that the queue has not received."""
         self._is_due = False
         self._routes: Memo[SpecInfo, _Route | None] = Memo()
         first = next(iter(scheduler.frameworks.values()))
+        self._sort_key = first.queue_sort_key
         order = first.plugins[first.profile.points["queueSort"][0].plugin.name]
-        self._is_possible = scheduler.jobs is None and signs_retries(order) and not first.order_changes
-        first.pods.before_listing = self.enqueue
+        if signs_retries(order) and not first.order_changes:  # its keys follow from the spec and the time
+            scheduler.bypass = self._receive
+            first.pods.before_listing = self.enqueue
 
-    def add(self, pod: PodRow) -> None:
-        """Receive a new pod."""
-        if not self._is_possible or pod.gang is not None or self._route(pod) is None:
+    def _receive(self, pod: PodView) -> bool:
+        if type(pod) is not PodRow or not pod.is_current or self._route(pod) is None:
             self.enqueue()
-            self._events.row_added(pod)
-            return
+            return False
         self._new.append(pod)
         if not self._is_due:
             self._is_due = True
             self._kernel.call_at(self._kernel.now, self._place_all, priority=SCHEDULE - 1)
+        return True
 
     def enqueue(self) -> None:
         """Put the new pods into the scheduling queue."""
-        while self._new:
-            self._events.row_added(self._new.popleft())
+        if self._new:
+            while self._new:
+                self._scheduler.queue.add(self._new.popleft(), self._kernel.now)
+            self._scheduler.wake()
 
     def _route(self, pod: PodRow) -> _Route | None:
         if pod.info not in self._routes:
-            framework = self._scheduler.frameworks.get(pod.scheduler_name)
-            self._routes[pod.info] = None if framework is None else _route_through(framework, pod)
+            self._routes[pod.info] = _route_through(self._scheduler.frameworks[pod.scheduler_name], pod)
         return self._routes[pod.info]
 
+    def _is_undisturbed(self) -> bool:
+        """Return whether no scheduling cycle or binding of another pod is due at this instant."""
+        return self._scheduler.is_idle and self._kernel.comes_next(BIND)
+
     def _place_all(self) -> None:
-        self._is_due = False
-        scheduler, kernel, new = self._scheduler, self._kernel, self._new
-        if not (scheduler.is_idle and kernel.comes_next(BIND)):
+        self._is_due, new, now = False, self._new, self._kernel.now
+        if not self._is_undisturbed():
             self.enqueue()
             return
         if len(new) > 1 and any(pod.info is not new[0].info for pod in new):
-            key = next(iter(scheduler.frameworks.values())).queue_sort_key
-            self._new = new = deque(sorted(new, key=lambda pod: key(pod, kernel.now)))
-        placed: list[tuple[PodRow, str, dict[str, str]]] = []
-        while new and self._place(new.popleft(), placed):
+            self._new = new = deque(sorted(new, key=lambda pod: self._sort_key(pod, now)))
+        placed: _Placed = []
+        while new and (self._place(new.popleft(), placed) if new[0].gang is None else self._place_gang(placed)):
             pass
         self.enqueue()
-        if not (scheduler.is_idle and kernel.comes_next(BIND)):  # further scheduling cycles precede the bindings
-            scheduler.bindings.add_decided(placed)
+        if not self._is_undisturbed():  # further scheduling cycles precede the bindings
+            self._scheduler.bindings.add_decided(placed)
             return
         for pod, node, added in placed:
-            pod.bind(node, added, kernel.now)
+            pod.bind(node, added, now)
         for pod, _, _ in placed:
-            self._events.row_confirmed(pod)
+            self._events.row_bound(pod)
         self._nodes.start_rows([pod for pod, _, _ in placed])
 
-    def _place(self, pod: PodRow, placed: list[tuple[PodRow, str, dict[str, str]]]) -> bool:
+    def _place_gang(self, placed: _Placed) -> bool:
+        """Place the gang at the head of the new pods, and return whether it qualified."""
+        first, new = self._new[0], self._new
+        pods: list[PodView] = list(takewhile(lambda pod: pod.gang == first.gang and pod.info is first.info, new))
+        route, gangs = self._route(first), self._scheduler.objects.gangs
+        if route is None or route.choice is None or not route.takes_gangs or len(pods) < first.gang_min:
+            return False
+        if gangs.bound(first) or len(gangs.pending(first)) != len(pods) or not route.choice.all_fit(pods):
+            return False
+        for _ in pods:
+            self._place(new.popleft(), placed)
+        return True
+
+    def _place(self, pod: PodRow, placed: _Placed) -> bool:
         """Run a pod's first scheduling cycle, and return whether the next pod may follow without the queue."""
-        scheduler, now = self._scheduler, self._kernel.now
+        scheduler, table, now = self._scheduler, self._table, self._kernel.now
         route = self._routes.get(pod.info) or self._route(pod)
         assert route is not None
-        framework, reserves = route
-        scheduler.progress.version += 1
-        cycle, decision = None, framework.select(pod, now)
-        if decision is None or reserves:
-            cycle = scheduler.first_cycle(framework, pod)
-            decision = decision or framework.schedule(pod, cycle, top=scheduler.candidates)
-        node, devices = decision.node, None
+        framework, choice, reserves, _, is_direct = route
+        row = choice.row(pod, now) if choice is not None and is_direct else None
+        cycle, devices = None if row is not None and not reserves else scheduler.first_cycle(framework, pod), None
+        if row is not None:
+            decision = Decision(pod, Outcome.SCHEDULED, now, 1, table.n, table.n, 0, table.node_names[row])
+        else:
+            assert cycle is not None
+            if pod.gang is not None:
+                cycle.others = None  # so that the gang's plugin takes it for a query
+            decision = framework.schedule(pod, cycle, top=scheduler.candidates)
+        node = decision.node
         if cycle is not None:
             status = framework.reserve(cycle, pod, node) if node is not None and reserves else None
             if node is None or status is not None:
@@ -109,7 +141,7 @@ class Placement:
                 return False
             devices = cycle.devices
         assert node is not None
-        self._table.add_pod(pod, node, devices)
+        table.add_pod(pod, node, devices)
         placed.append((pod, node, {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else _NO_ANNOTATIONS))
         for observe in scheduler.on_decision:
             observe(decision)
@@ -129,9 +161,14 @@ def _route_through(framework: Framework, pod: PodRow) -> _Route | None:
 
     binders = framework.plugins_for("bind", pod)
     is_default = len(binders) == 1 and is_shipped(binders[0]) and binders[0].name == "DefaultBinder"
-    has_permit = not all(
-        serves_only_gangs(framework.plugins[e.plugin.name]) for e in framework.profile.points["permit"]
-    )
-    if not is_default or has_permit or framework.plan is not None or acting("preEnqueue") or acting("preBind"):
+    permits = [framework.plugins[enabled.plugin.name] for enabled in framework.profile.points["permit"]]
+    if not is_default or not all(map(serves_only_gangs, permits)) or framework.plan is not None:
         return None
-    return _Route(framework, bool(acting("reserve")))
+    if acting("preEnqueue") or acting("preBind"):
+        return None
+    reserves, choice = bool(acting("reserve")), framework.direct_choice()
+    of_gangs = filter(serves_only_gangs, framework.plugins.values())
+    takes_gangs = not reserves and all(is_shipped(each) and hasattr(each, "passes_whole_gangs") for each in of_gangs)
+    # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
+    is_direct = not framework.explains and all(getattr(each, "node_local", False) for each in acting("reserve"))
+    return _Route(framework, choice, reserves, takes_gangs, is_direct)

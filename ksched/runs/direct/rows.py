@@ -12,6 +12,7 @@ from sys import intern
 from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.controllers.jobs.job import MAX_PODS_PER_SYNC
 from ksched.cluster.priorities import END
 from ksched.framework.cycle import first_tie_breaks
 from ksched.objects import Pod, PodSpec
@@ -122,6 +123,8 @@ class Rows:
         if job.submission is None:
             return False
         self._create(job.submission, self._store.unique_name(prefix), index, labels, annotations)
+        if index >= MAX_PODS_PER_SYNC and job.submission.gang is not None:
+            self._placement.enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
         return True
 
     def _create(
@@ -137,7 +140,7 @@ class Rows:
         row.number = self._log.add(row, now // 1000)
         for listener in self._ledger.on_change:
             listener()
-        self._placement.add(row)
+        self._events.row_added(row)
 
     # -- running --------------------------------------------------------------------------------------------
 

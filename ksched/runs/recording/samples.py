@@ -80,25 +80,31 @@ class StateSampler:
         self._changes = Watermark(table, NODE | USAGE)
         self._deltas: list[_Delta] = []
         self._states: list[ClusterState] = []
+        self._repeats: list[int] = []
+        """The number of consecutive samples that found each state."""
         self._nodes = _Nodes(table)
 
     def sample(self) -> None:
         """Take a sample now."""
         table, changes = self._table, self._changes
-        rows = changes.advance()
+        rows = changes.changed_rows()
+        if not changes.moved:
+            self._repeats[-1] += 1
+            return
+        self._repeats.append(1)
         if rows is None or changes.moved & NODE:
             self._compute_states()
             self._nodes = _Nodes(table)
             rows = np.arange(table.n, dtype=np.intp)
-        requested = table.requested[_cpu_and_memory(table)]
-        self._deltas.append(_Delta(rows, requested[:, rows], table.devices.free[:, rows]))
+        rows, requested = np.asarray(rows, dtype=np.intp), table.requested[_cpu_and_memory(table)]
+        self._deltas.append(_Delta(rows, requested.take(rows, axis=1), table.devices.free.take(rows, axis=1)))
         if len(self._deltas) * table.n >= _BATCH:
             self._compute_states()
 
     def states(self) -> list[ClusterState]:
         """Return the state at each sample."""
         self._compute_states()
-        return self._states
+        return [state for state, count in zip(self._states, self._repeats, strict=True) for _ in range(count)]
 
     def _compute_states(self) -> None:
         """Compute the states of the buffered samples."""

@@ -71,10 +71,15 @@ class Backfill:
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         starts = plan.memory("reservation", math.nan)
-        if not np.isfinite(starts[plan.waiting]).any():
+        is_waiting = plan.waiting
+        if not (np.count_nonzero(is_waiting) or np.count_nonzero(jobs.stalled)):
+            starts[:] = math.nan
+            return
+        if self._reservations is not None or not np.isfinite(starts[is_waiting]).any():
             plan.fill(plan.order, head_of_line=True)
-        starts[~plan.waiting] = math.nan
-        waiting = plan.order[plan.waiting[plan.order]]
+            is_waiting = plan.waiting if plan.changes else is_waiting
+        starts[~is_waiting] = math.nan
+        waiting = plan.order[is_waiting[plan.order]]
         if not len(waiting):
             return
         if self._reservations is None:

@@ -83,6 +83,8 @@ class Coscheduling:
     Args = CoschedulingArgs
     skips_hopeless_groups = True
     only_gangs = True
+    passes_whole_gangs = True
+    """A complete gang whose pods all find nodes is bound in order. It learns of such pods from ``objects.gangs``."""
     delegates: ClassVar = {"queueSort": "ksched_plugins.groups.coscheduling_sort:CoschedulingSort"}
 
     def __init__(self, args: CoschedulingArgs) -> None:

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+import numpy as np
+
 from ksched.framework import JobPlan, JobTable
 from ksched.tables import NodeView, PodView
 from ksched_plugins.queues.job_order import JobOrder
@@ -19,6 +23,9 @@ class Fifo(JobOrder):
     def rank(self, pod: PodView, ran_s: float) -> float:
         """Rank all jobs equally, so that submission time decides."""
         return 0.0
+
+    def _job_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
+        return np.zeros(len(jobs)) if type(self) is Fifo else super()._job_ranks(plan, jobs)
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         super().plan_jobs(plan, jobs, nodes)
