@@ -55,6 +55,7 @@ from ksched.objects import Node
 from ksched.objects.machinery.meta import condition_of
 from ksched.tables import ExpectedPod, Memo, NodeTable, NodeView, PodView
 from ksched.tables.arrays import Int32Array, IntArray
+from ksched.tables.changes import Rows
 
 _MAX_SHARED_CACHES = 8
 """Maximum PostFilter caches shared between signatures; each may hold an eviction order for every node."""
@@ -215,7 +216,7 @@ class Framework(ReleasedFramework):
 
     def _conclude(self, decision: Decision, evaluation: Evaluation, found: Found, top: int) -> Decision:
         """Complete a decision after one search of all nodes."""
-        first, scored = found
+        first, scored, tied = found
         decision.evaluated = decision.nodes
         if scored is None:
             filtered = Filtered.of(None, first)
@@ -224,9 +225,9 @@ class Framework(ReleasedFramework):
         elif self.explains:
             counts = counts_of(first)
             decision.feasible, decision.tally = counts[PASSES], Tally(self.verdicts, counts)
-            self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible))
+            self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible), tied)
         else:
-            self._choose(decision, scored, evaluation.cycle, 0)
+            self._choose(decision, scored, evaluation.cycle, 0, tied)
         return decision
 
     def rejection(self, pod: PodView, cycle: Cycle) -> Decision | None:
@@ -372,17 +373,17 @@ class Framework(ReleasedFramework):
         totals = scored.totals + sum(one.points for one in given)
         return Scored(scored.rows, totals, [*scored.parts, *parts])
 
-    def _choose(self, decision: Decision, scored: Scored, cycle: Cycle, top: int) -> None:
+    def _choose(self, decision: Decision, scored: Scored, cycle: Cycle, top: int, tied: Rows | None = None) -> None:
         """Record the best node in ``decision``, and the ``top`` best with their scores."""
         rows, totals = scored.rows, scored.totals
-        tied = best(totals)
-        place = tied.item(0 if len(tied) == 1 else self._break_tie(rows, cycle, tied))
+        tied = best(totals) if tied is None else tied
+        place = int(tied[0 if len(tied) == 1 else self._break_tie(rows, cycle, tied)])
         decision.outcome = Outcome.SCHEDULED
         decision.node = self.table.node_names[rows.item(place)]
         decision.score = totals.item(place)
         decision.tied = len(tied)
         if top > 0:
-            places = selection.top(totals, tied, top).tolist()
+            places = selection.top(totals, np.asarray(tied[:top]), top).tolist()
             # The chosen node leads its record even when more than ``top`` nodes were as good.
             places.remove(place if place in places else places[-1])
             decision.top = self._ranking(scored, [place, *places])
@@ -400,7 +401,7 @@ class Framework(ReleasedFramework):
         nodes = [*map(self.table.node_names.__getitem__, rows)]
         return Ranking(nodes, [*map(scored.totals.item, places)], tuple(plugins), scores)
 
-    def _break_tie(self, rows: IntArray, cycle: Cycle, tied: IntArray | None = None) -> int:
+    def _break_tie(self, rows: IntArray, cycle: Cycle, tied: Rows | None = None) -> int:
         """Choose among ``rows[tied]`` (default: all ``rows``) and return an index into them."""
         if self.tie_break is TieBreak.NAME:
             return int(self.table.name_ranks()[rows if tied is None else rows[tied]].argmin())

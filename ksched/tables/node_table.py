@@ -27,6 +27,7 @@ from ksched.objects import (
     allocatable_amounts,
     node_devices,
 )
+from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, grown, readonly
 from ksched.tables.changes import ChangeLog
 from ksched.tables.devices import DeviceColumns
@@ -395,7 +396,7 @@ class NodeTable:
                 self._usage.touch(row)
 
     def _devices_of(self, pod: PodView, request: GpuRequest, row: int | None) -> tuple[int, ...]:
-        named = pod.device_indices
+        named = pod.device_indices if GPU_INDEX_ANNOTATION in pod.annotations else ()
         return named if named or row is None else self.devices.fullest_fitting(row, request)
 
     def remove_pod(self, uid: str) -> PlacedPod:

@@ -35,6 +35,9 @@ _SYSTEM_CLASS_NAMES = {value: name for name, value in SYSTEM_CLASSES.items()}
 
 _NUMERIC = ("cpu_milli", "cpu_limit", "memory_b", "memory_limit", "disk_b", "gpu_count", "gpu_milli",
             "constraint_set", "spec_ref")  # fmt: skip
+_SPEC_COLUMNS = [*_NUMERIC, "gpu_models", "extended", "affinity", "pod_id"]
+_BLOCK = 1024
+_VALID_NAME = re.compile(r"(?!-)[a-z0-9-]{1,50}(?<!-)")
 _INVALID_NAME = re.compile(r"[^a-z0-9-]+")
 _OPERATORS = {
     ConstraintOp.EQ: "In",
@@ -64,6 +67,7 @@ class Shapes:
         self._constraints = _constraint_terms(trace)
         self._templates = _template_specs(trace)
         self._specs: dict[tuple[int, str, bool], PodSpec] = {}
+        self._examples: dict[int, list[dict[str, Any]]] = {}
         keys = _shape_keys(trace, self._priority)
         _, first, code, count = np.unique(keys, return_index=True, return_inverse=True, return_counts=True)
         self.code: Array = code.astype(np.int32)
@@ -80,8 +84,7 @@ class Shapes:
         """
         spec = self._specs.get((shape, restart_policy, claims))
         if spec is None:
-            row = int(self.first[shape])
-            spec = self._specs[shape, restart_policy, claims] = self._build(row, restart_policy, claims)
+            spec = self._specs[shape, restart_policy, claims] = self._build(shape, restart_policy, claims)
         return spec
 
     def gpu_templates(self) -> list[ResourceClaimTemplate]:
@@ -90,8 +93,16 @@ class Shapes:
         found = (_gpu_template(pod) for pod in wanted if pod["gpu_count"])
         return list({template.name: template for template in found}.values())
 
-    def _build(self, row: int, restart_policy: str, claims: bool) -> PodSpec:
-        pod = {name: values[0] for name, values in self._trace.pods.slice(row, 1).to_pydict().items()}
+    def _example(self, shape: int) -> dict[str, Any]:
+        """Return the row of a shape's first pod. Arrow converts a block of rows almost as fast as one."""
+        block, position = divmod(shape, _BLOCK)
+        if block not in self._examples:
+            rows = self.first[block * _BLOCK : (block + 1) * _BLOCK]
+            self._examples[block] = self._trace.pods.select(_SPEC_COLUMNS).take(rows).to_pylist()
+        return dict(self._examples[block][position])
+
+    def _build(self, shape: int, restart_policy: str, claims: bool) -> PodSpec:
+        row, pod = int(self.first[shape]), self._example(shape)
         data: dict[str, Any] = dict(self._templates.get(pod["spec_ref"], {}))
         template = _gpu_template(pod) if claims and pod["gpu_count"] else None
         if template is not None:
@@ -303,8 +314,10 @@ def object_name(name: str | None, workload_id: int) -> str:
     """Return a valid, unique workload name of at most 50 characters."""
     if not name:
         return f"w-{workload_id}"
+    if _VALID_NAME.fullmatch(name):
+        return name
     clean = _INVALID_NAME.sub("-", name.lower()).strip("-")[:50].strip("-")
-    return name if clean == name else f"{clean[:40].strip('-') or 'w'}-{workload_id}"
+    return f"{clean[:40].strip('-') or 'w'}-{workload_id}"
 
 
 def us_to_ns(us: Array, where: str) -> Array:

@@ -289,10 +289,12 @@ class EventHandlers:
             self._gangs.put(pod)
         if self._jobs is not None:
             self._jobs.bound(pod.uid, pod.node_name)
-        self._queue.delete(pod.uid)
+        self._progress.version += 1
         self._cache.confirm(pod)
-        new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
-        self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
+        if self._queue.has_pods():
+            self._queue.delete(pod.uid)
+            new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
+            self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
 
     def row_succeeded(self, pod: PodView) -> None:
         """Do :meth:`pod_gone` for a pod that has succeeded."""
@@ -305,7 +307,8 @@ class EventHandlers:
             # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
             call_plugin(plugin, "pod_gone", pod if serves_only_gangs(plugin) else PodView(pod.pod), self._kernel.now)
         self._cache.table.remove_pod(pod.uid)
-        self.moved(ASSIGNED_POD_DELETE, pod.pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None, None)
+        if self._queue.has_pods():
+            self.moved(ASSIGNED_POD_DELETE, pod.pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None, None)
         if pod.gang is not None:
             self._gangs.succeeded(pod)
 

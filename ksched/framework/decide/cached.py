@@ -19,7 +19,7 @@ from ksched.framework.decide.plain import PlainEvaluation, normalized, raw_score
 from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.framework.decide.totals import REJECTED, StateTotals
+from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
@@ -193,15 +193,15 @@ class CachedEvaluation(PlainEvaluation):
         state, calls = self.kept.totals, self._uncached
         if state is None or calls.filters(self.outcome.skipped):
             return None
-        row, totals = self._cache.best_total(self.kept, needs_scores=needs_scores), state.totals
-        if row is None:
+        best, totals = self._cache.best_rows(self.kept, needs_scores=needs_scores), state.totals
+        if best is None:
             if self._cache.labels_read.version != self._labels_read:
                 self._reset_cache()
             return None
-        if totals.item(row) == REJECTED:
+        if not len(best):
             return Found(state.first, None)
         if calls.calls_scores:
             rows = (totals >= 0).nonzero()[0]
             return Found(state.first, self._with_uncached(Scored(rows, totals[rows], state.parts)))
         scored = Scored(state.rows, totals, state.parts)
-        return Found(state.first, self._with_uncached(scored) if needs_scores and calls.scores else scored)
+        return Found(state.first, self._with_uncached(scored) if needs_scores and calls.scores else scored, best)

@@ -45,21 +45,17 @@ class DirectChoice:
         entry = self.entry(pod)
         if entry is None or (self._check is not None and not self._check.lets_pass()):
             return None
-        assert entry.totals is not None and entry.uncached is not None
-        totals, row = entry.totals.totals, self._cache.best_total(entry, needs_scores=False)
-        if row is None or (total := totals.item(row)) < 0:
+        tied = self._cache.best_rows(entry, needs_scores=False)
+        if tied is None or not len(tied):
             return None
-        if len(totals) == 1:
-            return row
-        tied = (
-            self._best_with_scores(entry, pod, now) if entry.uncached.calls_scores else (totals == total).nonzero()[0]
-        )
+        if entry.uncached is not None and entry.uncached.calls_scores and self._table.n > 1:
+            tied = self._best_with_scores(entry, pod, now)
         if len(tied) == 1:
-            return tied.item(0)
+            return int(tied[0])
         if self._framework.tie_break is TieBreak.NAME:
-            return tied.item(self._table.name_ranks()[tied].argmin())
+            return int(tied[self._table.name_ranks()[tied].argmin()])
         draw = pod.first_tie_break or self._framework.new_cycle(pod, now=now).tie_break()
-        return tied.item(draw % len(tied))
+        return int(tied[draw % len(tied)])
 
     def _best_with_scores(self, entry: SignatureEntry, pod: PodView, now: int) -> IntArray:
         """Return the rows with the highest total, including the scores that are not cached."""

@@ -16,6 +16,7 @@ from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray
+from ksched.tables.changes import Rows
 
 if TYPE_CHECKING:
     from ksched.framework.decide.columns import FilterColumn
@@ -135,11 +136,13 @@ class Scored:
 class Found(NamedTuple):
     """The ``first`` verdict of every node, and the scores unless none is feasible.
 
-    ``scored`` may include nodes that are not feasible, with negative totals.
+    ``scored`` may include nodes that are not feasible, with negative totals. ``best`` are the positions of its highest
+    totals, if they are known.
     """
 
     first: Int32Array
     scored: Scored | None
+    best: Rows | None = None
 
 
 class CachedResults:

@@ -9,8 +9,6 @@ from collections import OrderedDict
 from collections.abc import Hashable
 from typing import Any
 
-import numpy as np
-
 from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod, NotedLabels
 from ksched.framework.decide.columns import CachedColumn, FilterColumn, ScoreColumn, StateMemo, relevant_labels
@@ -19,10 +17,11 @@ from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import wants_score
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.signature_entry import SignatureEntry
-from ksched.framework.decide.totals import UNSCORED, NoLongerValid
+from ksched.framework.decide.totals import NoLongerValid
 from ksched.framework.decide.uncached import with_dormancy
 from ksched.framework.status import Code, Status
 from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
+from ksched.tables.changes import Rows
 
 _CACHE_BYTES = 256 << 20
 _BYTES_PER_ROW = 48
@@ -60,21 +59,14 @@ class SignatureCache:
             self.entries.move_to_end(key)
             return entry
 
-    def best_total(self, entry: SignatureEntry, *, needs_scores: bool) -> int | None:
-        """Refresh an entry's ``totals`` and return the row of a highest one; None if they cannot be used.
-
-        Without ``needs_scores``, the only feasible node is not scored.
-        """
+    def best_rows(self, entry: SignatureEntry, *, needs_scores: bool) -> Rows | None:
+        """Refresh an entry's ``totals`` and return :meth:`StateTotals.best`; None if they cannot be used."""
         state, labels_read = entry.totals, self.labels_read.version
         if state is None:
             return None
         try:
             state.refresh()
-            totals = state.totals
-            row = totals.argmax().item()
-            if totals.item(row) == UNSCORED and (needs_scores or np.count_nonzero(state.first) < len(totals) - 1):
-                state.score()
-                row = totals.argmax().item()
+            rows = state.best(needs_scores=needs_scores)
         except NoLongerValid:
             entry.totals = None
             return None
@@ -84,7 +76,7 @@ class SignatureCache:
         if self.labels_read.version != labels_read:
             self.forget()
             return None
-        return None if self.plugins.verdicts.has_errors else row
+        return None if self.plugins.verdicts.has_errors else rows
 
     def forget(self) -> None:
         self.entries.clear()

@@ -6,6 +6,7 @@ dictionary lookup; plugins are called only for new states. :mod:`.signature_entr
 
 from __future__ import annotations
 
+from bisect import bisect_left, insort
 from collections.abc import Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 REJECTED = -1
 """The total of a node that is not feasible."""
 UNSCORED = 1 << 62
-"""The total of a feasible node that has yet to be scored. An argmax finds those first."""
+"""The total of a feasible node that has yet to be scored."""
 _UNCHECKED = -1
 _MAX_STATES = 1 << 12
 
@@ -86,6 +87,10 @@ class StateTotals:
         """By row: the static verdict, or _UNCHECKED while the static scores are unknown."""
         self._unchecked = self._exceptions.count(_UNCHECKED)
         self._streak = 0
+        self._top = REJECTED
+        self._tied: Rows = []
+        """The scored rows with the highest total, ``_top``, ascending; empty while they are unknown."""
+        self._may_have_unscored = False
         self.rows: IntArray = np.arange(table.n)
         self._is_listed = bytearray(b"\1") * table.n
         """By row: whether its scores are in the arrays of ``_scores``. The others are memoised by state."""
@@ -118,6 +123,8 @@ class StateTotals:
             self._filter_many(self.rows if rows is None else rows)
             return
         self._streak = self._streak + 1 if len(rows) == 1 else 0
+        if not isinstance(self._tied, list):
+            self._tied = self._tied.tolist()
         if missing := self._recall(rows):
             verdicts = self._dynamic_verdicts(missing).tolist()
             self._remember(missing, [(verdict, REJECTED if verdict else UNSCORED) for verdict in verdicts])
@@ -126,20 +133,33 @@ class StateTotals:
     def _recall(self, rows: list[int]) -> list[int]:
         """Update the rows whose state is known, and return the others."""
         known, state_of, exceptions = self._known, self._state_of, self._exceptions
-        firsts, totals, is_listed, missing = self._firsts, self._totals, self._is_listed, []
+        firsts, is_listed, missing = self._firsts, self._is_listed, []
         for row in rows:
             is_listed[row] = False
             found = known.get(state_of(row))
             if found is None:
                 missing.append(row)
-            elif not exceptions[row]:
-                firsts[row], totals[row] = found
-            elif exceptions[row] == _UNCHECKED:
-                firsts[row], totals[row] = found[0], REJECTED if found[0] else UNSCORED
+            elif exceptions[row] > PASSES:
+                firsts[row] = min(found[0], exceptions[row], key=self._verdicts.orders().item)
             else:
-                orders = self._verdicts.orders()
-                firsts[row] = min(found[0], exceptions[row], key=orders.item)
+                firsts[row], total = found
+                total = UNSCORED if exceptions[row] and total != REJECTED else total
+                if total != self._totals[row]:
+                    self._set_total(row, total)
         return missing
+
+    def _set_total(self, row: int, total: int) -> None:
+        before, self._totals[row], tied = self._totals[row], total, self._tied
+        if total == UNSCORED:
+            self._may_have_unscored = True
+        if not isinstance(tied, list) or not tied:
+            self._tied = []
+        elif total > self._top and total != UNSCORED:
+            self._top, self._tied = total, [row]
+        elif total == self._top:
+            insort(tied, row)
+        elif before == self._top:
+            del tied[bisect_left(tied, row)]
 
     def _remember(self, rows: list[int], results: Iterable[tuple[int, int]]) -> None:
         if len(self._known) > _MAX_STATES:
@@ -153,6 +173,7 @@ class StateTotals:
             first = np.where(orders[static] < orders[first], static, first)
         self.first[rows] = first
         self.totals[rows] = np.where(first, REJECTED, UNSCORED)
+        self._tied, self._may_have_unscored = [], True
 
     def _dynamic_verdicts(self, rows: Rows) -> AnyArray:
         first = None
@@ -165,14 +186,29 @@ class StateTotals:
 
     # -- scoring --------------------------------------------------------------------------------------------
 
-    def score(self) -> None:
-        """Score the UNSCORED nodes, of which there must be one.
+    def best(self, *, needs_scores: bool) -> Rows:
+        """Score the nodes that need it, and return the feasible rows with the highest total, ascending.
+
+        Without ``needs_scores``, the only feasible node stays UNSCORED. The result is valid until the next refresh.
 
         Raises:
             NoLongerValid: The totals must be discarded.
         """
-        is_unscored = self.totals == UNSCORED
-        rows = rows_where(is_unscored)
+        totals = self.totals
+        if self._may_have_unscored:
+            is_unscored = totals == UNSCORED
+            rows = rows_where(is_unscored)
+            if len(rows) == 1 and not needs_scores and np.count_nonzero(self.first) == len(totals) - 1:
+                return rows
+            if len(rows):
+                self._score(rows, is_unscored)
+            self._may_have_unscored = False
+        if not len(self._tied):
+            self._top = totals.item(totals.argmax())
+            self._tied = [] if self._top == REJECTED else (totals == self._top).nonzero()[0]
+        return self._tied
+
+    def _score(self, rows: Rows, is_unscored: BoolArray) -> None:
         if self._unchecked:
             self._check_static(is_unscored, rows if isinstance(rows, list) else rows.tolist())
         totals = np.full(len(rows), self._constant)
@@ -186,13 +222,15 @@ class StateTotals:
             totals += scores if part.weight == 1 else part.weight * scores
         if self._dynamic_reads() != self._reads:
             raise NoLongerValid
-        self.totals[rows] = totals
         if not isinstance(rows, list):
+            self.totals[rows], self._tied = totals, []
             np.frombuffer(self._is_listed, dtype=np.bool_)[rows] = True
             return
-        for row in rows:
+        results = totals.tolist()
+        for row, total in zip(rows, results, strict=True):
             self._is_listed[row] = False
-        self._remember(rows, [(PASSES, total) for total in totals.tolist()])
+            self._set_total(row, total)
+        self._remember(rows, [(PASSES, total) for total in results])
         if self._streak:
             self._entry.look_ahead(rows[0], self._streak, self._feasible)
 

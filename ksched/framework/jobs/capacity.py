@@ -79,6 +79,7 @@ class Capacity:
         self._kinds = np.zeros(16, dtype=np.intp)
         """By shape: the first shape with the same node constraints and GPU request; -1 for a mean of several."""
         self._first_of_kind: dict[Hashable, int] = {}
+        self._has_means = False
         self.shares_gpus = False
         self.required_labels: dict[str, Labels] = {}
         """The labels that a job policy requires of a pod's node, by uid."""
@@ -113,7 +114,7 @@ class Capacity:
             return first
         mean = dict(zip(self.resources, (self.requests[shapes].sum(axis=0) // len(shapes)).tolist(), strict=True))
         shape = self._number(tuple(Counter(shapes).items()), mean, self._constraints[first], self.examples[first])
-        self._kinds[shape] = -1
+        self._kinds[shape], self._has_means = -1, True
         return shape
 
     def _number(self, key: Hashable, requests: Mapping[str, int], constraints: _Constraints, pod: PodView) -> int:
@@ -210,6 +211,7 @@ class Capacity:
     def is_one_pool(self) -> bool:
         """Whether the totals alone tell what fits: there is one node, and any pod may use it and share it."""
         is_plain = self.table.n == 1 and len(self._first_of_kind) == 1 and not (self.shares_gpus or self.apart)
+        is_plain = is_plain and not self._has_means
         return is_plain and bool(self.eligible(0)[0])
 
     def fit(

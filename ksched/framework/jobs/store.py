@@ -129,6 +129,7 @@ class JobStore:
         self.next_id = 0
         self._order: IntArray = np.empty(0, dtype=np.intp)
         self._entered: set[int] = set()
+        self._have_left = False
         self._free_slots: list[int] = []
 
     def add(self, pod: PodView, now: int, job: Job | None = None) -> Job:
@@ -236,7 +237,7 @@ class JobStore:
 
     def _drop(self, job: Job) -> None:
         self._absent.pop(job, None)
-        self.state["listed"][job.slot] = False
+        self.columns["listed"][job.slot], self._have_left = False, True
         del self._by_key[job.key], self.by_slot[job.slot]
         self._free_slots.append(job.slot)
 
@@ -268,7 +269,7 @@ class JobStore:
         )
         self.changed.add(job.id)
         if not is_listed:
-            self._absent[job] = None
+            self._absent[job], self._have_left = None, True
         elif not job.is_listed:
             self._entered.add(job.slot)
         job.is_listed = is_listed
@@ -281,10 +282,11 @@ class JobStore:
             listed[entered] = False  # a reused slot is still at its old position
             order = np.concatenate([order[listed[order]], entered])
             listed[entered] = True
-            self._order = order[self.fixed["id"][order].argsort(kind="stable")]
+            self._order = order[self.columns["id"][order].argsort(kind="stable")]
             self._entered.clear()
-        else:
+        elif self._have_left:
             self._order = order[listed[order]]
+        self._have_left = False
         if self.hidden:
             return self._order[np.isin(self.fixed["id"][self._order], list(self.hidden), invert=True)]
         return self._order

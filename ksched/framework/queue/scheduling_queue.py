@@ -54,6 +54,8 @@ class SchedulingQueue:
         """Returns a number that grows as the cluster changes. Cohorts note it when they fail."""
         self._pods: dict[str, QueuedPod] = {}
         """Every pod that waits or is in flight, by uid."""
+        self.has_pods: Callable[[], int] = self._pods.__len__
+        """Returns a true value while there is such a pod. Otherwise events have no effect."""
         self._active = Heap(Place.ACTIVE)
         self._backoff = Heap(Place.BACKOFF)
         self._errors = Heap(Place.BACKOFF) if self._options.pop_from_backoff else self._backoff

@@ -59,7 +59,7 @@ class Placement:
             first.pods.before_listing = self.enqueue
 
     def _receive(self, pod: PodView) -> bool:
-        if type(pod) is not PodRow or not pod.is_current or self._route(pod) is None:
+        if type(pod) is not PodRow or not pod.is_current or not (self._routes.get(pod.info) or self._route(pod)):
             self.enqueue()
             return False
         self._new.append(pod)

@@ -121,11 +121,6 @@ class PodRow(PodView):
         self._pod, self.annotations, self.node_name = pod, view.annotations, view.node_name
         self.nominated_node, self.terminating, self.is_leaving = view.nominated_node, view.terminating, view.is_leaving
 
-    @property
-    def device_indices(self) -> tuple[int, ...]:
-        """GPU devices a bound pod holds on its node."""
-        return super().device_indices if self.node_name else ()
-
     def count_as_reported(self) -> None:
         """Do nothing: the pods of a trace are never resized."""
 

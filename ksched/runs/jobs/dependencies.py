@@ -43,6 +43,7 @@ class Dependencies:
     def _after_thinking(self, arrival: Arrival) -> None:
         self._release(self._thinking.pop(id(arrival)))
         self._end.expected -= 1
+        self._end.changed()
 
     def replica_ended(self, workload: int) -> None:
         """Count a replica that has reached a final state."""

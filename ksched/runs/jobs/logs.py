@@ -22,6 +22,9 @@ from ksched.tables import compile_spec
 from ksched.tables.pod_view import pairing_id
 from ksched.traces.replay import Arrival
 
+_GROWTH = 1024
+"""Rows by which the columns grow that are filled in when a replica ends."""
+
 
 class ReplicaLog:
     """One row per replica, in order of submission."""
@@ -38,8 +41,7 @@ class ReplicaLog:
         self._state = Labels()
         self._reason = Labels()
         self._rows = 0
-        self._submitted: list[tuple[Arrival, Any, Sequence[int], int, str | None]] = []
-        self._closed: list[tuple[int, int, str, str | None]] = []
+        self._submitted: list[tuple[Arrival, Any, Sequence[int], int]] = []
 
     def append(
         self, arrival: Arrival, template: Any, indexes: Sequence[int], t_us: int, reason: str | None = None
@@ -47,26 +49,29 @@ class ReplicaLog:
         """Add the replicas of an arrival, given its first pod or its ``template``, and return the first one's row."""
         first = self._rows
         self._rows += len(indexes)
-        self._submitted.append((arrival, template, indexes, t_us, reason))
+        if self._rows > len(self._t_end):
+            added = max(_GROWTH, len(indexes))
+            self._t_end.extend(array("q", [NEVER]) * added)
+            self._state.fill(None, added)
+            self._reason.fill(None, added)
+        for row in range(first, self._rows) if reason is not None else ():
+            self._reason[row] = reason
+        self._submitted.append((arrival, template, indexes, t_us))
+        if len(self._submitted) == BLOCK:
+            self._write()
         return first
 
     def close(self, row: int, t_us: int, state: str, reason: str | None) -> None:
         """Record a replica's final state."""
-        self._closed.append((row, t_us, state, reason))
-        if len(self._closed) == BLOCK:
-            self._write()
+        self._t_end[row], self._state.codes[row] = t_us, self._state.code(state)
+        if reason is not None:
+            self._reason[row] = reason
 
     def _write(self) -> None:
-        """Move the buffered records to the columns."""
-        if self._submitted:
-            self._write_submitted()
-        states, reasons = self._state, self._reason
-        for row, t_us, state, reason in self._closed:
-            self._t_end[row], states.codes[row], reasons.codes[row] = t_us, states.code(state), reasons.code(reason)
-        self._submitted, self._closed = [], []
-
-    def _write_submitted(self) -> None:
-        arrivals, templates, indexes, times_us, reasons = zip(*self._submitted, strict=True)
+        """Move the buffered submissions to the columns."""
+        if not self._submitted:
+            return
+        (arrivals, templates, indexes, times_us), self._submitted = zip(*self._submitted, strict=True), []
         added = self._rows - len(self._number)
 
         def per_replica(values: Iterable[Any]) -> Iterable[Any]:
@@ -79,16 +84,14 @@ class ReplicaLog:
         self._workload.extend(per_replica([arrival.workload for arrival in arrivals]))
         self._number.extend(chain.from_iterable(indexes))
         self._t_submit.extend(per_replica(times_us))
-        self._t_end.extend(array("q", [NEVER]) * added)
         self._nominal_s.extend([math.nan if ns is None else ns / SECOND for each in arrivals for ns in each.run_ns])
         self._requests.extend(per_replica(map(code_of.__getitem__, infos)))
-        self._state.fill(None, added)
-        self._reason.extend(per_replica(reasons))
 
     def tables(self, pods: pa.Table, t_end_us: int) -> dict[str, pa.Table]:
         """Build ``replicas`` and ``jobs``."""
         self._write()
         self._job.share(self._workload)
+        rows = slice(self._rows)
         requests = np.array(list(self._request_codes), dtype=np.int64).reshape(-1, len(REQUESTS))
         submitted = pa.table(
             {
@@ -96,9 +99,9 @@ class ReplicaLog:
                 "workload": self._workload.to_arrow(),
                 "replica": integers(self._number, pa.int32()),
                 "t_submit_us": integers(self._t_submit),
-                "t_end_us": times(self._t_end),
-                "state": self._state.to_arrow(),
-                "reason": self._reason.to_strings(),
+                "t_end_us": times(self._t_end, rows),
+                "state": self._state.to_arrow(rows),
+                "reason": self._reason.to_strings(rows),
                 "nominal_s": nullable_floats(np.asarray(self._nominal_s)),
                 **{name: requests[numbers(self._requests), i] for i, name in enumerate(REQUESTS)},
             }

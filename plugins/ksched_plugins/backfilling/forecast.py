@@ -43,6 +43,7 @@ class CapacityForecast:
         last = times < np.append(times[1:], inf)
         self._times: FloatArray = times[last]
         self._free: Int64Array = steps[order].cumsum(axis=0)[last]
+        self._is_one_pool = self._capacity.is_one_pool and not plan.has_domains and plan.free.min() >= 0
         self._released: dict[int, Int64Array] = {}
         self._fits: dict[tuple[int, int, int], bool] = {}
 
@@ -114,6 +115,9 @@ class CapacityForecast:
         return self._jobs.record(row).shapes_at(size + self._missing.item(row))[size:]
 
     def _fits_on_nodes(self, row: int, time: float) -> bool:
+        """Return whether a job that the totals allow at a time also fits on the nodes."""
+        if self._is_one_pool:
+            return True
         key = (self._jobs.shape.item(row), self._missing.item(row), int(self._releases[0].searchsorted(time, "right")))
         if fit := self._plan.has_domains and self._plan.chosen_fit(row):
             return len(fit(self._shapes(row), self._nodes_at(time), None, True)) == self._missing.item(row)
