@@ -8,6 +8,8 @@ question: >
   On a busy cluster of mixed nodes, does packing pods tightly let more of them start at once than spreading them,
   and what does it cost in balance?
 baseline: {policy: default}
+# `ksched report` writes the figures as SVG and PDF files when you need them.
+figures: false
 # What answers the question: the report tests these metrics, and says them first.
 primary: [job_wait_mean, imbalance_mean]
 

@@ -72,6 +72,8 @@ EXPERIMENT = """\
 name: my-experiment
 question: Does my policy place this workload better than the default profile?
 baseline: {policy: default}
+# `ksched report` writes the figures as SVG and PDF files when you need them.
+figures: false
 
 axes:
   policy:

@@ -58,7 +58,7 @@ Figures = Annotated[
     typer.Option(
         "--figures/--no-figures",
         help="Also write the page's figures as SVG and PDF files.",
-        show_default="only if the report already has them",
+        show_default="the experiment's key figures",
     ),
 ]
 Until = Annotated[
@@ -125,6 +125,7 @@ def compare(
     run_one = partial(_run, output, jobs, executor, profile_plugins, None, find_divergences=False)
     sweep = _announced(run_one if target is None else partial(_until, target, run_one), plan)
     if sweep.result.done or sweep.result.kept:
+        figures = (plan.experiment.figures or None) if figures is None else figures
         report_if_changed(sweep.directory, figures=figures, jobs=jobs or min(default_jobs(), len(plan.selected)))
     if profile_plugins:
         print_timing(sweep)

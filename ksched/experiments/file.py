@@ -96,6 +96,7 @@ class Experiment:
     """The file; paths in it are relative to its folder."""
     document: Document = field(repr=False)
     tune: TuneKeys | None = None
+    figures: bool = True
 
     @property
     def axis_values(self) -> dict[str, list[str]]:
@@ -132,6 +133,7 @@ class ExperimentKeys(Options):
     metrics: list[str] = Field([], description="custom metrics: `file.py:function` or `module:function`")
     probes: list[str] = Field([], description="further measures to record, each a result table: `fragmentation`")
     exports: list[str] = Field([], description="files written beside the results: `load-curves`")
+    figures: bool = Field(True, description="whether `ksched compare` also writes the figures as SVG and PDF files")
     primary: list[str] = Field(
         [],
         description="the metrics that answer the question, such as `pending_p99`; the report tests them as one family",
@@ -205,6 +207,7 @@ def read_experiment(document: Document, file: Path) -> Experiment:
         path=file,
         document=document,
         tune=top.tune,
+        figures=top.figures,
     )
 
 
