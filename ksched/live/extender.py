@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
@@ -276,8 +276,9 @@ async def serve(
     with first_error():
         async with AsyncExitStack() as stack:
             nodes: Nodes
+            background: Callable[[], Coroutine[Any, Any, None]]
             if kubeconfig is None:
-                nodes, background = Sent(configure(None).profiles[0]), partial(free_memory)
+                nodes, background = Sent(configure(None).profiles[0]), free_memory
             else:
                 connection = await stack.enter_async_context(Connection(kubeconfig, warn))
                 configuration = configure(nearest_version(await connection.version()))

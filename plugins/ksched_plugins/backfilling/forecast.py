@@ -120,7 +120,7 @@ class CapacityForecast:
             return True
         key = (self._jobs.shape.item(row), self._missing.item(row), int(self._releases[0].searchsorted(time, "right")))
         if fit := self._plan.has_domains and self._plan.chosen_fit(row):
-            return len(fit(self._shapes(row), self._nodes_at(time), None, True)) == self._missing.item(row)
+            return len(fit(self._shapes(row), self._nodes_at(time), None, True)) == int(self._missing[row])
         if key not in self._fits:
             shapes, free = self._shapes(row), self._nodes_at(time)
             limits = [None if nodes is None else nodes * len(shapes) for nodes in self._plan.domains(row)]

@@ -21,6 +21,7 @@ from ksched.features.autoscaling.karpenter.protection import (
 )
 from ksched.features.autoscaling.samples import Samples
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.objects import CPU, MEMORY
 from ksched.objects.wellknown import DELETION_COST
 from ksched.tables import PodView
 
@@ -62,6 +63,8 @@ class Consolidation:
     ) -> None:
         self.protection_ends: int | None = None
         """The next time at which a node loses the protection of its pods."""
+        self.in_flight: Sequence[PodView] = ()
+        """Pods of earlier disruptions that are expected back, and that the snapshot holds tentatively."""
         self._clock = clock
         self._snapshot = snapshot
         self._cloud = cloud
@@ -158,6 +161,7 @@ class Consolidation:
         Upstream does not check this, and buys a node back when the scheduler packs less tightly than its simulation.
         """
         snapshot = self._snapshot
+        moving = [*moving, *(pod for pod in self.in_flight if snapshot.table.node_of(pod.uid) in places)]
         if len(moving) < 2:
             return True
         with snapshot.trying():
@@ -169,14 +173,17 @@ class Consolidation:
                 snapshot.change_node(node.replaced(spec=node.spec.replaced(taints=(*node.spec.taints, DISRUPTED))))
             if command.replacement is not None:
                 snapshot.add_new_node(self._cloud.node(command.replacement, f"{command.replacement}/replacement"))
-            for pod in sorted(moving, key=_returns_late):
-                try:
-                    chosen = snapshot.scheduled_node(pod)
-                except PluginError:  # a score may need what only the scheduler has, such as usage
-                    return True
-                if chosen is None:
+            try:
+                return all(map(self._are_scheduled, _orders_of_return(moving)))
+            except PluginError:  # a score may need what only the scheduler has, such as usage
+                return True
+
+    def _are_scheduled(self, pods: Sequence[PodView]) -> bool:
+        with self._snapshot.trying():
+            for pod in pods:
+                if (chosen := self._snapshot.scheduled_node(pod)) is None:
                     return False
-                snapshot.put(pod, chosen)
+                self._snapshot.put(pod, chosen)
         return True
 
     def _is_spot(self, group: str) -> bool:
@@ -203,10 +210,16 @@ def needs_a_node(pod: PodView) -> bool:
     return not pod.terminating or (owner is not None and owner.kind == "StatefulSet")
 
 
-def _returns_late(pod: PodView) -> int:
-    """Order evicted pods by their replacement: at once, after they have terminated, or after a Job's back-off."""
-    owner = pod.pod.metadata.controller
-    return {"ReplicaSet": 0, "Job": 2}.get((owner and owner.kind) or "", 1)
+def _orders_of_return(pods: Sequence[PodView]) -> list[list[PodView]]:
+    """Order evicted pods by their replacement: at once, after they have terminated, or after a Job's back-off.
+
+    Back-offs differ from Job to Job, so their pods are also tried in the hardest order, the smallest first.
+    """
+    kinds = {pod.uid: (pod.pod.metadata.controller and pod.pod.metadata.controller.kind) for pod in pods}
+    by_name = sorted(pods, key=lambda pod: (kinds[pod.uid] != "ReplicaSet", pod.key))
+    early, jobs = ([pod for pod in by_name if (kinds[pod.uid] == "Job") is wanted] for wanted in (False, True))
+    by_size = sorted(jobs, key=lambda pod: (pod.requests.get(CPU, 0), pod.requests.get(MEMORY, 0)))
+    return [early + jobs] if by_size == jobs else [early + by_size, early + jobs]
 
 
 def eviction_cost(pod: PodView) -> float:

@@ -114,6 +114,7 @@ class Karpenter:
             accepting = set(places)
             packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
             reserved = [snapshot.place(pod, accepting) for pod in unreplaced]
+            self._consolidation.in_flight = [*unreplaced, *filter(needs_a_node, leaving)]
             # A terminating pod's successor may not exist yet. It justifies keeping a node, but not buying one.
             with snapshot.trying():
                 kept = [snapshot.place(pod, accepting) for pod in leaving if not needs_a_node(pod)]

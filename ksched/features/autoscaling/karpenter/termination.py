@@ -90,7 +90,9 @@ class Termination:
 
     def _pods(self, name: str) -> list[PodView]:
         is_there = name in self._snapshot.table.index
-        return [pod for pod in self._snapshot.workload_on(name) if is_drained(pod.pod)] if is_there else []
+        pods = self._snapshot.workload_on(name) if is_there else []
+        # By name, as consolidation expects: its trials change the order of the snapshot.
+        return sorted((pod for pod in pods if is_drained(pod.pod)), key=lambda pod: pod.key)
 
     def _drain(self, name: str) -> None:
         """Evict pods, critical ones last, until none is left, including any that are bound meanwhile."""
