@@ -2,5 +2,6 @@
 
 The full model is the specification. These modules reproduce its effects on pods, including the order of events within
 an instant, and share the scheduler, admission, process table, ledger and recorder with it. ``tests/combinations``
-requires equal result tables. See docs/background/direct-path.md.
+requires equal result tables. A pod is a row (:mod:`.rows`) until its job is interrupted, and then an object
+(:mod:`.store`). See docs/background/direct-path.md.
 """
