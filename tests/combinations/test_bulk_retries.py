@@ -31,6 +31,7 @@ PER_ATTEMPT |= {"kueue_manifests", "kueue_flavors", "coscheduling_sort"}
 def backlogged(seed, features=None):
     """Draw a scenario and submit each of its jobs three times."""
     rng = Random(seed)
+    stores_none = features is None and seed % 3 == 0
     if features is None:
         features = [name for name in draw_features(seed) if not {name, FEATURES[name].group} & PER_ATTEMPT]
         if seed % 2:  # many features rule out the direct path
@@ -40,6 +41,8 @@ def backlogged(seed, features=None):
     scenario.rival = None
     FEATURES["backlog"].apply(scenario, rng)
     scenario.replay["decisions"] = rng.choice(["all", "counted"])
+    if stores_none:
+        scenario.replay["decisions"] = "none"
     if not scenario.has("gang_scheduling") and rng.random() < 0.3:
         scenario.configure(kubernetes=rng.choice(["1.30", "1.32"]))
     return scenario
