@@ -33,4 +33,5 @@ trace:
   # Every policy runs on the same eight workloads.
   replicates: {draws: 8}
   # Bare pods, to be quick. With `expand: workloads` the same pods come as Jobs and Deployments, through the controllers.
-  replay: {mode: timestamp, expand: pods}
+  # No row is stored per scheduling attempt; `ksched explain` and `ksched diff` simulate a run again.
+  replay: {mode: timestamp, expand: pods, decisions: none}

@@ -31,7 +31,7 @@ policies:
 common:
   kubernetes: "1.36"
   trace:
-    replay: {mode: timestamp, expand: workloads, decisions: counted, estimates: {source: run-time, spread: 1.5}}
+    replay: {mode: timestamp, expand: workloads, decisions: none, estimates: {source: run-time, spread: 1.5}}
   faults:
     checkpoints: [{every: 5m, restart: 10s}]
   on_preemption: restart

@@ -90,7 +90,7 @@ trace:
   generate: {pods: 1000, nodes: 50}
   # Every policy runs on the same eight workloads.
   replicates: {draws: 8}
-  replay: {mode: timestamp, decisions: counted}
+  replay: {mode: timestamp, decisions: none}
 
 # Under every policy, a preempted job starts again from the beginning. With `resume`, it keeps its work.
 on_preemption: restart

@@ -20,7 +20,7 @@ def half_an_hour(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The quickstart policies in the sample trace's busiest half hour: 878 pods, some tried hundreds of times."""
     experiment = yaml.safe_load(QUICKSTART.read_text(encoding="utf-8"))
     experiment["axes"]["seed"] = [1, 2, 3]
-    experiment["trace"] = {"name": "quickstart", "replay": experiment["trace"]["replay"]}
+    experiment["trace"] = {"name": "quickstart", "replay": experiment["trace"]["replay"] | {"decisions": "all"}}
     experiment["trace"] |= {"edit": {"from": "2h", "to": "150m"}}
     file = tmp_path_factory.mktemp("experiment") / "experiment.yaml"
     file.write_text(yaml.safe_dump(experiment), encoding="utf-8")
