@@ -6,6 +6,7 @@ here are the public Python interface; everything the command line does is a few 
 
 from __future__ import annotations
 
+import gc
 import importlib.util
 from importlib import metadata as _metadata
 from typing import TYPE_CHECKING, Any
@@ -82,7 +83,13 @@ def __getattr__(name: str) -> Any:
             return importlib.import_module(f"ksched.{name}")
         raise AttributeError(f"module 'ksched' has no attribute {name!r}")
     module, _, attribute = _PUBLIC[name].partition(":")
-    return getattr(importlib.import_module(module), attribute)
+    was_enabled = gc.isenabled()
+    gc.disable()  # imports create many objects and no garbage
+    try:
+        return getattr(importlib.import_module(module), attribute)
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 def __dir__() -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.config import ApiServerConfig
@@ -18,9 +18,6 @@ from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.cluster.kubelet.fleet import Kubelets
 from ksched.cluster.kubelet.runtime.registry import ImagesConfig, Registry
 from ksched.cluster.proxy.config import ProxyConfig
-from ksched.cluster.proxy.connections import Caller, Connection, Connections, is_listening
-from ksched.cluster.proxy.proxies import KubeProxies
-from ksched.cluster.proxy.service_port import Backend
 from ksched.cluster.scheduler.api_port import PortOrClient
 from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
 from ksched.common.options import Options
@@ -31,6 +28,10 @@ from ksched.objects import Pod
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
+
+if TYPE_CHECKING:
+    from ksched.cluster.proxy.connections import Connection
+    from ksched.cluster.proxy.service_port import Backend
 
 
 class ClusterConfig(Options):
@@ -108,6 +109,9 @@ class Cluster:
             endpoints=self.config.has_services,
         )
         if self.config.has_services:
+            from ksched.cluster.proxy.connections import Connections
+            from ksched.cluster.proxy.proxies import KubeProxies
+
             client = self.api.client("system:kube-proxy")
             self.proxies = KubeProxies(self.kernel, self.streams, client, self.config.proxy)
             self._connections = Connections(self.kernel, self.streams, self.proxies, self._answers)
@@ -145,6 +149,8 @@ class Cluster:
         port that the Service has on ``node``. Packets of UDP that come from one ``socket`` stay with one pod. The
         result is true if a pod answered.
         """
+        from ksched.cluster.proxy.connections import Caller
+
         if not self.config.has_services:
             raise InputError(
                 "Service routing is disabled in this cluster", hint="set the option proxy: {enabled: true}"
@@ -171,6 +177,8 @@ class Cluster:
 
     def _answers(self, backend: Backend) -> bool:
         """Whether the pod behind an endpoint runs now, whatever the api-server has heard of its node."""
+        from ksched.cluster.proxy.connections import is_listening
+
         pod = self._pod(backend.pod)
         is_there = pod is not None and pod.status.pod_ip == backend.ip and is_listening(pod)
         return is_there and backend.node in self.kubelets.by_node

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 import ksched
 from ksched import report
-from ksched.common.terminal import Console
 from ksched.experiments.store import writing
 
 if TYPE_CHECKING:
     import pandas as pd
 
+    from ksched.common.terminal import Console
     from ksched.experiments.sweep import Sweep
     from ksched.framework.explain.explanation import Explanation
     from ksched.inspection.diff import RunDiff
@@ -35,21 +35,31 @@ class Evaluation:
     """The results of an experiment. It can be passed wherever a result directory is expected.
 
     Attributes:
-        directory: The result directory.
-        results: The runs, as :func:`ksched.open_results` returns them.
         sweep: The plan, and which runs were simulated (``sweep.result.done``) or reused (``sweep.result.kept``).
     """
 
     def __init__(self, sweep: Sweep, metrics: Iterable[Metric | Function] = ()) -> None:
         self.sweep = sweep
-        self.directory = sweep.directory.absolute()
-        self.results = sweep.results
+        self._directory = sweep.directory.absolute()
+        self._results = sweep.results
         self._metrics = tuple(metrics)
+
+    @cached_property
+    def directory(self) -> Path:
+        """The result directory. Its first divergences, which take a re-simulation, are found on first use."""
+        ksched.divergences(self._directory)
+        return self._directory
+
+    @cached_property
+    def results(self) -> report.Results:
+        """The runs, as :func:`ksched.open_results` returns them."""
+        ksched.divergences(self._directory)
+        return self._results
 
     @cached_property
     def comparison(self) -> report.Comparison:
         """Paired differences from the baseline; ``comparison.frame`` has the confidence intervals and p-values."""
-        return report.compare(self.results, metrics=self._metrics)
+        return report.compare(self._results, metrics=self._metrics)
 
     @property
     def notes(self) -> list[str]:
@@ -58,7 +68,7 @@ class Evaluation:
 
     def table(self, name: str, columns: Sequence[str] | None = None, **where: Any) -> pd.DataFrame:
         """Return a result table (jobs, pods, nodes, ...) of all runs, or of some: ``table("jobs", policy="mine")``."""
-        return self.results.table(name, columns, **where)
+        return self._results.table(name, columns, **where)
 
     def summary(self, metrics: Iterable[str] | str | None = None) -> pd.DataFrame:
         """Return one row per policy (and workload, if there are several) with each metric's mean over the seeds.
@@ -73,17 +83,17 @@ class Evaluation:
         from ksched.report.analysis.primary import find_name, primary_names
         from ksched.report.metrics.registry import metrics_of
 
-        known = metrics_of(self.results, self._metrics)
+        known = metrics_of(self._results, self._metrics)
         if metrics is None:
             metrics = [
                 *SUMMARY,
-                *primary_names(self.results, known),
+                *primary_names(self._results, known),
                 *sorted(known.keys() - report.all_metrics().keys()),
             ]
         keys = [
             find_name(text, known, where="summary") for text in ([metrics] if isinstance(metrics, str) else metrics)
         ]
-        grid = Grid(self.results, baseline_of(self.results, None))
+        grid = Grid(self._results, baseline_of(self._results, None))
         rows = metric_means(grid, {name: known[name] for name, _ in keys}.values())
         rows["column"] = (rows["metric"] + "." + rows["part"]).str.removesuffix(".")
         columns: dict[str, None] = {}
@@ -111,15 +121,15 @@ class Evaluation:
 
     def explain(self, pod: str, **selection: Any) -> Explanation:
         """Explain a pod's placement in one run: ``explain("train-3", policy="mine")``."""
-        return ksched.explain_run(self.directory, pod, **selection)
+        return ksched.explain_run(self._directory, pod, **selection)
 
     def life(self, pod: str, **selection: Any) -> Life:
         """Build a pod's timeline in one run: ``life("train-3", policy="mine")``."""
-        return ksched.life(self.directory, pod, **selection)
+        return ksched.life(self._directory, pod, **selection)
 
     def diff(self, a: str, b: str, *, count: int = 3, **axes: Any) -> RunDiff:
         """Find and explain the first ``count`` decisions in which the policies ``a`` and ``b`` differ."""
-        return ksched.diff({"policy": a, **axes}, {"policy": b, **axes}, results=self.directory, count=count)
+        return ksched.diff({"policy": a, **axes}, {"policy": b, **axes}, results=self._directory, count=count)
 
     def __fspath__(self) -> str:
         return str(self.directory)
@@ -132,6 +142,8 @@ class Evaluation:
 
     @cached_property
     def _printed(self) -> Console:
+        from ksched.common.terminal import Console
+
         console = Console(file=io.StringIO(), record=True, width=_WIDTH, force_jupyter=False)
         console.print(report.comparison_table(self.comparison, width=_WIDTH))
         return console

@@ -13,7 +13,7 @@ from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.inline import Inputs, scratch_folder
-from ksched.experiments.plan import make_plan
+from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import run_plan
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
@@ -22,6 +22,7 @@ from ksched.report.metrics.registry import Function, Metric, all_metrics, find_m
 
 _CALLER = "ksched.evaluate"
 _TRACE_KEYS = ("edit", "replay", "replicates")
+_FEW_PODS = 200
 
 
 def evaluate(
@@ -52,7 +53,8 @@ def evaluate(
         metrics: Further metrics: functions of a run's tables, or their references.
         output: The result directory. By default results are deleted when Python exits.
         data: The folder of public traces (default: $KSCHED_DATA).
-        jobs: The number of worker processes (default: one per CPU; 1 runs in this process).
+        jobs: The number of worker processes; 1 runs in this process. The default is one per CPU, or 1 if all runs
+            together have at most 200 pods.
         executor: "processes" or "dask://HOST:PORT". Dask workers must be able to reach ``output``.
         progress: Whether to show progress and warnings.
         **keys: Any key of an experiment file, and the trace's ``edit``, ``replay`` and ``replicates``. ``seed`` may be
@@ -79,13 +81,24 @@ def evaluate(
     if output is None:  # a directory for each call, so that earlier results stay valid
         cache = scratch_folder() / "runs"
         output = scratch_folder() / sha256(experiment.document.text + canonical_json(plan.to_json()))[:ID_LENGTH]
-    sweep = run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, cache=cache)
+    if jobs is None and executor == PROCESSES and _is_small(plan):
+        jobs = 1
+    is_kept = cache is None
+    sweep = run_plan(
+        plan, output, jobs=jobs, executor=executor, progress=progress, cache=cache, find_divergences=is_kept
+    )
     sweep.raise_failures()
     if experiment.exports:
         from ksched.report.export.exports import write_exports
 
         write_exports(sweep.directory)
     return Evaluation(sweep, functions)
+
+
+def _is_small(plan: Plan) -> bool:
+    """Return whether all runs together are likely to take less time than starting a worker process."""
+    is_plain = all(spec.external is None and spec.trace["mode"] != "inflate" for spec in plan.selected)
+    return is_plain and plan.most_pods * len(plan.selected) <= _FEW_PODS
 
 
 def checked_metrics(experiment: Experiment, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:

@@ -68,6 +68,8 @@ class Plan:
     """Cells that were not asked for and cannot be planned now, for example because their trace is not here."""
     imports: Mapping[str, ImportNotes] = field(default_factory=dict)
     """By trace name. They belong to the plan because runs are shared between traces with equal tables."""
+    most_pods: int = 0
+    """The number of pods in the longest trace."""
 
     def __repr__(self) -> str:
         return f"<Plan of {self.experiment.name}: {len(self.runs)} runs, {len(self.selected)} selected>"
@@ -120,7 +122,7 @@ def make_plan(
     selected = [run.spec for run in runs if any(wanted(cell) for cell in run.cells)]
     if not selected:
         raise InputError("no run matches", where="--only", hint="`--dry-run` without --only shows all runs")
-    return Plan(experiment, tuple(runs), tuple(selected), unresolved, resolver.imports)
+    return Plan(experiment, tuple(runs), tuple(selected), unresolved, resolver.imports, resolver.most_pods)
 
 
 def _shared(cells: list[dict[str, str]]) -> dict[str, str]:
@@ -159,6 +161,7 @@ class _Resolver:
         self._options: dict[str, tuple[ClusterOptions, ClusterOptions]] = {}
         self._clusters: dict[str, _Cluster] = {}
         self.imports: dict[str, ImportNotes] = {}
+        self.most_pods = 0
         self._run_ids: dict[tuple[str, int], str] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
@@ -166,6 +169,7 @@ class _Resolver:
         policy = self._policy(cell.policy, kubernetes)
         workload = self.workloads.resolve(cell.trace, cell.seed)
         trace, replay = workload.trace, workload.replay
+        self.most_pods = max(self.most_pods, trace.pods)
         if (trace.gangs or trace.one_per_node) and replay["mode"] != "inflate":
             policy = self._policy(cell.policy, kubernetes, gangs=True, apart=trace.one_per_node)
         if trace.notes or trace.columns:

@@ -132,7 +132,6 @@ def run_plan(
     folder with one for each. ``cache`` is a folder of finished runs that is shared with other result directories.
     Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation.
     """
-    from ksched.inspection.divergence import divergences
     from ksched.inspection.policy_ideas import write_policy_ideas
 
     root = Path(output) if output is not None else default_output(plan.experiment.name)
@@ -146,7 +145,7 @@ def run_plan(
             _make_folder(events)
         result = run_all(plan.selected, store, work, workers, watcher)
     if find_divergences:
-        divergences(store, jobs=jobs)
+        ksched.divergences(store, jobs=jobs)
     write_policy_ideas(store, plan.selected)
     return Sweep(store.root, plan, result)
 

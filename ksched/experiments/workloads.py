@@ -66,6 +66,7 @@ class TraceSummary:
     notes: tuple[str, ...]
     """What its import inferred, changed or left out."""
     window: TraceWindow | None = None
+    pods: int = 0
 
 
 @dataclass(frozen=True)
@@ -159,6 +160,7 @@ class Workloads:
             bool(column(trace.workloads, "one_per_node", False).any()),
             trace.manifest.columns,
             trace.notes,
+            pods=trace.pods.num_rows,
         )
 
     def _replicate(self, whole: Workload, options: ReplicateOptions, seed: int) -> Workload:

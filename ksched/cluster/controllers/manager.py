@@ -1,33 +1,27 @@
-"""The controller manager: the controllers of one cluster, on shared informers."""
+"""The controller manager: the controllers of one cluster, on shared informers.
+
+Controllers that few runs need are imported when they start.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
-from ksched.cluster.controllers.apps.daemonset import DaemonSetController
 from ksched.cluster.controllers.apps.deployment import DeploymentController
-from ksched.cluster.controllers.apps.horizontal import HorizontalPodAutoscalerController
 from ksched.cluster.controllers.apps.replicaset import ReplicaSetController, ReplicationManager
-from ksched.cluster.controllers.apps.scaling import UsageSource
-from ksched.cluster.controllers.apps.statefulset import StatefulSetController
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.controllers.jobs.cronjob import CronJobController
 from ksched.cluster.controllers.jobs.job import JobController
 from ksched.cluster.controllers.jobs.ttl_after_finished import TTLAfterFinishedController
 from ksched.cluster.controllers.lifecycle.disruption import DisruptionController
 from ksched.cluster.controllers.lifecycle.garbagecollector import GarbageCollector
-from ksched.cluster.controllers.lifecycle.namespace import NamespaceController, ServiceAccountController
 from ksched.cluster.controllers.lifecycle.podgc import PodGarbageCollector
-from ksched.cluster.controllers.lifecycle.resourcequota import ResourceQuotaController
 from ksched.cluster.controllers.nodes.lifecycle import NodeLifecycleController
 from ksched.cluster.controllers.nodes.taints import TaintEvictionController
 from ksched.cluster.controllers.nodes.ttl import TTLController
-from ksched.cluster.controllers.services.endpoints import EndpointsController
-from ksched.cluster.controllers.services.endpointslice import EndpointSliceController
-from ksched.cluster.controllers.services.mirroring import EndpointSliceMirroringController
 from ksched.cluster.controllers.storage.claims import EphemeralVolumeController, VolumeProtectionController
 from ksched.cluster.controllers.storage.persistentvolume import PersistentVolumeController
 from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimController
@@ -39,6 +33,9 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.machinery.meta import KubeObject
 from ksched.sim.kernel import MILLISECOND, Kernel
+
+if TYPE_CHECKING:
+    from ksched.cluster.controllers.apps.scaling import UsageSource
 
 _POLL = MILLISECOND
 
@@ -102,12 +99,10 @@ class ControllerManager:
         self.persistent_volume = PersistentVolumeController(context)
         self.garbage_collector = GarbageCollector(context)
         self.pod_garbage_collector = PodGarbageCollector(context)
-        self.cron_job = OnDemand(context, CronJob, CronJobController)
-        self.daemon_set = OnDemand(context, DaemonSet, DaemonSetController, Node, ControllerRevision)
+        self.cron_job = OnDemand(context, CronJob, _cron_jobs)
+        self.daemon_set = OnDemand(context, DaemonSet, _daemon_sets, Node, ControllerRevision)
         self.replication_controller = OnDemand(context, ReplicationController, ReplicationManager)
-        self.stateful_set = OnDemand(
-            context, StatefulSet, StatefulSetController, ControllerRevision, PersistentVolumeClaim
-        )
+        self.stateful_set = OnDemand(context, StatefulSet, _stateful_sets, ControllerRevision, PersistentVolumeClaim)
         self.disruption = DisruptionController(context)
         self.ttl = TTLController(context)  # annotates nodes before the next controller reads their taints
         self.node_lifecycle = NodeLifecycleController(context)
@@ -115,11 +110,18 @@ class ControllerManager:
         if context.is_full_control_plane:
             self.additional = start_additional_controllers(context, usage)
         elif endpoints:
-            self.endpoint_slice = OnDemand(context, Service, EndpointSliceController, Node, Pod)
+            self.endpoint_slice = OnDemand(context, Service, _endpoint_slices, Node, Pod)
 
 
 def start_additional_controllers(context: Context, usage: UsageSource) -> tuple[object, ...]:
     """Start and return the controllers that only a full control plane needs."""
+    from ksched.cluster.controllers.apps.horizontal import HorizontalPodAutoscalerController
+    from ksched.cluster.controllers.lifecycle.namespace import NamespaceController, ServiceAccountController
+    from ksched.cluster.controllers.lifecycle.resourcequota import ResourceQuotaController
+    from ksched.cluster.controllers.services.endpoints import EndpointsController
+    from ksched.cluster.controllers.services.endpointslice import EndpointSliceController
+    from ksched.cluster.controllers.services.mirroring import EndpointSliceMirroringController
+
     return (
         EndpointsController(context),
         EndpointSliceController(context),
@@ -130,3 +132,27 @@ def start_additional_controllers(context: Context, usage: UsageSource) -> tuple[
         ServiceAccountController(context),
         VolumeProtectionController(context),
     )
+
+
+def _cron_jobs(context: Context) -> object:
+    from ksched.cluster.controllers.jobs.cronjob import CronJobController
+
+    return CronJobController(context)
+
+
+def _daemon_sets(context: Context) -> object:
+    from ksched.cluster.controllers.apps.daemonset import DaemonSetController
+
+    return DaemonSetController(context)
+
+
+def _stateful_sets(context: Context) -> object:
+    from ksched.cluster.controllers.apps.statefulset import StatefulSetController
+
+    return StatefulSetController(context)
+
+
+def _endpoint_slices(context: Context) -> object:
+    from ksched.cluster.controllers.services.endpointslice import EndpointSliceController
+
+    return EndpointSliceController(context)

@@ -5,18 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.documents import KeyPath
 from ksched.errors import InputError, nearest
-from ksched.features.autoscaling.autoscaling import Autoscaling
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
-from ksched.features.autoscaling.descheduler.descheduler import Strategy
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
-from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
@@ -36,6 +33,9 @@ from ksched.runs.source import Source, expected_pods
 from ksched.tables import ExpectedPod, SpecInfo
 from ksched.traces.nodes import DEFAULT_MAX_PODS
 from ksched.traces.pod_metadata import gang_count, label_text
+
+if TYPE_CHECKING:
+    from ksched.features.autoscaling.descheduler.descheduler import Strategy
 
 
 class AutoscalingFeature(Feature[AutoscalingOptions]):
@@ -62,6 +62,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
     @cached_property
     def _strategies(self) -> list[tuple[PluginClass, Strategy]]:
         """The descheduler's plugins, each with an instance, profile by profile."""
+        from ksched.features.autoscaling.descheduler.descheduler import Strategy
+
         setup, descheduler, found = self.setup, self.options.descheduler, []
         if descheduler is None:
             return []
@@ -127,6 +129,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
     def attach(self, cluster: Cluster) -> None:
         if self.setup.scheduler is None:
             raise InputError("autoscaling needs a scheduler, and this cluster has none", where=self._where())
+        from ksched.features.autoscaling.autoscaling import Autoscaling
+
         strategies = [strategy for _, strategy in self._strategies]
 
         def required_labels(uid: str) -> Labels:
@@ -164,6 +168,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         return max(now if self.components.may_help else 0, idle_since + descheduler.interval if descheduler else 0)
 
     def scenario_warnings(self) -> Sequence[str]:
+        from ksched.features.autoscaling.karpenter.karpenter import Karpenter
+
         found, scaler = list(self.components.warnings), self.components.scaler
         if self.options.descheduler is not None and not self._strategies:
             found.append("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance")

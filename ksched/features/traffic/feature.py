@@ -9,7 +9,6 @@ import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.errors import InputError
-from ksched.features.traffic.flows import Traffic
 from ksched.features.traffic.options import TrafficOptions
 from ksched.features.traffic.requests import Requests
 from ksched.runs.feature import Feature
@@ -33,6 +32,8 @@ class TrafficFeature(Feature[TrafficOptions]):
         self.require_timed_replay(replay)
 
     def attach(self, cluster: Cluster) -> None:
+        from ksched.features.traffic.flows import Traffic
+
         if self.setup.on_request is not None:
             return
         if self.setup.replay is None:

@@ -76,6 +76,23 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
     return hashlib.sha256(own + _listing(sources) + variables).hexdigest()
 
 
+@cache
+def shipped_digest(module: str, file: str) -> str:
+    """Hash a shipped plugin once per process, since it is never reloaded, and keep the result per installation."""
+    name = f"plugin-digest-{crc32(os.fsencode(file)):08x}.txt"
+    return cached_text(name, file + _installation_state(), lambda: source_digest(module, Path(file), _read_shipped))
+
+
+_read_shipped = cache(read_source)
+
+
+@cache
+def _installation_state() -> str:
+    """Return a hash that changes with any file of ksched or its plugins."""
+    states = "".join(_file_states(root / name) for name in _OURS if (root := _folder_of_ours(name)))
+    return hashlib.sha256((states + run_digest()).encode()).hexdigest()
+
+
 def _listing(sources: Mapping[str, bytes]) -> bytes:
     """Serialize names and hashes of files."""
     return "".join(f"\n{name}\0{hashlib.sha256(data).hexdigest()}" for name, data in sorted(sources.items())).encode()

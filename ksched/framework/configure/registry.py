@@ -17,7 +17,7 @@ from ksched.documents import Document, validated
 from ksched.errors import InputError, KschedError, PluginError, nearest
 from ksched.framework.configure.imported import Read, read_source
 from ksched.framework.configure.plugin_modules import import_module, load_file
-from ksched.framework.configure.plugin_sources import source_digest
+from ksched.framework.configure.plugin_sources import shipped_digest, source_digest
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.kubernetes.version import DEFAULT, Features
 from ksched.framework.mistakes import check_methods, meant_methods
@@ -112,17 +112,8 @@ def source_hash(found: Any, what: str, *, where: str | None = None, read: Read =
             hint="define it in a module or a .py file, or pass the class itself to ksched.evaluate",
         )
     if module.__name__.startswith("ksched_plugins."):
-        return _shipped_digest(module.__name__, file)
+        return shipped_digest(module.__name__, file)
     return source_digest(module.__name__, Path(file), read)
-
-
-@cache
-def _shipped_digest(module: str, file: str) -> str:
-    """Hash a shipped plugin once per process: like ksched itself, it is never reloaded."""
-    return source_digest(module, Path(file), _read_shipped)
-
-
-_read_shipped = cache(read_source)
 
 
 @cache
