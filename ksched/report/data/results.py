@@ -535,6 +535,7 @@ class Results:
         results.table("samples", ["t_us", "allocated_cpu"], policy="best-fit")
 
         A window of a replay has the rows of the jobs submitted in it or, in a table with ``t_us``, those of its time.
+        Runs without an optional table, such as ``job_events``, add no rows; it is an error if no run has it.
         """
         for axis in where:
             if axis not in self.axes:
@@ -546,6 +547,8 @@ class Results:
                 )
         frames = []
         runs = [run for run in self.finished if all(run.axes.get(axis) == str(value) for axis, value in where.items())]
+        if name not in _ACCOUNTS:
+            runs = [run for run in runs if name in run.counts] or runs
         for run, rows in _rows_by_cell(runs, name, columns):
             frame = rows.rename(columns=displaced_columns(name, self.axis_columns.values()))
             free = axis_columns(self.axis_columns.values(), list(frame.columns))

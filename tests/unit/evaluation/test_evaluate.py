@@ -166,3 +166,27 @@ def test_a_node_table_replaces_the_nodes_of_a_trace():
 def test_bad_arguments_are_named(policies, keys, named):
     with pytest.raises(InputError, match=named):
         evaluate(policies, **keys)
+
+
+@pytest.mark.slow
+def test_an_optional_table_has_the_rows_of_the_runs_that_have_it():
+    result = ksched.evaluate({"default": {}, "fifo": {"filter": ["Fifo"]}}, JOBS, nodes=NODES, progress=False)
+    assert set(result.table("job_events")["policy"]) == {"fifo"}
+
+
+@pytest.mark.slow
+def test_a_report_without_stored_decisions(tmp_path, monkeypatch):
+    monkeypatch.setattr("ksched.inspection.divergence.MOST_PODS", 0)
+    policies = {"default": {}, "pack": {"score": {"BestFit": 1}}, "picky": Picky}
+    result = ksched.evaluate(policies, JOBS, nodes=NODES, replay={"decisions": "none"}, progress=False)
+    page = result.report(tmp_path, figures=False).read_text()
+    assert "first differ at 1" in page
+    assert "Picky (pods: 3)" in page
+    assert result.explain("b", policy="pack").decision.node == result.explain("a", policy="pack").decision.node
+
+
+class Picky:
+    name = "Picky"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.free("cpu") < 0
