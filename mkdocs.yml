@@ -55,6 +55,7 @@ nav:
       - guides/importing-traces.md
       - guides/public-traces.md
       - guides/editing-traces.md
+      - guides/capacity.md
   - Experiments:
       - guides/python.md
       - guides/benchmark.md

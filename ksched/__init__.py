@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from ksched.report import compare as compare
     from ksched.report import open_results as open_results
     from ksched.report.data.runs import results as results
+    from ksched.sizing import capacity as capacity
     from ksched.tables import NodeTable as NodeTable
     from ksched.traces import load_trace as load_trace
     from ksched.tuning import tune as tune
@@ -52,6 +53,7 @@ _PUBLIC = {
     "NodeTable": "ksched.tables:NodeTable",
     "RunSession": "ksched.inspection.session:RunSession",
     "Status": "ksched.framework:Status",
+    "capacity": "ksched.sizing:capacity",
     "check_plugin": "ksched.contract.check:check_plugin",
     "compare": "ksched.report:compare",
     "diff": "ksched.inspection.diff:diff",

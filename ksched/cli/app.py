@@ -10,6 +10,7 @@ import typer
 from ksched import __version__
 from ksched.cli import (
     benchmark,
+    capacity,
     conformance,
     diff,
     explain,
@@ -77,6 +78,7 @@ app.command()(report.report)
 app.command("compare")(run.compare)
 app.command()(benchmark.benchmark)
 app.command()(tune.tune)
+app.command()(capacity.capacity)
 app.command()(play.play)
 app.command()(explain.explain)
 app.command()(snapshot.snapshot)

@@ -63,18 +63,12 @@ def evaluate(
     Raises:
         InputError: An argument is invalid, or a run failed.
     """
-    check_no_plugin_import()
-    if jobs is not None and not (isinstance(jobs, int) and jobs > 0):
-        raise InputError(
-            "jobs= is the number of worker processes", where=_CALLER, hint="pass a job table as the second argument"
-        )
-    keys = {"name": "evaluate", **keys}
+    check_jobs(jobs, _CALLER)
     metrics = list(metrics)
     functions = [metric for metric in metrics if not isinstance(metric, str)]
-    if references := [metric for metric in metrics if isinstance(metric, str)]:
-        keys["metrics"] = references
+    keys = {"name": "evaluate", **keys}
     inputs = Inputs(None if output is None else ResultStore(Path(output)).inputs_folder(keys["name"]))
-    experiment = inputs.experiment(_experiment_keys(inputs, policies, workload, nodes, keys), _CALLER)
+    experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
     checked_metrics(experiment, functions)
     plan = make_plan(experiment, data=None if data is None else Path(data), many=True)
     cache = None
@@ -99,6 +93,29 @@ def _is_small(plan: Plan) -> bool:
     """Return whether all runs together are likely to take less time than starting a worker process."""
     is_plain = all(spec.external is None and spec.trace["mode"] != "inflate" for spec in plan.selected)
     return is_plain and plan.most_pods * len(plan.selected) <= _FEW_PODS
+
+
+def check_jobs(jobs: object, caller: str) -> None:
+    """Raise InputError unless ``jobs`` is None or a number of processes."""
+    if jobs is not None and not (isinstance(jobs, int) and jobs > 0):
+        hint = "pass a job table as the second argument"
+        raise InputError("jobs= is the number of worker processes", where=caller, hint=hint)
+
+
+def inline_experiment(
+    policies: Any,
+    workload: Any,
+    nodes: Any,
+    metrics: Iterable[object],
+    inputs: Inputs,
+    keys: dict[str, Any],
+    caller: str,
+) -> Experiment:
+    """Build the experiment that the arguments of :func:`evaluate` describe."""
+    check_no_plugin_import()
+    if references := [metric for metric in metrics if isinstance(metric, str)]:
+        keys["metrics"] = references
+    return inputs.experiment(_experiment_keys(inputs, policies, workload, nodes, keys), caller)
 
 
 def checked_metrics(experiment: Experiment, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:

@@ -35,6 +35,7 @@ from pydantic import BaseModel, ConfigDict, Field, create_model
 from ksched.common import limits
 from ksched.common.options import Options
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
+from ksched.documents.yaml_dialect import dump
 from ksched.errors import InputError, nearest
 from ksched.experiments.of_trace import experiment_of_trace
 from ksched.experiments.tune_keys import TuneKeys
@@ -459,6 +460,23 @@ def _fragment(document: Document, target: str, raw: Any, at: KeyPath) -> Any:
             f"a {target} fragment is a mapping, not {described(raw, document.written(at))}", where=document.where(at)
         )
     return raw
+
+
+def plain_keys(experiment: Experiment) -> dict[str, Any]:
+    """Return the data of an experiment's file. Versions are strings, since YAML reads 1.30 as a number."""
+    data: dict[str, Any] = dict(experiment.document.data)
+    versions = experiment.axes.get("kubernetes")
+    if versions is not None and "kubernetes" in data:
+        data["kubernetes"] = versions.values[0].value
+    elif versions is not None:
+        data["axes"] = {**data["axes"], "kubernetes": {value.name: value.value for value in versions.values}}
+    return data
+
+
+def rewritten(experiment: Experiment, data: dict[str, Any], change: str) -> Experiment:
+    """Read ``data`` in place of an experiment's file. Errors name the file and the ``change``."""
+    (document,) = load_documents(dump([data]), f"{experiment.path} ({change})")
+    return read_experiment(document, experiment.path)
 
 
 def is_trace_name(text: str) -> bool:

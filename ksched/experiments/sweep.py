@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import ksched
 from ksched.errors import InputError, short_path
 from ksched.experiments.dataset import update_dataset
-from ksched.experiments.executors import PROCESSES, default_jobs, make_executor
+from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
@@ -152,15 +152,20 @@ def run_plan(
 
 def run_plans(plans: Mapping[Path, Plan], *, jobs: int | None, progress: bool, cache: Path | None) -> list[Sweep]:
     """Run several plans, by result directory, on the same workers. Raise InputError after the first with a failure."""
-    sweeps = []
     total = sum(len(plan.selected) for plan in plans.values())
     with make_executor(PROCESSES, jobs or default_jobs()) as workers, _watcher(total, progress) as watcher:
-        for root, plan in plans.items():
-            with _opened_store(plan, root, cache) as store:
-                result = run_all(plan.selected, store, simulate, workers, watcher, is_open=True)
-            sweeps.append(Sweep(store.root, plan, result))
-            sweeps[-1].raise_failures()
-    return sweeps
+        return [run_on(workers, plan, root, watcher, cache) for root, plan in plans.items()]
+
+
+def run_on(
+    workers: Executor, plan: Plan, root: Path, watcher: Watcher | None = None, cache: Path | None = None
+) -> Sweep:
+    """Run a plan on workers that are open already. Raise InputError if a run fails."""
+    with _opened_store(plan, root, cache) as store:
+        result = run_all(plan.selected, store, simulate, workers, watcher or Silent(), is_open=True)
+    sweep = Sweep(store.root, plan, result)
+    sweep.raise_failures()
+    return sweep
 
 
 @contextmanager

@@ -6,10 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ksched.documents import load_documents
-from ksched.documents.yaml_dialect import dump
 from ksched.errors import InputError
-from ksched.experiments.file import SEED, TARGETS, Experiment, read_experiment
+from ksched.experiments.file import SEED, TARGETS, Experiment, plain_keys, rewritten
 
 _PLACEHOLDER = re.compile(r"\$\{([^}]*)\}")
 Values = Mapping[str, Any]
@@ -119,16 +117,9 @@ def check_train(experiment: Experiment) -> None:
 
 
 def _plain(experiment: Experiment) -> dict[str, Any]:
-    """Return the file's data without tuning settings. Versions are strings, since YAML reads 1.30 as a number."""
-    data: dict[str, Any] = {k: v for k, v in experiment.document.data.items() if k not in ("tune", "policy")}
-    versions = experiment.axes.get("kubernetes")
-    if versions is not None and "kubernetes" in data:
-        data["kubernetes"] = versions.values[0].value
-    elif versions is not None:
-        data["axes"] = {**data["axes"], "kubernetes": {value.name: value.value for value in versions.values}}
-    return data
+    """Return the file's data without tuning settings."""
+    return {key: value for key, value in plain_keys(experiment).items() if key not in ("tune", "policy")}
 
 
 def _made(experiment: Experiment, data: dict[str, Any]) -> Experiment:
-    (document,) = load_documents(dump([data]), f"{experiment.path} (with values for its arguments)")
-    return read_experiment(document, experiment.path)
+    return rewritten(experiment, data, "with values for its arguments")

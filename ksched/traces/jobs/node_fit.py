@@ -60,7 +60,7 @@ class NodeFit:
         rows = np.arange(len(missing))
         for kind, count in self._kinds.most_common():
             each = np.where(jobs.one_per_node[rows], 1, missing[rows]) * np.array(kind.admits)[self._queue[rows]]
-            rooms = (kind.cpu, kind.memory, np.array(kind.gpus)[self._model[rows]])
+            rooms: tuple[float | Array, ...] = (kind.cpu, kind.memory, np.array(kind.gpus)[self._model[rows]])
             for room, asked in zip(rooms, self._asked[:, rows], strict=True):
                 each = np.where(asked > 0, np.minimum(each, np.floor((room + 1e-6) / np.maximum(asked, 1e-9))), each)
             missing[rows] -= each * count

@@ -1,0 +1,6 @@
+"""Capacity planning: the fewest nodes, or the highest load, at which a policy meets a target."""
+
+from ksched.sizing.result import Answer, Capacity
+from ksched.sizing.run import capacity
+
+__all__ = ["Answer", "Capacity", "capacity"]

@@ -1,0 +1,169 @@
+"""The result of ``ksched.capacity``: the answers, and the curve as a table, as text and as a figure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+
+from ksched.common import nouns
+from ksched.report.charts.figure import PALETTE, Figure, csv_data
+from ksched.report.page.numbers import scale
+from ksched.sizing.targets import Point, Target
+from ksched.traces.schema import WARNING
+
+_BAR = 24
+"""Characters of the longest bar. The bound is at half of it."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """What one policy needs.
+
+    Attributes:
+        value: The fewest nodes or the highest load that was found to meet the target; None if none does.
+        every_replicate: The same if each replicate must meet it by itself; None without replicates, or if none does.
+        misses: Larger clusters or lower loads that missed the target all the same.
+        at_limit: Whether the highest load that is searched still meets the target.
+    """
+
+    value: float | None
+    every_replicate: float | None = None
+    misses: tuple[float, ...] = ()
+    at_limit: bool = False
+
+
+@dataclass(frozen=True, repr=False)
+class Capacity:
+    """The result of a capacity search. Printing it gives the answers, and then each policy's curve.
+
+    Attributes:
+        answers: By policy.
+        points: By policy, and by node count or load: what was measured.
+        targets: The targets, which all have to hold.
+        vary: "nodes" or "load".
+        kind: The nodes whose count varied; None for all.
+        given: The workload's own node count or load.
+        directory: The folder with a result directory for each size or load.
+        notes: What the import of the workload inferred, changed or left out.
+    """
+
+    answers: Mapping[str, Answer]
+    points: Mapping[str, Mapping[float, Point]]
+    targets: Sequence[Target]
+    vary: str
+    kind: str | None
+    given: float
+    directory: Path
+    notes: Sequence[str]
+
+    @property
+    def curve(self) -> pd.DataFrame:
+        """A row per policy, node count or load, and target.
+
+        ``value`` is over all replicates, and ``min`` and ``max`` are those of single ones. ``unserved_jobs`` never
+        started or were lost. ``meets`` and ``met_by``, a number of replicates, refer to all targets together.
+        """
+        rows = []
+        for policy, points in self.points.items():
+            for x, point in points.items():
+                for number, target in enumerate(self.targets):
+                    each = pd.Series([sample.values[number] for sample in point.replicates], dtype=np.float64)
+                    measured = (point.overall.values[number], each.min(), each.max(), int(point.overall.unserved))
+                    rows.append((policy, x, target.name, *measured, point.meets, point.met_by, len(each)))
+        names = ["policy", self.vary, "metric", "value", "min", "max", "unserved_jobs", "meets", "met_by", "replicates"]
+        return pd.DataFrame(rows, columns=names)
+
+    def plot(self) -> Figure:
+        """Draw each target's metric against the node count or load, with the range of the replicates."""
+        import altair as alt
+
+        panels, curve = [], self.curve
+        x = alt.X(f"{self.vary}:Q", title=self._subject, scale=alt.Scale(zero=False))
+        palette, legend = alt.Scale(range=list(PALETTE)), alt.Legend(title=None, symbolOpacity=1)
+        colour = alt.Color("policy:N", sort=list(self.answers), scale=palette, legend=legend)
+        for target in self.targets:
+            rows = curve[curve["metric"] == target.name].assign(target=lambda f: np.where(f["meets"], "met", "missed"))
+            unit = scale(target.metric.unit, target.bound)
+            rows[["value", "min", "max"]] /= unit.factor
+            bound = target.bound / unit.factor
+            title = target.metric.label(target.part) + (f" ({unit.suffix.strip()})" if unit.suffix else "")
+            # Overloads are orders of magnitude above the bound, and would flatten the part that matters.
+            shown: Any = alt.Scale(domain=[0, 4 * bound], clamp=True) if "<" in target.relation and bound > 0 else {}
+            y = alt.Y("value:Q", title=title, scale=shown)
+            base = alt.Chart(csv_data(rows), width=420, height=220).encode(x=x, color=colour)
+            shapes = alt.Scale(domain=["met", "missed"], range=["circle", "cross"])
+            layers = (
+                base.mark_area(opacity=0.12).encode(y=alt.Y("min:Q", title=title, scale=shown), y2="max:Q"),
+                base.mark_line().encode(y=y),
+                base.mark_point(filled=True, opacity=1).encode(y=y, shape=alt.Shape("target:N", scale=shapes)),
+                alt.Chart(csv_data(pd.DataFrame({"value": [bound]}))).mark_rule(strokeDash=[4, 3]).encode(y=y),
+            )
+            panels.append(alt.layer(*layers))
+        caption = "Dashed: the target. Bands: the range of the replicates. Points at the top edge lie above it."
+        return Figure("capacity", self._title, caption, alt.vconcat(*panels).to_dict())
+
+    @property
+    def _subject(self) -> str:
+        return self.vary if self.kind is None else f"nodes ({self.kind})"
+
+    @property
+    def _title(self) -> str:
+        goal = " and ".join(target.text for target in self.targets)
+        return f"{'Highest' if self.vary == 'load' else 'Fewest'} {self._subject} with {goal}"
+
+    def _amount(self, value: float) -> str:
+        return f"load {value:g}" if self.vary == "load" else nouns.count(int(value), "node", ",")
+
+    def __repr__(self) -> str:
+        width = max(map(len, self.answers))
+        lines = [f"{self._title} (the trace has {self._amount(self.given)})"]
+        lines += [f"  {policy:<{width}}  {self._sentence(policy)}" for policy in self.answers]
+        warnings = [note.removeprefix(WARNING) for note in self.notes if note.startswith(WARNING)]
+        for policy, answer in self.answers.items():
+            warnings += () if answer.value is None else self.points[policy][answer.value].warnings
+        lines += [f"! {text}" for text in dict.fromkeys(warnings)]
+        for policy in self.answers:
+            lines += ["", *self._table(policy)]
+        return "\n".join(lines)
+
+    def _sentence(self, policy: str) -> str:
+        answer, points = self.answers[policy], self.points[policy]
+        if answer.value is None:
+            easiest = min(points) if self.vary == "load" else max(points)
+            unserved = int(points[easiest].overall.unserved)
+            why = f"{nouns.count(unserved, 'job', ',')} never started or got lost" if unserved else "it is still missed"
+            return f"not reached: with {self._amount(easiest)}, {why}"
+        point = points[answer.value]
+        parts = [self._amount(answer.value) + " or more" * answer.at_limit]
+        if len(point.replicates) > 1:
+            every = answer.every_replicate
+            rest = "" if every in (None, answer.value) else f", and in all with {self._amount(every or 0)}"
+            parts.append(f"met in {point.met_by} of {len(point.replicates)} replicates{rest}")
+        else:
+            parts.append("one replicate")
+        if answer.misses:
+            parts.append(f"not monotonic: missed with {', '.join(f'{value:g}' for value in answer.misses)}")
+        return "; ".join(parts)
+
+    def _table(self, policy: str) -> Iterator[str]:
+        """Draw the first target's metric as bars, in which | marks the bound."""
+        target, curve = self.targets[0], self.curve
+        rows = curve[(curve["policy"] == policy) & (curve["metric"] == target.name)]
+        has_range = rows["replicates"].max() > 1
+        yield f"{policy}: {target.name} by {self._subject}" + " [range of the replicates]" * bool(has_range)
+        for row in rows.to_dict("records"):
+            value, low, high = (scale(target.metric.unit, row[key]).value(row[key]) for key in ("value", "min", "max"))
+            share = row["value"] / target.bound / 2 if target.bound else float(row["value"] > 0)
+            bar = "" if math.isnan(share) else "#" * math.ceil(min(share, 1) * _BAR)
+            bar = f"{bar[: _BAR // 2]:<{_BAR // 2}}|{bar[_BAR // 2 :]:<{_BAR // 2}}"
+            remarks = [f"[{low}, {high}]"] if has_range else []
+            if row["unserved_jobs"]:
+                remarks.append(f"{row['unserved_jobs']:,} never started or lost")
+            verdict = "met" if row["meets"] else "missed"
+            yield f"{row[self.vary]:>7g}  {bar} {value:>10}  {verdict:<6}  {' '.join(remarks)}".rstrip()

@@ -1,0 +1,192 @@
+"""``ksched.capacity``: run an experiment at the sizes or loads that the search asks for."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cache, partial
+from pathlib import Path
+from typing import Any
+
+import ksched
+from ksched.common import limits
+from ksched.errors import InputError
+from ksched.evaluation.run import check_jobs, checked_metrics, inline_experiment
+from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
+from ksched.experiments.expand import merge
+from ksched.experiments.file import SEED, Experiment, is_trace_name, load_experiment, plain_keys, rewritten
+from ksched.experiments.identity import ID_LENGTH, sha256
+from ksched.experiments.inline import Inputs, scratch_folder
+from ksched.experiments.plan import make_plan
+from ksched.experiments.progress import show_import_notes
+from ksched.experiments.store import INPUTS
+from ksched.experiments.sweep import run_on
+from ksched.report.metrics.registry import Function, Metric
+from ksched.sizing.result import Answer, Capacity
+from ksched.sizing.search import Probe, Scale, boundary, check_around
+from ksched.sizing.targets import Point, Target, measure
+from ksched.traces import Trace
+from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
+from ksched.traces.replicates import build_trace, suggest_replicates
+from ksched.traces.trace import column
+
+_CALLER = "ksched.capacity"
+
+
+def capacity(
+    policies: Any,
+    workload: Any = None,
+    *,
+    target: str | Sequence[str],
+    vary: str = "nodes",
+    kind: str | None = None,
+    around: int = 3,
+    nodes: Any = None,
+    metrics: Iterable[str | Metric | Function] = (),
+    output: Path | str | None = None,
+    data: Path | str | None = None,
+    jobs: int | None = None,
+    progress: bool = True,
+    **keys: Any,
+) -> Capacity:
+    """Find the fewest nodes, or the highest load, at which each policy meets a target::
+
+        found = ksched.capacity({"default": {}, "mine": MyPolicy}, jobs, nodes=nodes, target="job_wait_p95<=10m")
+        found.answers["mine"].value
+
+    A job that never starts, or is lost, misses the target. Unless ``replicates`` or ``seed`` is given, the spread is
+    over windows of the trace, or draws of a generated one.
+
+    Args:
+        policies: Policies as for :func:`ksched.evaluate`; or, without a workload, the path of an experiment file.
+        workload: A workload as for :func:`ksched.evaluate`.
+        target: A metric and its bound, such as "job_wait_p95<=10m", or several that must all hold.
+        vary: "nodes", or "load" for the arrival rate as a multiple of the workload's, in steps of 1%.
+        kind: The nodes whose count varies: a name, GPU model, partition or filter. By default all, in proportion.
+        around: How many steps on each side of the answer are checked, since results need not be monotonic.
+        nodes: The node table, as for :func:`ksched.evaluate`.
+        metrics: Further metrics that a target may name.
+        output: The folder for a result directory per size or load. By default results are deleted when Python exits.
+        data: The folder of public traces (default: $KSCHED_DATA).
+        jobs: The number of worker processes, which share the seeds or draws of one size.
+        progress: Whether to print the notes of the import and a line for each size or load.
+        **keys: Keys of an experiment file, as for :func:`ksched.evaluate`.
+
+    Returns:
+        Each policy's answer, and the curve that the search measured.
+
+    Raises:
+        InputError: An argument is invalid, or a run failed.
+    """
+    if vary not in ("nodes", "load"):
+        raise InputError(f"cannot vary {vary!r}", where="vary", hint="write nodes or load")
+    if kind is not None and vary != "nodes":
+        raise InputError("applies only if nodes vary", where="kind")
+    if around < 0 or not target:
+        raise InputError("must not be negative" if target else "is empty", where="around" if target else "target")
+    check_jobs(jobs, _CALLER)
+    metrics = list(metrics)
+    functions = [metric for metric in metrics if not isinstance(metric, str)]
+    if workload is None and isinstance(policies, str | Path) and "trace" not in keys:
+        if keys or nodes is not None:
+            raise InputError(f"set {next(iter(keys), 'nodes')} in the experiment file", where=str(policies))
+        experiment = load_experiment(policies)
+    else:
+        keys, inputs = {"name": "capacity", **keys}, Inputs(None if output is None else Path(output) / INPUTS)
+        experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
+    known = checked_metrics(experiment, functions)
+    targets = [Target.parse(text, known) for text in ([target] if isinstance(target, str) else target)]
+    folder = Path(output) if output is not None else scratch_folder() / sha256(experiment.document.text)[:ID_LENGTH]
+    study = _Study(experiment, vary, kind or ALL_NODES, folder, None if data is None else Path(data), progress)
+    with make_executor(PROCESSES, jobs or min(default_jobs(), study.replays)) as workers:
+        probe = cache(partial(study.probe, workers, targets, known))
+        answers, start = {}, None
+        for policy in study.policies:
+            answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
+    curve = {policy: study.curve(policy) for policy in study.policies}
+    return Capacity(answers, curve, targets, vary, kind, study.scale.value(study.scale.start), folder, study.notes)
+
+
+def _answer(probe: Probe, study: _Study, policy: str, hint: int | None, around: int) -> tuple[Answer, int | None]:
+    """Search for one policy, from the level ``hint`` of the one before. Return its answer and level."""
+    scale = study.scale
+    start = scale.start if hint is None else hint
+    level = boundary(probe, scale, start, max(scale.stride(start) // (1 if hint is None else 8), 1))
+    if level is None:
+        return Answer(None), hint
+    every = None
+    if len(probe(level).replicates) > 1:
+        step = max(scale.stride(level) // 4, 1)
+        every = boundary(probe, scale, level, step, lambda point: point.met_by == len(point.replicates))
+    points = study.points[policy]
+    level = check_around(probe, points, scale, around)
+    misses = tuple(scale.value(one) for one in sorted(points) if one > level and not points[one].meets)
+    at_limit = scale.quantity == "load" and level == scale.lowest
+    return Answer(scale.value(level), None if every is None else scale.value(every), misses, at_limit), level
+
+
+class _Study:
+    """An experiment with one workload, and the points that were measured of each policy."""
+
+    def __init__(
+        self, experiment: Experiment, vary: str, kind: str, folder: Path, data: Path | None, progress: bool
+    ) -> None:
+        self._experiment, self._kind, self._folder, self._data = experiment, kind, folder, data
+        self._progress = progress
+        written = experiment.document.data
+        if others := [name for name in written.get("axes", ()) if name not in ("policy", SEED)]:
+            hint = "give one trace and cluster as top-level keys"
+            raise InputError(f"only policies and seeds can be axes here, not {others[0]!r}", hint=hint)
+        plan = make_plan(experiment, data=data)
+        spec = plan.selected[0]
+        if spec.trace["mode"] != "timestamp" and (vary == "load" or spec.trace["mode"] == "inflate"):
+            hint = "set replay: {mode: timestamp}" + ", or snapshot" * (vary == "nodes")
+            raise InputError(f"{vary} cannot be planned in replay mode {spec.trace['mode']}", hint=hint)
+        if progress:
+            show_import_notes(plan)
+        self.notes = [note for one in plan.imports.values() for note in one.notes]
+        trace, given = build_trace(spec.trace_source, spec.trace_edits, data), written["trace"]
+        given = {"name" if is_trace_name(given) else "path": given} if isinstance(given, str) else given
+        self._trace: dict[str, Any] = dict(given)
+        is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())
+        if not is_replicated and spec.trace["mode"] == "timestamp" and (suggested := suggest_replicates(trace)):
+            self._trace["replicates"] = suggested
+        if "replay" not in written:  # equal results, and much faster under the overloads that a search meets
+            self._trace = merge({"replay": {"decisions": "counted"}}, self._trace)
+        self.scale = Scale.of_load() if vary == "load" else _node_scale(trace, kind)
+        self.policies = experiment.axis_values["policy"]
+        self.replays = max(len(plan.selected) // len(self.policies), self._trace.get("replicates", {}).get("draws", 1))
+        self.points: dict[str, dict[int, Point]] = {policy: {} for policy in self.policies}
+
+    def probe(
+        self, workers: Executor, targets: Sequence[Target], known: Mapping[str, Metric], policy: str, level: int
+    ) -> Point:
+        """Run a policy at one level, unless its runs are stored, and measure it."""
+        value, edit = self.scale.value(level), self._trace.get("edit", {})
+        if self.scale.quantity == "load":
+            edit = {**edit, "load": edit.get("load", 1) * value}
+        else:
+            counts = {kind: count for kind, count in edit.get("node_counts", {}).items() if kind != self._kind}
+            edit = {**edit, "node_counts": {**counts, self._kind: str(level)}}
+        keys = plain_keys(self._experiment) | {"trace": {**self._trace, "edit": edit}}
+        experiment = rewritten(self._experiment, keys, f"with {self.scale.quantity} {value:g}")
+        plan = make_plan(experiment, only=[f"policy={policy}"], data=self._data)
+        sweep = run_on(workers, plan, self._folder / f"{self.scale.quantity}-{value:g}")
+        point = self.points[policy][level] = measure(ksched.open_results(sweep.directory), policy, targets, known)
+        if self._progress:
+            sys.stderr.write(f"{policy}, {self.scale.quantity} {value:g}: {'met' if point.meets else 'missed'}\n")
+        return point
+
+    def curve(self, policy: str) -> dict[float, Point]:
+        """Return a policy's points by ascending node count or load."""
+        points = {self.scale.value(level): point for level, point in self.points[policy].items()}
+        return dict(sorted(points.items()))
+
+
+def _node_scale(trace: Trace, kind: str) -> Scale:
+    """Return the counts of one kind of node, up to one for each pod."""
+    count = column(trace.nodes, "count")
+    present = int(count[nodes_of_kind(trace.nodes, kind)].sum())
+    others = int(count.sum()) - present
+    highest = min(max(trace.pods.num_rows * len(count), present), int(limits.NODES.maximum) - others)
+    return Scale("nodes", present, int(not others), highest, int(column(trace.workloads, "gang_min").max()))

@@ -1,0 +1,143 @@
+"""Targets such as ``job_wait_p95<=10m``, and what the runs at one size or load measured of them."""
+
+from __future__ import annotations
+
+import math
+import operator
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from ksched.common.times import parse_duration
+from ksched.errors import InputError
+from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
+from ksched.report.analysis.primary import find_name
+from ksched.report.data.results import POLICY_AXIS, Results, RunTables
+from ksched.report.metrics.registry import Metric
+from ksched.units import SECOND
+
+_RELATIONS = {"<=": operator.le, ">=": operator.ge, "<": operator.lt, ">": operator.gt}
+_EXAMPLE = 'write for example "job_wait_p95<=10m"'
+
+
+@dataclass(frozen=True)
+class Target:
+    """A bound on one metric, in the metric's unit."""
+
+    text: str
+    metric: Metric
+    part: str
+    relation: str
+    bound: float
+
+    @classmethod
+    def parse(cls, text: str, known: Mapping[str, Metric]) -> Target:
+        """Parse ``METRIC<=VALUE``. A time needs its unit.
+
+        Raises:
+            InputError: The text, its metric or its value is invalid.
+        """
+        found = re.fullmatch(r"\s*([^<>=]+?)\s*([<>]=?)\s*(\S.*?)\s*", text)
+        if found is None:
+            raise InputError(f"{text!r} is not a target", where="target", hint=_EXAMPLE)
+        name, part = find_name(found[1], known, where="target")
+        metric = known[name]
+        try:
+            if metric.unit == "s":
+                bound = parse_duration(found[3]) / SECOND
+            else:
+                bound = float(found[3].removesuffix(metric.unit))
+        except ValueError:
+            bound = math.nan
+        if not math.isfinite(bound):
+            expected = "a time with its unit" if metric.unit == "s" else "a number"
+            raise InputError(f"{found[3]!r} is not {expected}", where="target", hint=_EXAMPLE)
+        return cls(text.strip(), metric, part, found[2], bound)
+
+    @property
+    def name(self) -> str:
+        """The metric, with its part."""
+        return f"{self.metric.name}.{self.part}".removesuffix(".")
+
+    def holds(self, value: float) -> bool:
+        """Return whether a value meets the target; NaN does not."""
+        return bool(_RELATIONS[self.relation](value, self.bound))
+
+    def excess(self, value: float) -> float:
+        """Return the factor by which a value misses the bound; at most 1 if it does not."""
+        if not (value > 0 and self.bound > 0):
+            return 0 if self.holds(value) else math.inf
+        return value / self.bound if "<" in self.relation else self.bound / value
+
+    def measure(self, run: RunTables) -> float:
+        """Compute the metric on a run. Raise InputError if it has parts and none was named."""
+        values = self.metric(run)
+        if values and not self.part and "" not in values:
+            hint = "name one: " + ", ".join(f"{self.metric.name}.{part}" for part in values)
+            raise InputError(f"{self.metric.name} has several parts", where="target", hint=hint)
+        return values.get(self.part, self.metric.parts_default if self.part else math.nan)
+
+
+class Sample(NamedTuple):
+    """The targets' metrics on some jobs, how many of these never started or were lost, and their mean wait (s)."""
+
+    values: tuple[float, ...]
+    unserved: float
+    wait: float
+
+
+@dataclass(frozen=True)
+class Point:
+    """What one policy achieved at one size or load: over all replicates, and in each."""
+
+    targets: Sequence[Target]
+    overall: Sample
+    replicates: tuple[Sample, ...]
+    warnings: tuple[str, ...] = ()
+    """Those of its first run."""
+
+    def _meets(self, sample: Sample) -> bool:
+        return not sample.unserved and all(map(Target.holds, self.targets, sample.values))
+
+    @property
+    def meets(self) -> bool:
+        """Whether all jobs were served and all targets hold."""
+        return self._meets(self.overall)
+
+    @property
+    def met_by(self) -> int:
+        """The number of replicates that meet the targets by themselves."""
+        return sum(map(self._meets, self.replicates))
+
+    @property
+    def excess(self) -> float:
+        """The factor by which the worst target is missed; at most 1 if all hold, and infinite if jobs are unserved."""
+        return math.inf if self.overall.unserved else max(map(Target.excess, self.targets, self.overall.values))
+
+
+def measure(results: Results, policy: str, targets: Sequence[Target], known: Mapping[str, Metric]) -> Point:
+    """Measure a policy's runs. The windows of a replay count together; other replicates are averaged."""
+
+    def sample(run: RunTables) -> Sample:
+        unserved = sum(known[name](run)[""] for name in ("never_started_jobs", "lost_jobs"))
+        return Sample(tuple(target.measure(run) for target in targets), unserved, known["job_wait_mean"](run)[""])
+
+    grid = Grid(results, {POLICY_AXIS: policy})
+    first = next(run for run in results.finished if run.axes[POLICY_AXIS] == policy)
+    replays, replicates, unserved = [], [], 0.0
+    for group in grid.replays(grid.workloads[0]):
+        samples = {pair: sample(RunTables(runs[policy])) for pair, runs in group.items()}
+        unserved += max(one.unserved for one in samples.values())
+        pooled, *windows = (one for pair, one in samples.items() if pair != WHOLE_REPLAY)
+        replays.append(pooled)
+        replicates += windows or [pooled]
+    values = np.mean([(*one.values, one.wait) for one in replays], axis=0).tolist()
+    return Point(
+        targets,
+        Sample(tuple(values[:-1]), unserved, values[-1]),
+        tuple(replicates),
+        tuple(first.facts.get("warnings", ())),
+    )
