@@ -145,7 +145,9 @@ def run_plan(
             _make_folder(events)
         result = run_all(plan.selected, store, work, workers, watcher)
     if find_divergences:
-        ksched.divergences(store, jobs=jobs)
+        from ksched.inspection.divergence import divergences
+
+        divergences(store, jobs=jobs)
     write_policy_ideas(store, plan.selected)
     return Sweep(store.root, plan, result)
 
