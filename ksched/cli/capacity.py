@@ -33,7 +33,7 @@ def capacity(
         str | None, typer.Option(help="Vary only these nodes: a name, GPU model, partition or filter ('gpus > 0').")
     ] = None,
     nodes: Annotated[
-        str | None, typer.Option(metavar="50|LIST", help="The nodes to start from: a count, or a node table.")
+        str | None, typer.Option(metavar="50|LIST", help="A node table; for a trace, also a count or a share.")
     ] = None,
     around: Annotated[int, typer.Option(min=0, help="Steps to check on each side of the answer.")] = 3,
     output: Annotated[
