@@ -87,11 +87,11 @@ def _for_default_scheduler(configuration: Mapping[str, Any], where: str) -> dict
 
 def check_cluster(setup: Setup, where: str) -> None:
     """Raise InputError for options that an external scheduler cannot honour."""
-    options = setup.options
+    options, decisions = setup.options, (setup.replay or {}).get("decisions")
     reasons = [
         None if setup.is_timed else "a replay mode other than timestamp",
         "several scheduler instances" if options.scheduler.instances > 1 else None,
-        "`decisions: none`, which relies on re-simulation" if setup.replay.get("decisions") == "none" else None,
+        "`decisions: none`, which relies on re-simulation" if decisions == "none" else None,
         "etcd options" if options.etcd != type(options.etcd)() else None,
         *(feature.needs_modelled_scheduler() for feature in setup.features()),
     ]

@@ -69,7 +69,7 @@ class RunSession:
         self.decision: Decision | None = None
         """The decision made last."""
         self._simulation = Simulation(with_decisions(self.spec), lambda done, total: None)
-        self._check_schedule = self._schedule_of and ScheduleCheck(self._schedule_of, self._simulation)
+        self._check_schedule = None if self._schedule_of is None else ScheduleCheck(self._schedule_of, self._simulation)
         self._scheduler = self._simulation.scheduler
         if self._scheduler.peers:
             raise InputError(

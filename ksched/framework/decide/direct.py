@@ -70,7 +70,8 @@ class DirectChoice:
             if zeros is None and wants_score(plugin, (cycle, pod), nodes):
                 scores = normalized(plugin, (cycle, pod), nodes, raw_scores_of(plugin, (cycle, pod), nodes))
                 totals += scores if weight == 1 else weight * scores
-        return rows[totals == totals.item(totals.argmax())]
+        best: IntArray = rows[totals == totals.item(totals.argmax())]
+        return best
 
     def all_fit(self, pods: list[PodView]) -> bool:
         """Return whether pods of one spec are certain to find nodes, whichever nodes the scores choose."""
