@@ -9,7 +9,6 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from ksched.errors import KschedError
 from ksched.experiments.executors import Executor
 from ksched.experiments.store import ResultStore
 from ksched.experiments.worker import Task, record_failure
@@ -20,7 +19,7 @@ LOSSES_ALLOWED = 1
 """The number of worker crashes after which a run counts as failed."""
 
 
-class Interrupted(KschedError):
+class Interrupted(KeyboardInterrupt):
     """Ctrl-C during a sweep; the message says what is finished and how to go on."""
 
 

@@ -69,7 +69,7 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
     try:
         _check_same_ksched(spec)
         output = (simulate if spec.external is None else _simulate_external)(spec, progress)
-    except Exception as error:
+    except (Exception, SystemExit) as error:
         message = describe(error)
         record_failure(spec, store, message, "".join(traceback.format_exception(error)))
         return Outcome(spec.run_id, "failed", message, time.perf_counter() - wall)

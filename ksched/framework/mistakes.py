@@ -147,7 +147,7 @@ def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | 
     return None
 
 
-def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: Exception) -> PluginError:
+def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: BaseException) -> PluginError:
     """Build the error for a plugin whose ``method(*args)`` raised ``error``."""
     pod = next((arg for arg in args if isinstance(arg, PodView)), None)
     of_pod = f" for pod {pod.key}" if pod is not None and not isinstance(pod, NodeLocalPod) else ""
@@ -157,16 +157,18 @@ def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: Excepti
     )
 
 
-def _last_line(plugin: Any, error: Exception) -> str:
+def _last_line(plugin: Any, error: BaseException) -> str:
     """Return the innermost traceback location in the plugin's own file."""
     file = getattr(sys.modules.get(type(plugin).__module__), "__file__", None)
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == file]
     return f" ({Path(str(file)).name}:{lines[-1]})" if lines else ""
 
 
-def _hint(error: Exception, method: str) -> str | None:
+def _hint(error: BaseException, method: str) -> str | None:
     """Suggest a fix for common plugin mistakes."""
     text = str(error)
+    if isinstance(error, SystemExit):
+        return "a plugin must not call sys.exit(); return a result, or raise an exception"
     if isinstance(error, ValueError) and "read-only" in text:
         return "plugins must not change the nodes they are shown; work on a copy"
     if isinstance(error, ValueError) and "truth value of an" in text:

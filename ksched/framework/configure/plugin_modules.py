@@ -53,7 +53,7 @@ def import_module(name: str, where: str | None) -> ModuleType:
             where=where,
             hint=f"put that call below 'if __name__ == \"__main__\":', or name the plugin by its file, {name}.py:Class",
         ) from None
-    except Exception as error:
+    except (Exception, SystemExit) as error:
         raise InputError(
             f"cannot import plugin module {name!r}: {type(error).__name__}: {error}",
             where=where,
@@ -89,7 +89,7 @@ def _run(name: str, path: Path) -> ModuleType:
             spec.loader.exec_module(module)
     except StartsExperiment:
         return module  # with everything defined before that call
-    except Exception as error:
+    except (Exception, SystemExit) as error:
         del sys.modules[name]
         raise InputError(
             f"plugin file cannot be loaded: {type(error).__name__}: {error}",
@@ -99,7 +99,7 @@ def _run(name: str, path: Path) -> ModuleType:
     return module
 
 
-def _place(path: Path, error: Exception) -> str:
+def _place(path: Path, error: BaseException) -> str:
     """Return the innermost location of the error in the plugin's file."""
     if isinstance(error, SyntaxError):
         return f"{error.filename or path}:{error.lineno}"
@@ -111,7 +111,7 @@ def _place(path: Path, error: Exception) -> str:
     return f"{path}:{lines[-1]}" if lines else str(path)
 
 
-def _hint(path: Path, error: Exception) -> str | None:
+def _hint(path: Path, error: BaseException) -> str | None:
     if isinstance(error, ImportError) and "relative import" in str(error):
         return (
             "a plugin's file is not part of a package: write 'import helper' for the helper.py beside it, without the "

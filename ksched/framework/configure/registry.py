@@ -83,7 +83,7 @@ class PluginClass:
             return self.cls(*args, **wanted)
         except KschedError:
             raise
-        except Exception as error:
+        except (Exception, SystemExit) as error:
             raise PluginError(
                 f"plugin {self.name}: the constructor raised {type(error).__name__}: {error}",
                 where=self.reference,

@@ -58,7 +58,7 @@ def call_plugin(plugin: Any, method: str, *args: Any) -> Any:
         return getattr(plugin, method)(*args)
     except KschedError:
         raise
-    except Exception as error:
+    except (Exception, SystemExit) as error:
         raise plugin_error(plugin, method, args, error) from error
 
 

@@ -81,7 +81,7 @@ def _selected(plugin: Any, method: str, nodes: NodeView, cycle: Round) -> list[P
         return list(answer or ())  # a generator does its work only now
     except KschedError:
         raise
-    except Exception as error:
+    except (Exception, SystemExit) as error:
         raise plugin_error(plugin, method, (nodes, cycle), error) from error
 
 
