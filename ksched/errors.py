@@ -71,6 +71,10 @@ class PluginWarning(UserWarning):
     """A likely mistake in a plugin that does not prevent it from running."""
 
 
+class LessWorkWarning(UserWarning):
+    """A policy's metrics cover less work than another's."""
+
+
 def short_path(path: Path) -> str:
     """Format a path for a message, relative to the working directory if it is inside."""
     try:

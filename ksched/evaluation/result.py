@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import shutil
+import warnings
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import ksched
 from ksched import report
+from ksched.errors import LessWorkWarning
 from ksched.experiments.store import writing
 
 if TYPE_CHECKING:
@@ -77,9 +79,14 @@ class Evaluation:
         Times are in seconds. A metric with parts has a column for each, such as ``allocation_mean.cpu``. Only these
         metrics are computed. The windows of a replay are measured together; over other seeds, a percentile is the mean
         of their percentiles.
+
+        ``attrs["less_work"]`` lists the rows of policies that did less work than another, if there are any. In a
+        replay with times, each also causes a warning.
         """
+        import pandas as pd
+
         from ksched.report.analysis.grid import Grid, baseline_of
-        from ksched.report.analysis.means import metric_means
+        from ksched.report.analysis.means import Key, Values
         from ksched.report.analysis.primary import find_name, primary_names
         from ksched.report.metrics.registry import metrics_of
 
@@ -94,13 +101,22 @@ class Evaluation:
             find_name(text, known, where="summary") for text in ([metrics] if isinstance(metrics, str) else metrics)
         ]
         grid = Grid(self._results, baseline_of(self._results, None))
-        rows = metric_means(grid, {name: known[name] for name, _ in keys}.values())
+        values = Values({name: known[name] for name, _ in keys}.values())
+        values.add(grid)
+        rows = pd.DataFrame([(*key, mean) for key, mean in values.means().items()], columns=[*Key._fields, "mean"])
         rows["column"] = (rows["metric"] + "." + rows["part"]).str.removesuffix(".")
         columns: dict[str, None] = {}
         for name, part in keys:
             columns |= dict.fromkeys(rows["column"][(rows["metric"] == name) & ((rows["part"] == part) | (not part))])
         index = ["workload", "policy"] if len(grid.workloads) > 1 else ["policy"]
-        return rows.pivot_table("mean", index, "column", sort=False)[list(columns)].rename_axis(columns=None)
+        table = rows.pivot_table("mean", index, "column", sort=False)[list(columns)].rename_axis(columns=None)
+        for workload, policy, other, behind in values.shortfalls():
+            label, place = ((workload, policy), f" on {workload}") if len(index) > 1 else (policy, "")
+            table.attrs.setdefault("less_work", []).append(label)
+            if self._results.finished[0].pending_time_meaningful:
+                text = f"{policy} did less work than {other}{place} ({behind}), so its times are not comparable"
+                warnings.warn(text, LessWorkWarning, stacklevel=2)
+        return table
 
     def plot(self, name: str, **options: Any) -> Any:
         """Draw a figure of the report, such as "jct_cdf"; see :func:`ksched.report.plot` for names and options."""

@@ -11,12 +11,12 @@ import numpy as np
 import numpy.typing as npt
 from gymnasium import spaces
 
-from ksched.cluster.scheduler.scheduler import Considered
+from ksched.cluster.scheduler.scheduler import Considered, Scheduler
 from ksched.errors import InputError
 from ksched.framework import Decision, Outcome, Status
 from ksched.framework.observation import NODE_COLUMNS, POD_COLUMNS, QUEUE_COLUMNS, observe
 from ksched.gym.episodes import Episodes
-from ksched.gym.rewards import WAITING, Step, reward_of
+from ksched.gym.rewards import WAITING, Episode, Step, reward_of
 from ksched.runs.simulation import Simulation
 from ksched.tables import NodeTable, NodeView
 from ksched.units import SECOND
@@ -25,6 +25,11 @@ State = dict[str, npt.NDArray[np.float32]]
 ID = "ksched/Scheduling-v0"
 """The environment id, registered with Gymnasium when :mod:`ksched.gym` is imported."""
 _NOT_CHOSEN = Status.unschedulable("the agent chose a node that cannot run the pod").by("Agent")
+
+
+def _waiting_pods(scheduler: Scheduler) -> int:
+    """Count the pods in the scheduling queue, and those that a job policy keeps out of it."""
+    return sum(scheduler.queue.lengths()) + (0 if scheduler.jobs is None else scheduler.jobs.held_back_pods())
 
 
 class _Question:
@@ -118,6 +123,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
             raise InputError("this run has several schedulers, but an agent supports only one", where="ksched.gym")
         simulation.scheduler.stepwise = True
         self._number = self._waited = 0
+        self._earned = 0.0
         self._since = simulation.cluster.kernel.now
         self._go_on(simulation)
         return self._state(simulation), self._info(simulation)
@@ -141,11 +147,13 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
             reward = self._reward.after(self._step(simulation, considered.decision))
         state, info, over = self._state(simulation), self._info(simulation), self._question is None
         info["invalid_action"] = invalid
+        self._earned += reward
+        truncated = over and simulation.reached_horizon
         if over:
-            reward += self._reward.at_end(self._spec, simulation.output)
+            reward += self._reward.at_end(Episode(self._spec, simulation, self._earned, truncated))
             info["run_seed"] = self._spec.seed
             self._end()
-        return state, reward, over, False, info
+        return state, reward, over and not truncated, truncated, info
 
     def action_masks(self) -> npt.NDArray[np.bool_]:
         """Return the feasible slots, bool[slots], for sb3-contrib's MaskablePPO; all True after the episode."""
@@ -184,7 +192,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
                     return
                 scheduler.decide(considered)
                 continue
-            waiting, before = sum(scheduler.queue.lengths()), kernel.now
+            waiting, before = _waiting_pods(scheduler), kernel.now
             goes_on = simulation.step()
             self._waited += waiting * (kernel.now - before)
             if not goes_on:
@@ -201,7 +209,7 @@ class SchedulingEnv(gymnasium.Env[State, np.int64]):
             decision=decision,
             elapsed_s=elapsed / SECOND,
             waited_s=waited / SECOND,
-            waiting=sum(scheduler.queue.lengths()) + (scheduler.held is not None),
+            waiting=_waiting_pods(scheduler) + (scheduler.held is not None),
             pods=simulation.pods,
             nodes=NodeView(scheduler.cache.table),
         )

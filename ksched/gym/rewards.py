@@ -5,18 +5,22 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from pathlib import Path
+from functools import cached_property
 from typing import Protocol
 
+from ksched.accounting.states import COMPLETED
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.report.analysis.primary import find_name
-from ksched.report.data.results import InMemoryRun, Run, RunTables
+from ksched.report.analysis.work import WorkMeter, shortfall
+from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
-from ksched.runs.run_spec import RunOutput, RunSpec
+from ksched.runs.run_spec import RunSpec
+from ksched.runs.simulation import Simulation, simulate
 from ksched.tables import NodeView
 
 WAITING = "waiting"
+_PENALTY = 10
 
 
 @dataclass(frozen=True)
@@ -42,13 +46,44 @@ class Step:
     nodes: NodeView = field(repr=False)
 
 
+@dataclass
+class Episode:
+    """An episode that has ended, and the sum of its rewards so far."""
+
+    spec: RunSpec
+    simulation: Simulation
+    earned: float
+    is_truncated: bool
+
+    @cached_property
+    def tables(self) -> RunTables:
+        """Its result tables."""
+        return RunTables(InMemoryRun.of(self.spec, self.simulation.output()))
+
+    @cached_property
+    def reference(self) -> RunTables:
+        """Those of the same run without the agent."""
+        return RunTables(InMemoryRun.of(self.spec, simulate(self.spec, lambda done, total: None)))
+
+    @cached_property
+    def did_less_work(self) -> bool:
+        """Whether a replay with times delivered less than the reference, which is simulated only if it may have."""
+        if not self.tables.run.pending_time_meaningful or (self.tables.replicas["state"] == COMPLETED).all():
+            return False
+        meter = WorkMeter()
+        meter.add("agent", self.tables)
+        meter.add("reference", self.reference)
+        own, other = ({"": work} for work in meter.measure().values())
+        return shortfall(own, other) is not None
+
+
 class Reward(Protocol):
     """The interface for step and terminal rewards."""
 
     def after(self, step: Step) -> float:
         """The reward for one choice."""
 
-    def at_end(self, spec: RunSpec, output: Callable[[], RunOutput]) -> float:
+    def at_end(self, episode: Episode) -> float:
         """Return the terminal reward."""
 
 
@@ -62,9 +97,24 @@ class PerStep:
         """See :class:`Reward`."""
         return float(self.function(step))
 
-    def at_end(self, spec: RunSpec, output: Callable[[], RunOutput]) -> float:
+    def at_end(self, episode: Episode) -> float:
         """Nothing is added."""
         return 0.0
+
+
+class Waiting:
+    """Minus the time that pods waited, shared out over all pods of the run."""
+
+    def after(self, step: Step) -> float:
+        """See :class:`Reward`."""
+        return waiting(step)
+
+    def at_end(self, episode: Episode) -> float:
+        """Penalize less work, unless a horizon ended the run: until then, a refused pod pays for waiting."""
+        if episode.is_truncated or not episode.did_less_work:
+            return 0.0
+        replicas = episode.reference.replicas
+        return _penalized(episode.earned, -float(replicas["wait_s"].sum()) / len(replicas)) - episode.earned
 
 
 @dataclass(frozen=True)
@@ -78,9 +128,18 @@ class OfResults:
         """The result tables are not there yet."""
         return 0.0
 
-    def at_end(self, spec: RunSpec, output: Callable[[], RunOutput]) -> float:
-        """The value over the finished run."""
-        values = self.metric(RunTables(_finished_run(spec, output())))
+    def at_end(self, episode: Episode) -> float:
+        """The value over the finished run, with a penalty for less work."""
+        if not episode.did_less_work:
+            return self._signed(episode.tables)
+        reference = self._signed(episode.reference)
+        try:
+            return _penalized(self._signed(episode.tables), reference)
+        except InputError:  # no job ran
+            return _penalized(reference, reference)
+
+    def _signed(self, tables: RunTables) -> float:
+        values = self.metric(tables)
         if self.part not in values:
             parts = ", ".join(f"{self.metric.name}.{part}" for part in values)
             raise InputError(
@@ -90,6 +149,11 @@ class OfResults:
         if math.isnan(value):
             raise InputError(f"the metric {self.metric.name!r} is not defined for this run", where="reward")
         return -value if self.metric.better == "lower" else value
+
+
+def _penalized(own: float, reference: float) -> float:
+    """Return a value far below both the agent's return and that of the policy's own scores."""
+    return min(own, reference) - _PENALTY * max(abs(own), abs(reference), 1.0)
 
 
 def waiting(step: Step) -> float:
@@ -105,7 +169,7 @@ def reward_of(given: str | Callable[[Step], float]) -> Reward:
     if callable(given) and not isinstance(given, Metric):
         return PerStep(given)
     if given == WAITING:
-        return PerStep(waiting)
+        return Waiting()
     metric, part = _metric_named(given) if isinstance(given, str) else (given, "")
     if metric.better == "none":
         raise InputError(
@@ -123,20 +187,3 @@ def _metric_named(name: str) -> tuple[Metric, str]:
     known = all_metrics()
     metric, part = find_name(name, known, where="reward")
     return known[metric], part
-
-
-def _finished_run(spec: RunSpec, output: RunOutput) -> Run:
-    """Wrap a run's in-memory tables for metrics."""
-    return InMemoryRun(
-        path=Path(spec.run_id),
-        run_id=spec.run_id,
-        axes=spec.axes,
-        seed=spec.seed,
-        trace=spec.trace,
-        t_end_us=output.t_end_us,
-        pending_time_meaningful=output.pending_time_meaningful,
-        counts={name: table.num_rows for name, table in output.tables.items()},
-        notes=output.notes,
-        config=spec.config,
-        tables=output.tables,
-    )

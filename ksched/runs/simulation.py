@@ -177,6 +177,12 @@ class Simulation:
         """Whether the run has ended."""
         return self._driver.is_over
 
+    @property
+    def reached_horizon(self) -> bool:
+        """Whether the replay's horizon has ended the run."""
+        horizon = self._driver.options.get("horizon")
+        return self.is_over and horizon is not None and self.cluster.kernel.now >= horizon
+
     def retry_in_bulk(self) -> list[BulkRetries]:
         """Let the schedulers fail equal pods together where they can. Only the recorder learns of such attempts."""
         schedulers = self.cluster.schedulers if self._mode == "timestamp" else ()

@@ -191,6 +191,10 @@ class JobLevel:
         fits = (job.held_back() and self._fits(job, free) for job in self._store.by_slot.values())
         return self._timer.time if not self.planner.allocates or any(fits) else None
 
+    def held_back_pods(self) -> int:
+        """Count the pods that no plan has admitted."""
+        return sum(len(job.pods) - len(job.nodes) - len(job.queued) for job in self._store.by_slot.values())
+
     # -- planning -------------------------------------------------------------------------------------------
 
     def _step(self) -> None:

@@ -59,6 +59,12 @@ class Shortfall(NamedTuple):
     share: float
     other_share: float
 
+    def __str__(self) -> str:
+        measures = {"jobs": "the jobs completed", "survivors": "the jobs not lost", "work": "the work delivered"}
+        measure = measures.get(self.measure, f"the {self.measure} demand placed")
+        digits = next((n for n in (1, 2, 3) if round(100 * self.share, n) != round(100 * self.other_share, n)), 4)
+        return f"{self.share:.{digits}%} of {measure}, against {self.other_share:.{digits}%}"
+
 
 def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
     """Return how a policy did less work than another on average over their common seeds, or None if it did not."""

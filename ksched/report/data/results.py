@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from itertools import groupby
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import numpy as np
 import numpy.typing as npt
@@ -35,6 +35,9 @@ from ksched.report.data.windows import row_times, whole_replay
 from ksched.result_directory.axes import axis_columns, displaced_columns, result_columns
 from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
+
+if TYPE_CHECKING:
+    from ksched.runs.run_spec import RunOutput, RunSpec
 
 STOP_FILE = "until.json"
 """The file with the reason for running no more seeds; see ksched.report.analysis.precision."""
@@ -160,6 +163,23 @@ class InMemoryRun(Run):
     """A finished run whose tables were never written."""
 
     tables: Mapping[str, Any] = field(default_factory=dict, repr=False)
+
+    @classmethod
+    def of(cls, spec: RunSpec, output: RunOutput, axes: Mapping[str, str] | None = None) -> InMemoryRun:
+        """Wrap the output of a simulation, as the cell ``axes`` if they are given."""
+        return cls(
+            path=Path(spec.run_id),
+            run_id=spec.run_id,
+            axes=spec.axes if axes is None else axes,
+            seed=spec.seed,
+            trace=spec.trace,
+            t_end_us=output.t_end_us,
+            pending_time_meaningful=output.pending_time_meaningful,
+            counts={name: table.num_rows for name, table in output.tables.items()},
+            notes=output.notes,
+            config=spec.config,
+            tables=output.tables,
+        )
 
     def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         found: pa.Table = self.tables[table]

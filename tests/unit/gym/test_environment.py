@@ -175,3 +175,32 @@ def test_episodes_of_an_experiment_are_its_runs_of_one_policy(trace: Path) -> No
 def test_what_cannot_be_is_said_when_the_environment_is_made(trace: Path, keys, message: str) -> None:
     with pytest.raises(InputError, match=message):
         ksched.gym.make(trace, **keys)
+
+
+def test_waiting_counts_the_pods_that_a_job_policy_holds_back(trace):
+    waiting, mean = (
+        sum(episode(ksched.gym.make(trace, policy={"plugins": ["Fifo"]}, reward=reward), preferred)[0])
+        for reward in ("waiting", "pending_mean")
+    )
+    assert mean < 0
+    assert waiting == pytest.approx(mean)
+
+
+@pytest.mark.parametrize("reward", ["waiting", "job_wait_mean"])
+def test_refusing_pods_does_not_pay(trace, reward):
+    env = ksched.gym.make(trace, reward=reward)
+    honest, seen = sum(episode(env, preferred)[0]), []
+
+    def refusing(info):
+        seen.append(info["pod"])
+        return -1 if info["pod"] == seen[0] else info["preferred"]
+
+    assert sum(episode(env, refusing)[0]) < 10 * honest < 0
+
+
+def test_a_horizon_truncates(trace):
+    env = ksched.gym.make(trace, replay={"mode": "timestamp", "horizon": "1s"})
+    info, ends = env.reset(seed=1)[1], (False, False)
+    while not any(ends):
+        _, _, *ends, info = env.step(info["preferred"])
+    assert ends == [False, True]
