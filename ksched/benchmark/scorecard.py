@@ -137,6 +137,24 @@ class Scorecard:
         """The geometric mean speed-up over the default profile on the generated scenarios, or NaN."""
         return overall_score(self.measurements, self.policy)
 
+    def to_dict(self) -> dict[str, float | str]:
+        """Return ``combined_score``, and each scenario's speed-up over the default profile and its metric.
+
+        The score is the geometric mean speed-up on the generated scenarios that ran, or on all if none of them did. It
+        is 0, with an ``error``, if the policy completed less work in any scenario.
+        """
+        speedups = {name: one.speedup(self.policy) for name, one in self.measurements.items()}
+        scored = [speedups[name] for name in load_suite().scored if name in speedups] or list(speedups.values())
+        found: dict[str, float | str] = {"combined_score": math.exp(np.log(scored).mean())}
+        for name, speedup in speedups.items():
+            if not math.isnan(speedup):
+                metric = load_suite().scenarios[name].metric
+                found |= {f"{name}.speedup": speedup, f"{name}.{metric}": self.measurements[name].mean(self.policy)}
+        if behind := [name for name, speedup in speedups.items() if math.isnan(speedup)]:
+            error = f"the policy completed less work than the default profile in: {', '.join(behind)}"
+            found |= {"combined_score": 0.0, "error": error}
+        return found
+
     @cached_property
     def frame(self) -> pd.DataFrame:
         """One row per scenario and baseline: both means, the speed-up, its interval and the verdict."""

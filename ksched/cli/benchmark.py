@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Annotated
 
@@ -10,7 +11,7 @@ import typer
 from ksched.cli.options import DataFolder
 from ksched.cli.plugins import parse_arguments
 from ksched.cli.run import Jobs, console
-from ksched.errors import short_path
+from ksched.errors import KschedError, short_path
 
 
 def benchmark(
@@ -27,6 +28,9 @@ def benchmark(
     ] = None,
     data: DataFolder = None,
     jobs: Jobs = None,
+    as_json: Annotated[
+        bool, typer.Option("--json", help="Print combined_score, each scenario's figures and any error as JSON.")
+    ] = False,
 ) -> None:
     """Score a policy against the strongest shipped policies on a fixed suite of contended scenarios."""
     from ksched.benchmark import run_benchmark
@@ -38,18 +42,23 @@ def benchmark(
     from ksched.framework.configure import registry
 
     arguments = {} if args is None else {plugins[0]: parse_arguments(args)}
-    policy = Inputs().policy(plugins if len(plugins) > 1 else plugins[0]) | {"args": arguments}
-    for reference in plugins:
-        if ".py:" in reference:
-            warn_of_plugin(registry.find(reference), arguments.get(reference, {}), console)
     try:
+        policy = Inputs().policy(plugins if len(plugins) > 1 else plugins[0]) | {"args": arguments}
+        for reference in plugins:
+            if ".py:" in reference:
+                warn_of_plugin(registry.find(reference), arguments.get(reference, {}), console)
         card = run_benchmark(
             policy, name=label_of(plugins), scenarios=scenario or (), output=output, data=data, jobs=jobs
         )
     except Interrupted as stopped:
         console.print(str(stopped), markup=False)
         raise typer.Exit(130) from None
-    typer.echo(card)
+    except KschedError as error:
+        if as_json:
+            typer.echo(json.dumps({"combined_score": 0.0, "error": str(error)}, indent=2))
+        raise
+    typer.echo(json.dumps(card.to_dict(), indent=2) if as_json else card)
     with writing(card.directory):
         card.frame.to_csv(card.directory / "scorecard.csv", index=False)
-    typer.echo(f"Details: ksched report {short_path(card.directory)}/SCENARIO")
+    if not as_json:
+        typer.echo(f"Details: ksched report {short_path(card.directory)}/SCENARIO")

@@ -1,5 +1,6 @@
 """The benchmark's suite, verdicts and cache."""
 
+import json
 import math
 from pathlib import Path
 
@@ -41,6 +42,9 @@ def test_verdict_and_score(values, work, verdict, score):
     assert set(scorecard.frame["verdict"]) == {verdict}
     assert scorecard.score == pytest.approx(score, rel=1e-3, nan_ok=True)
     assert "nan" not in str(scorecard)
+    plain = json.loads(json.dumps(scorecard.to_dict(), allow_nan=False))
+    assert plain["combined_score"] == pytest.approx(0 if math.isnan(score) else score, rel=1e-3)
+    assert ("error" in plain) == math.isnan(score)
 
 
 def test_a_public_trace_is_judged_by_its_whole_replay():
