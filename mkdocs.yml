@@ -59,6 +59,7 @@ nav:
   - Experiments:
       - guides/python.md
       - guides/benchmark.md
+      - guides/search.md
       - guides/sweeps.md
       - guides/reports.md
       - guides/results.md

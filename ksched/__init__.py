@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from ksched.inspection.session import start_run as start_run
     from ksched.inspection.session import start_trace as start_trace
     from ksched.inspection.timing import timing as timing
+    from ksched.objective import Objective as Objective
     from ksched.objects import read_manifests as read_manifests
     from ksched.report import compare as compare
     from ksched.report import open_results as open_results
@@ -51,6 +52,7 @@ _PUBLIC = {
     "Evaluation": "ksched.evaluation:Evaluation",
     "Framework": "ksched.framework:Framework",
     "NodeTable": "ksched.tables:NodeTable",
+    "Objective": "ksched.objective:Objective",
     "RunSession": "ksched.inspection.session:RunSession",
     "Status": "ksched.framework:Status",
     "capacity": "ksched.sizing:capacity",

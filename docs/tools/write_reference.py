@@ -285,6 +285,7 @@ def python_api() -> str:
             "# Python",
             "The Python API covers everything the command line does. Names are imported on first use.",
             *(documented(getattr(ksched, name), f"ksched.{name}") for name in ksched.__all__ if name != "__version__"),
+            documented(ksched.objective.Outcome, "ksched.objective.Outcome"),
             "## Testing a plugin",
             *all_of(testing, [name for name in testing.__all__ if name not in ksched.__all__]),
             "## Learning",

@@ -31,26 +31,30 @@ _REPORT_EVERY_S = 1.0
 _AGAIN = "repeat the command to resume; finished runs are kept"
 
 
+def connect(address: str) -> Any:
+    """Return a client of the Dask scheduler at ``HOST:PORT``; raise InputError if there is none."""
+    try:
+        import distributed
+    except ImportError as error:
+        raise InputError(
+            "running on Dask needs the extra 'dask'", where="--executor", hint="pip install 'ksched[dask]'"
+        ) from error
+    client: Any = distributed.Client  # Dask's client is partly typed only
+    try:
+        return client(f"tcp://{address}", timeout=_CONNECT_S, set_as_default=False)
+    except (OSError, ValueError) as error:
+        raise InputError(
+            f"there is no Dask scheduler at {address}",
+            where="--executor",
+            hint="start one with 'dask scheduler' and workers with 'dask worker HOST:PORT --nthreads 1'",
+        ) from error
+
+
 class DaskCluster:
     """Hands tasks to the workers of a running Dask scheduler at ``HOST:PORT``."""
 
     def __init__(self, address: str) -> None:
-        try:
-            import distributed
-        except ImportError as error:
-            raise InputError(
-                "running on Dask needs the extra 'dask'", where="--executor", hint="pip install 'ksched[dask]'"
-            ) from error
-        self._address = address
-        connect: Any = distributed.Client  # Dask's client is partly typed only
-        try:
-            self._client = connect(f"tcp://{address}", timeout=_CONNECT_S, set_as_default=False)
-        except (OSError, ValueError) as error:
-            raise InputError(
-                f"there is no Dask scheduler at {address}",
-                where="--executor",
-                hint="start one with 'dask scheduler' and workers with 'dask worker HOST:PORT --nthreads 1'",
-            ) from error
+        self._address, self._client = address, connect(address)
         self._futures: dict[Any, str] = {}
         self._group = ""
         self._had_workers = True

@@ -90,12 +90,18 @@ class Plan:
 
 
 def make_plan(
-    experiment: Experiment, *, only: Iterable[str] = (), data: Path | None = None, many: bool = False
+    experiment: Experiment,
+    *,
+    only: Iterable[str] = (),
+    data: Path | None = None,
+    many: bool = False,
+    workloads: Workloads | None = None,
 ) -> Plan:
     """Resolve an experiment.
 
     ``only`` selects runs as ``axis=value``; ``data`` is where outside traces are; ``many`` confirms more than
-    MANY_CELLS cells. Raises InputError for a mistake in a fragment, a plugin or a trace of a selected run.
+    MANY_CELLS cells; ``workloads`` are those that earlier plans have resolved. Raises InputError for a mistake in a
+    fragment, a plugin or a trace of a selected run.
     """
     wanted = axis_filter(experiment.axis_values, only)
     total = count_cells(experiment)
@@ -103,7 +109,7 @@ def make_plan(
         raise InputError(
             f"the axes multiply to {total:,} runs", where=experiment.document.where(), hint="pass --yes to confirm"
         )
-    resolver = _Resolver(experiment, data)
+    resolver = _Resolver(experiment, data, workloads or Workloads(experiment.folder, data))
     specs: dict[str, RunSpec] = {}
     cells: dict[str, list[dict[str, str]]] = {}
     unresolved = 0
@@ -117,7 +123,8 @@ def make_plan(
             continue
         specs.setdefault(spec.run_id, spec)
         cells.setdefault(spec.run_id, []).append(cell.axes)
-    resolver.workloads.release()
+    if workloads is None:
+        resolver.workloads.release()
     runs = [PlannedRun(replace(spec, axes=_shared(cells[key])), tuple(cells[key])) for key, spec in specs.items()]
     selected = [run.spec for run in runs if any(wanted(cell) for cell in run.cells)]
     if not selected:
@@ -153,11 +160,11 @@ class _Cluster:
 class _Resolver:
     """Resolves cells; equal fragments are resolved once."""
 
-    def __init__(self, experiment: Experiment, data: Path | None) -> None:
+    def __init__(self, experiment: Experiment, data: Path | None, workloads: Workloads) -> None:
         self._experiment = experiment
         self._data = data
         self._policies: dict[str, _Policy] = {}
-        self.workloads = Workloads(experiment.folder, data)
+        self.workloads = workloads
         self._options: dict[str, tuple[ClusterOptions, ClusterOptions]] = {}
         self._clusters: dict[str, _Cluster] = {}
         self.imports: dict[str, ImportNotes] = {}

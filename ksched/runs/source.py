@@ -15,7 +15,7 @@ from ksched.objects.machinery.base import forget_results
 from ksched.runs.feature import Setup
 from ksched.runs.recording.samples import Shape
 from ksched.runs.replay_options import claims_gpus, make_replay
-from ksched.runs.run_spec import RunSpec
+from ksched.runs.run_spec import RunSpec, TraceWindow
 from ksched.tables import ExpectedPod, compile_spec
 from ksched.traces import Trace
 from ksched.traces.gpu_claims import claimable, claimable_node
@@ -37,9 +37,19 @@ class Source(NamedTuple):
         return [obj for obj in self.objects if isinstance(obj, Node)]
 
 
+_kept: dict[tuple[str, str, TraceWindow | None], Trace] = {}
+
+
+def keep_trace(spec: RunSpec) -> None:
+    """Keep a run's trace loaded for the life of this process. Otherwise only the last one is."""
+    _kept[spec.trace_source, spec.trace_edits, spec.trace_window] = trace_of(spec)
+
+
 def trace_of(spec: RunSpec) -> Trace:
     """Load a run's trace, apply its edits and cut its window."""
     window = spec.trace_window
+    if _kept and (kept := _kept.get((spec.trace_source, spec.trace_edits, window))) is not None:
+        return kept
     content_hash = spec.trace["content_hash"] if window is None else window.whole_hash
     whole = _load(spec.trace_source, spec.trace_edits, spec.data, content_hash)
     return whole if window is None else _cut(whole, window.begin_us, window.end_us)

@@ -1,0 +1,145 @@
+"""Simulate a candidate in memory, and compare the work that it did with the baseline's."""
+
+from __future__ import annotations
+
+import json
+import math
+import pickle
+from pathlib import Path
+from statistics import fmean
+from typing import Any
+
+from ksched.errors import InputError
+from ksched.evaluation.run import checked_metrics
+from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.inline import Inputs
+from ksched.experiments.plan import make_plan
+from ksched.experiments.workloads import Workloads
+from ksched.framework.configure import registry
+from ksched.framework.configure.plugin_modules import load_file
+from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
+from ksched.report.analysis import rules
+from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.means import Key, Values
+from ksched.report.analysis.primary import find_name
+from ksched.report.analysis.work import rules_by_seed, shortfall
+from ksched.report.data.results import InMemoryRun, Results
+from ksched.report.data.windows import select_window
+from ksched.runs.simulation import simulate
+from ksched.runs.source import keep_trace
+
+BASELINE, _CANDIDATE = "baseline", "candidate"
+
+
+class Judge:
+    """Holds the workloads and the baseline's work. :meth:`judge` changes it, so each call needs its own copy."""
+
+    def __init__(self, problem: Problem) -> None:
+        self._problem, self._inputs = problem, Inputs()
+        self._workloads = Workloads(problem.folder, problem.data)
+        experiment = self._inputs.experiment(problem.keys, CALLER)
+        known = checked_metrics(experiment, pickle.loads(problem.functions))
+        self._names = [find_name(text, known, where=CALLER) for text in (problem.metric, *problem.metrics)]
+        self._metric = known[self._names[0][0]]
+        self._values = Values({name: known[name] for name, _ in self._names}.values())
+        self._values.add(self._simulate(experiment, BASELINE, keeps_traces=True))
+        self._check_metric()
+
+    def _check_metric(self) -> None:
+        name, part = self._names[0]
+        parts = {key.part for key in self._values.by_seed if key.metric == name}
+        if part not in parts:
+            choices = ", ".join(f"{name}.{each}".removesuffix(".") for each in sorted(parts))
+            raise InputError(
+                f"the metric {self._problem.metric!r} has no value under the baseline",
+                where=CALLER,
+                hint=f"use one of {choices}" if parts else "choose another metric, or a baseline that completes jobs",
+            )
+
+    def _simulate(self, experiment: Experiment, label: str, *, keeps_traces: bool = False) -> Grid:
+        plan = make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads)
+        runs = []
+        for planned in plan.runs:
+            cells = [cell for cell in planned.cells if cell[SEED] in self._problem.seeds]
+            if cells:
+                if planned.spec.external is not None:
+                    raise InputError("an external scheduler cannot be a candidate", hint="use ksched.evaluate")
+                if keeps_traces:
+                    keep_trace(planned.spec)
+                output = simulate(planned.spec, lambda done, total: None)
+                runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
+        results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
+        return Grid(results, {"policy": label})
+
+    def judge(self, candidate: Candidate, folder: Path) -> Outcome:
+        """Measure a candidate, using ``folder`` for its files. Raise InputError if it fails or does less work."""
+        keys = self._problem.keys
+        axes = {**keys["axes"], "policy": {_CANDIDATE: _unpack(candidate, folder)}}
+        grid = self._simulate(self._inputs.experiment({**keys, "axes": axes}, _CANDIDATE), _CANDIDATE)
+        self._values.add(grid, per_window=[self._metric])
+        self._check_work(len(grid.workloads) > 1)
+        values: dict[str, float] = {}
+        for workload in grid.workloads:
+            key, reference = (Key(workload, policy, *self._names[0]) for policy in (_CANDIDATE, BASELINE))
+            own = self._values.by_seed.get(key, {})
+            if own.keys() != self._values.by_seed.get(reference, {}).keys():
+                raise InputError(f"{self._problem.metric} is not defined on the same replicates as under the baseline")
+            prefix = f"{workload}/" if len(grid.workloads) > 1 else ""
+            values |= {prefix + seed: value for seed, value in self._values.by_window.get(key, own).items()}
+        means: dict[str, list[float]] = {}
+        for key, mean in self._values.means().items():
+            if key.policy == _CANDIDATE and {(key.metric, key.part), (key.metric, "")}.intersection(self._names):
+                means.setdefault(f"{key.metric}.{key.part}".removesuffix("."), []).append(mean)
+        metrics = {name: fmean(each) for name, each in means.items()}
+        return Outcome(metrics.get(".".join(self._names[0]).removesuffix("."), math.nan), None, metrics, values)
+
+    def _check_work(self, names_workload: bool) -> None:
+        for workload, work in self._values.work().items():
+            where = workload if names_workload else None
+            if (behind := shortfall(work[_CANDIDATE], work[BASELINE])) is not None:
+                raise InputError(
+                    f"the candidate did less work than the baseline: {behind}",
+                    where=where,
+                    hint="it must complete the jobs that the baseline completes; do not reject or hold a job for ever",
+                )
+            own, other = rules_by_seed(work[_CANDIDATE]), rules_by_seed(work[BASELINE])
+            if rules.preempt_differently(own, other):
+                raise InputError(f"the candidate and the baseline {rules.DIFFERENT_RULES}", where=where)
+            if own.splits_gpu_shares and other.splits_gpu_shares is False:
+                raise InputError(
+                    "the candidate can spread a share of a GPU over devices, and the baseline cannot",
+                    where=where,
+                    hint="add the plugin GpuShare to the candidate",
+                )
+
+
+def _unpack(candidate: Candidate, folder: Path) -> Any:
+    """Write a candidate's files, and return its policy with a class for each file that was named without one."""
+    for name, content in candidate.files.items():
+        (folder / name).write_bytes(content)
+    sent, here = (json.dumps(str(path))[1:-1] for path in (candidate.folder, folder))
+    policy = json.loads(json.dumps(candidate.policy).replace(sent, here))
+    if isinstance(policy, dict | None):
+        return policy
+    names = [name for given in ([policy] if isinstance(policy, str) else policy) for name in _plugins_in(given)]
+    return names[0] if len(names) == 1 else names
+
+
+def _plugins_in(reference: str) -> list[str]:
+    """Expand a Python file to the plugins that it defines, without their base classes."""
+    if not reference.endswith(".py"):
+        return [reference]
+    module = load_file(reference, None, None)
+    classes = {
+        name: cls
+        for name, cls in vars(module).items()
+        if isinstance(cls, type) and cls.__module__ == module.__name__ and registry.points_of(cls)
+    }
+    bases = {base for cls in classes.values() for base in cls.__mro__[1:]}
+    if not (names := [name for name, cls in classes.items() if cls not in bases and cls.__name__ == name]):
+        raise InputError(
+            "the source defines no plugin",
+            where=reference,
+            hint="a plugin is a class with a name and a method such as score(self, cycle, pod, nodes)",
+        )
+    return [f"{reference}:{name}" for name in names]

@@ -1,0 +1,267 @@
+"""``ksched.Objective``: check the arguments, pack candidates, and hand them to workers."""
+
+from __future__ import annotations
+
+import math
+import os
+import sys
+import tempfile
+import uuid
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Literal, Self
+
+import cloudpickle
+
+from ksched.common.times import parse_duration
+from ksched.errors import InputError
+from ksched.evaluation.run import checked_metrics, inline_experiment
+from ksched.experiments.dask_cluster import connect
+from ksched.experiments.executors import PROCESSES, default_jobs
+from ksched.experiments.file import SEED
+from ksched.experiments.inline import Inputs
+from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
+from ksched.objective.workers import Workers
+from ksched.objects.machinery.quantity import Quantity
+from ksched.report.analysis.primary import find_name
+from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
+from ksched.units import SECOND
+
+_SOURCE = "candidate.py"
+_MAX_TIME_LIMIT_S = 7 * 86_400
+_MAX_COPIED = 4
+_copied: dict[str, Workers] = {}
+"""The workers of the objectives last unpickled here, since Dask and process pools send a copy with every task."""
+
+
+class Objective:
+    """A function from a candidate policy to an :class:`~ksched.objective.Outcome`::
+
+        objective = ksched.Objective(jobs, nodes=nodes, metric="job_completion_mean", time_limit="10s")
+        objective(MyPolicy).value
+
+    A candidate is a policy as :func:`ksched.evaluate` takes it, a Python file, or source text. It runs in a process of
+    its own. One that fails, exceeds a limit or does less work than the baseline gets the worst value and an error text.
+    This is not a security sandbox: a candidate has your rights.
+
+    Args:
+        workload: As for :func:`ksched.evaluate`.
+        nodes: Likewise.
+        metric: The metric to optimize: a name, or a metric with a direction.
+        metrics: Further metrics for ``outcome.metrics``: names, references or functions.
+        baseline: The policy whose work a candidate must match (default: the default profile).
+        holdout: The number of last seeds that only :attr:`held_out` uses.
+        time_limit: The wall-clock time for all runs of a candidate.
+        memory_limit: The memory that a candidate's runs may allocate (enforced on Linux).
+        data: The folder of public traces (default: $KSCHED_DATA).
+        **keys: As for :func:`ksched.evaluate`.
+
+    Attributes:
+        direction: "minimize" or "maximize".
+        seeds: The seeds that candidates are measured on.
+
+    Raises:
+        InputError: An argument is invalid, or the baseline failed.
+    """
+
+    def __init__(
+        self,
+        workload: Any = None,
+        *,
+        nodes: Any = None,
+        metric: str | Metric = "job_completion_mean",
+        metrics: Iterable[str | Metric | Function] = ("completed_jobs", "job_completion_mean", "job_wait_mean"),
+        baseline: Any = None,
+        holdout: int = 0,
+        time_limit: str | float = "10m",
+        memory_limit: str | int = "4Gi",
+        data: Path | str | None = None,
+        **keys: Any,
+    ) -> None:
+        if not hasattr(os, "fork"):
+            raise InputError("an objective needs Linux or macOS", where=CALLER, hint="on Windows, use WSL")
+        if "policy" in keys or "policy" in (keys.get("axes") or ()):
+            raise InputError("an objective has no 'policy'", where=CALLER, hint="call it with one, or pass baseline=")
+        time_limit_s, memory = _limits(time_limit, memory_limit)
+        names, custom = _named([metric, *([metrics] if isinstance(metrics, str) else metrics)])
+        functions = [one for one in custom if not isinstance(one, str)]
+        keys = {"name": "objective", **keys}
+        experiment = inline_experiment({"baseline": baseline}, workload, nodes, custom, Inputs(), keys, CALLER)
+        keys = experiment.document.data
+        known = checked_metrics(experiment, functions)
+        better = known[find_name(names[0], known, where=CALLER)[0]].better
+        if better == "none":
+            raise InputError(
+                f"the metric {names[0]!r} does not declare whether lower or higher is better",
+                where=CALLER,
+                hint='define it with @ksched.report.metric(..., better="lower") or "higher"',
+            )
+        seeds = tuple(experiment.axis_values[SEED])
+        if not isinstance(holdout, int) or not 0 <= holdout < len(seeds):
+            raise InputError(
+                f"holdout={holdout!r}: expected a number from 0 to {len(seeds) - 1}",
+                where=CALLER,
+                hint="it counts seeds; for more, pass replicates={'draws': 8} or seed=range(1, 9)",
+            )
+        self.direction: Literal["minimize", "maximize"] = "minimize" if better == "lower" else "maximize"
+        self._held_out_seeds = seeds[len(seeds) - holdout :]
+        self._set_up(
+            Problem(
+                keys=keys if custom else _without_decisions(keys),
+                metric=names[0],
+                metrics=tuple(names[1:]),
+                functions=cloudpickle.dumps(functions),
+                seeds=seeds[: len(seeds) - holdout],
+                folder=Path.cwd(),
+                data=None if data is None else Path(data),
+                import_path=tuple(map(os.path.abspath, sys.path)),
+                time_limit_s=time_limit_s,
+                memory_limit=memory,
+            )
+        )
+        self._workers.start()
+
+    def _set_up(self, problem: Problem) -> None:
+        self._problem, self._id, self._workers = problem, uuid.uuid4().hex, Workers(problem)
+        self.seeds = [int(seed) for seed in problem.seeds]
+        self._held_out: Objective | None = None
+
+    @property
+    def held_out(self) -> Objective:
+        """The same objective on the seeds that ``holdout`` keeps from the search."""
+        if not self._held_out_seeds:
+            raise InputError("no seeds are held out", where=CALLER, hint="pass holdout=2, for example")
+        if self._held_out is None:
+            other = object.__new__(Objective)
+            other.direction, other._held_out_seeds = self.direction, ()
+            other._set_up(replace(self._problem, seeds=self._held_out_seeds))
+            self._held_out = other
+        return self._held_out
+
+    def __call__(self, candidate: Any) -> Outcome:
+        """Evaluate one candidate."""
+        return self.map([candidate], jobs=1)[0]
+
+    def map(self, candidates: Iterable[Any], *, jobs: int | None = None, executor: str = PROCESSES) -> list[Outcome]:
+        """Evaluate candidates in parallel, and return their outcomes in the same order.
+
+        Args:
+            candidates: The candidates.
+            jobs: The number of worker processes (default: one per CPU).
+            executor: "processes" or "dask://HOST:PORT". Dask workers need this process's temporary and working folders.
+        """
+        if isinstance(candidates, str | Mapping):
+            raise InputError("map takes a list of candidates", where=CALLER, hint="for one, call objective(candidate)")
+        if jobs is not None and not (isinstance(jobs, int) and jobs > 0):
+            raise InputError(f"jobs={jobs!r}: expected a positive number of worker processes", where=CALLER)
+        answers: dict[int, Outcome | str] = {}
+
+        def packed() -> Iterator[tuple[int, Candidate]]:
+            for number, candidate in enumerate(candidates):
+                try:
+                    yield number, _pack(candidate)
+                except InputError as error:
+                    answers[number] = str(error)
+
+        if executor == PROCESSES:
+            answers.update(self._workers.answers(packed(), jobs or default_jobs()))
+        elif executor.startswith("dask://"):
+            with connect(executor.removeprefix("dask://")) as client:
+                futures = [client.submit(self._answer, numbered, pure=False) for numbered in packed()]
+                answers.update(client.gather(futures))
+        else:
+            raise InputError(f"there is no executor {executor!r}", hint=f"use {PROCESSES} or dask://HOST:PORT")
+        worst = math.inf if self.direction == "minimize" else -math.inf
+        return [Outcome(worst, one) if isinstance(one, str) else one for _, one in sorted(answers.items())]
+
+    def _answer(self, numbered: tuple[int, Candidate]) -> tuple[int, Outcome | str]:
+        (answer,) = self._workers.answers([numbered], 1)
+        return answer
+
+    def close(self) -> None:
+        """Stop the worker processes, as the end of Python does. A later call starts new ones."""
+        self._workers.close()
+        if self._held_out is not None:
+            self._held_out.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {name: value for name, value in vars(self).items() if name != "_workers"}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._workers = _copied.setdefault(self._id, Workers(self._problem))
+        for key in list(_copied)[:-_MAX_COPIED]:
+            with suppress(KeyError):  # another thread was first
+                del _copied[key]
+
+    def __repr__(self) -> str:
+        return f"<Objective: {self.direction} {self._problem.metric} on seeds {', '.join(self._problem.seeds)}>"
+
+
+def _limits(time_limit: str | float, memory_limit: str | int) -> tuple[float, int]:
+    try:
+        seconds, size = (
+            parse_duration(str(time_limit), bare_seconds=True) / SECOND,
+            Quantity.parse(memory_limit).value(),
+        )
+    except (TypeError, ValueError) as error:
+        raise InputError(str(error), where=CALLER, hint='write time_limit="10s", memory_limit="2Gi"') from None
+    if not 0 < seconds <= _MAX_TIME_LIMIT_S or size < 2**26:
+        raise InputError("expected a time limit above 0 and up to 7d, and a memory limit of 64Mi or more", where=CALLER)
+    return seconds, size
+
+
+def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[str | Metric]]:
+    """Return the name of each metric, and those that are not built in, as references or objects."""
+    built_in, names, custom = all_metrics(), [], dict[str, str | Metric]()
+    for given in metrics:
+        if isinstance(given, str):
+            names.append(find_metric(given, where=CALLER).name if ":" in given else given)
+            if ":" in given:
+                custom[names[-1]] = given
+        elif isinstance(given, Metric) and built_in.get(given.name) is given:
+            names.append(given.name)
+        else:
+            *_, added = all_metrics([given]).values()
+            names.append(added.name)
+            custom[added.name] = added
+    return names, list(custom.values())
+
+
+def _without_decisions(keys: dict[str, Any]) -> dict[str, Any]:
+    """Store no decisions unless the keys ask for them: no built-in metric reads them."""
+
+    def lean(trace: dict[str, Any]) -> dict[str, Any]:
+        return trace | {"replay": {"decisions": "none", **trace.get("replay", {})}}
+
+    if "trace" in keys:
+        return keys | {"trace": lean(keys["trace"])}
+    return keys | {"axes": keys["axes"] | {"trace": {name: lean(one) for name, one in keys["axes"]["trace"].items()}}}
+
+
+def _pack(candidate: Any) -> Candidate:
+    """Convert a candidate to plain data, without running its source."""
+    with tempfile.TemporaryDirectory(prefix="ksched-") as scratch:
+        folder = Path(scratch)
+
+        def stored(given: Any, name: str = _SOURCE) -> Any:
+            if not isinstance(given, str) or not ("\n" in given or given.lstrip().startswith("class ")):
+                return given
+            (folder / name).write_bytes(given.encode(errors="backslashreplace"))
+            return str(folder / name)
+
+        if isinstance(candidate, list | tuple):
+            candidate = [stored(one, f"candidate{number}.py") for number, one in enumerate(candidate, 1)]
+        policy = Inputs(folder).plain(stored(candidate))
+        names = policy if isinstance(policy, list) else [policy]
+        if not isinstance(policy, dict | None) and not all(isinstance(name, str) for name in names):
+            raise InputError(f"{candidate!r:.80} is not a policy", hint="pass a plugin, a list of them, or source text")
+        return Candidate(policy, scratch, {file.name: file.read_bytes() for file in folder.iterdir()})

@@ -1,0 +1,54 @@
+"""What an objective sends to its workers, and what they send back."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+CALLER = "ksched.Objective"
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """The result of one candidate.
+
+    Attributes:
+        value: The metric as ``Evaluation.summary`` gives it, averaged over workloads. After an error it is the worst
+            value: infinity if lower is better, otherwise minus infinity.
+        error: Why the candidate has the worst value, or None.
+        metrics: The objective's metrics by name; empty after an error.
+        values: The metric on each replicate, by seed, or by "workload/seed" if there are several workloads.
+    """
+
+    value: float
+    error: str | None = None
+    metrics: Mapping[str, float] = field(default_factory=dict)
+    values: Mapping[str, float] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Problem:
+    """An objective as plain data. ``keys`` are those of an experiment file whose only policy is the baseline."""
+
+    keys: Mapping[str, Any]
+    metric: str
+    metrics: tuple[str, ...]
+    functions: bytes
+    """The pickled list of metrics that were given as functions."""
+    seeds: tuple[str, ...]
+    folder: Path
+    data: Path | None
+    import_path: tuple[str, ...]
+    time_limit_s: float
+    memory_limit: int
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A policy as plain data. Snapshots that it names are in ``folder``, which stands for the place of ``files``."""
+
+    policy: Any
+    folder: str
+    files: Mapping[str, bytes]
