@@ -25,6 +25,7 @@ from ksched.experiments.file import ExperimentKeys
 from ksched.experiments.policy import PolicyFragment
 from ksched.framework import (
     Batch,
+    BestOnlyNormalizer,
     Cycle,
     DefaultNormalizer,
     JobPlan,
@@ -324,7 +325,10 @@ def plugin_contract() -> str:
             plain_docstring(descheduling.__doc__ or ""),
             *(documented(v, v.__name__, level=3) for v in strategies if v.__module__ == descheduling.__name__),
             "## Score normalisation",
-            *(documented(value, value.__name__, level=3) for value in (DefaultNormalizer, MinMaxNormalizer)),
+            *(
+                documented(value, value.__name__, level=3)
+                for value in (DefaultNormalizer, MinMaxNormalizer, BestOnlyNormalizer)
+            ),
         ]
     )
 

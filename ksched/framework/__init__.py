@@ -19,7 +19,7 @@ from ksched.framework.jobs.node_request import NodeRequest
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.kubernetes.version import DEFAULT_FEATURES, Features
-from ksched.framework.normalizers import DefaultNormalizer, MinMaxNormalizer, Normalizer
+from ksched.framework.normalizers import BestOnlyNormalizer, DefaultNormalizer, MinMaxNormalizer, Normalizer
 from ksched.framework.protocols import Handle, PostFilterResult, PreFilterResult, Reject, Rejections
 from ksched.framework.queue import QueuedPod, QueueOptions, SchedulingQueue
 from ksched.framework.status import Code, Status
@@ -29,6 +29,7 @@ __all__ = [
     "Action",
     "Api",
     "Batch",
+    "BestOnlyNormalizer",
     "Candidate",
     "ClusterEvent",
     "Code",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable
 from typing import Any, Protocol
 
@@ -68,6 +69,24 @@ class MinMaxNormalizer:
         """Return whether :meth:`apply` is certain to give 0..100: the range is finite and cannot overflow."""
         low, high = inputs
         return bool(high - low <= np.iinfo(np.int64).max // MAX_NODE_SCORE)
+
+
+class BestOnlyNormalizer:
+    """Give 100 to the feasible nodes with the highest raw score and 0 to all others.
+
+    Raw scores are compared as they are, so the smallest difference decides. They may be infinite, but not NaN.
+    """
+
+    def inputs(self, raw: Raw) -> Hashable:
+        """Return the maximum of the feasible nodes."""
+        highest: float = raw.item(raw.argmax())  # NaN if any score is
+        return highest
+
+    def apply(self, raw: Raw, inputs: Any) -> Raw:
+        """Return 100 where ``raw`` is the maximum, else 0."""
+        if math.isnan(inputs):
+            return np.where(np.isnan(raw), raw, 0)  # to be reported with the node it came from
+        return np.where(raw == inputs, MAX_NODE_SCORE, 0)
 
 
 def _scaled(raw: Raw, highest: Any) -> Raw:

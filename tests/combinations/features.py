@@ -345,6 +345,14 @@ for _name, _plugin, _args in (
     feature(0.08, group="queue_order", name=_name)(partial(_queue_order, _plugin, _args))
 
 
+@feature(0.06, group="queue_order")
+def priority_function(s, rng):
+    head_of_line = rng.random() < 0.3
+    s.strict_order |= head_of_line
+    s.enable(rng.choice(["WFP3", "UNICEP", "F1"]), headOfLine=head_of_line)
+    _estimates(s, rng)
+
+
 @feature(0.05, group="fairness")
 def drf(s, rng):
     s.enable("DominantResourceFairness", weights={"red": rng.choice([1, 3])})
@@ -432,6 +440,17 @@ def batches(s, rng):
 @feature(0.15, group="placement")
 def packing(s, rng):
     s.policy["score"] = {"BestFit": 1}
+
+
+@feature(0.05, group="placement")
+def alpha_evolve(s, rng):
+    s.policy["score"] = {"AlphaEvolve": 1}
+
+
+@feature(0.05, group="placement")
+def aligned_end_times(s, rng):
+    s.policy["score"] = {"AlignedEndTimes": 1}
+    _estimates(s, rng)
 
 
 @feature(0.22)
