@@ -26,6 +26,7 @@ from ksched.experiments.policy import PolicyFragment
 from ksched.framework import (
     Batch,
     BestOnlyNormalizer,
+    CompletedJobs,
     Cycle,
     DefaultNormalizer,
     JobPlan,
@@ -316,7 +317,7 @@ def plugin_contract() -> str:
             *(documented(value, value.__name__, level=3) for value in (NodeView, DeviceView, PodView, Cycle, Status)),
             *(
                 documented(value, value.__name__, level=3)
-                for value in (PodColumns, QueuedPods, RunningPods, Batch, JobTable, JobPlan, NodeRequest)
+                for value in (PodColumns, QueuedPods, RunningPods, Batch, JobTable, CompletedJobs, JobPlan, NodeRequest)
             ),
             *(documented(value, value.__name__, level=3) for value in _OF_GROUPS),
             "## Extension points and attributes",

@@ -15,6 +15,7 @@ from ksched.framework.decide.verdicts import Rejection
 from ksched.framework.decisions import Candidate, Decision, Outcome
 from ksched.framework.events import Action, ClusterEvent, EventToRegister
 from ksched.framework.framework import Framework
+from ksched.framework.jobs.completed import CompletedJobs
 from ksched.framework.jobs.node_request import NodeRequest
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.table import JobTable
@@ -33,6 +34,7 @@ __all__ = [
     "Candidate",
     "ClusterEvent",
     "Code",
+    "CompletedJobs",
     "Cycle",
     "Decision",
     "DefaultNormalizer",

@@ -391,6 +391,30 @@ def critical_path(s, rng):
     _job_policy(s, rng, "critical_path_first", "CriticalPathFirst")
 
 
+_LEARNER = """
+from zlib import crc32
+
+
+class Learner:
+    name = "Learner"
+    reads_completed_jobs = True
+
+    def plan_jobs(self, plan, jobs, nodes):
+        done = jobs.completed
+        assert len({*done.id, *jobs.id}) == len(done) + len(jobs)
+        columns = done.id, done.run_s.round(6), done.end_s, done.pods, done.request("cpu")
+        checksum = crc32(repr([column.tolist() for column in columns]).encode())
+        plan.fill((jobs.id * checksum % 101).argsort(kind="stable"))
+"""
+
+
+@feature(0.08, group="job_policy")
+def completed_jobs(s, rng):
+    """Order jobs by a checksum of the completed ones, so that any difference changes the decisions."""
+    s.files["learner.py"] = _LEARNER
+    s.enable("learner.py:Learner")
+
+
 @feature(0.15, group="topology_policy", needs="gangs")
 def required_rack(s, rng):
     mode = rng.choice(["BestFit", "LeastFreeCapacity"])

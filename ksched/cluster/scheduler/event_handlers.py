@@ -302,6 +302,7 @@ class EventHandlers:
         if pod.gang is not None:
             self._gangs.remove(pod)
         if self._jobs is not None:
+            self._jobs.planner.store.mark_succeeded(pod.uid)
             self._jobs.remove(pod)
         for plugin in self._accounting_alone if pod.gang is None else self._accounting:
             # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.

@@ -85,6 +85,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
         self._ledger.on_held.append(self._held)
         workers = _Workers(cast("AssembledCluster", cluster).workload_client(cluster.api.client("trace")))
         for level in self._levels:
+            self._ledger.on_pod_completed.append(level.planner.store.mark_succeeded)
             level.reports.as_attempts = False
             level.reports.on_event.append(partial(self._decided, level.planner.store))
             level.planner.store.start_overhead_s = self._ledger.progress.start_overhead / SECOND

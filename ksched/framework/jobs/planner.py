@@ -53,7 +53,8 @@ class Planner:
         self.backfills = job_stage(self.policies[-1]) == "backfill"
         self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
         self.capacity = Capacity(framework.table, framework.profile)
-        self.store = JobStore(self.capacity, framework.objects)
+        logs_completions = any(getattr(policy, "reads_completed_jobs", False) for policy in policies)
+        self.store = JobStore(self.capacity, framework.objects, logs_completions=logs_completions)
         self.store.can_shrink = self.allocates and not any(getattr(each, "has_quotas", False) for each in policies)
         self.starting: dict[Job, None] = {}
         self.leaving: dict[str, Leaving] = {}

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
 from ksched.framework.quorum import quorum
@@ -85,6 +86,10 @@ class Job:
     """Its ``done_s`` when a job policy last stopped it."""
     is_listed: bool = False
     was_interrupted: bool = False
+    unfinished: frozenset[int] = frozenset()
+    """The indexes of its pods that left without having done their work, until a replacement has. Like ``most_pods``,
+    it is kept only for the log of completed jobs."""
+    most_pods: int = 0
     required_labels: Labels = ()
     """The node labels last required of its pods. They also apply to new pods, such as those of a migration."""
 
@@ -100,8 +105,10 @@ class Job:
 class JobStore:
     """Groups pods into jobs. After a change to a job, add it to ``dirty``."""
 
-    def __init__(self, capacity: Capacity, objects: Listers) -> None:
+    def __init__(self, capacity: Capacity, objects: Listers, *, logs_completions: bool = False) -> None:
         self.capacity = capacity
+        self.completions = CompletionLog(_FIXED) if logs_completions else None
+        self._succeeded: set[str] = set()
         self.fixed, self.state = np.zeros(16, _FIXED), np.zeros(16, _STATE)
         self.columns = _columns(self.fixed, self.state)
         self.texts: dict[str, dict[str, int]] = {name: {} for name in TEXT_COLUMNS}
@@ -149,9 +156,20 @@ class JobStore:
         self.dirty[job] = None
         return job
 
+    def mark_succeeded(self, uid: str) -> None:
+        """Note that a pod has done its work, before it is removed. The scheduler's own watch does not tell."""
+        if self.completions is not None and uid in self.by_pod:
+            self._succeeded.add(uid)
+
     def remove(self, uid: str, *, interrupted: bool) -> None:
         """Remove a pod that has ended or is being deleted."""
         job = self.by_pod.pop(uid)
+        if self.completions is not None:
+            if uid not in job.workers:
+                index = {job.pods[uid].index}
+                job.unfinished = job.unfinished - index if uid in self._succeeded else job.unfinished | index
+                job.most_pods = max(job.most_pods, len(job.pods) - len(job.workers))
+            self._succeeded.discard(uid)
         del job.pods[uid]
         job.nodes.pop(uid, None)
         job.queued.pop(uid, None)
@@ -231,6 +249,11 @@ class JobStore:
             if job.pods or job.start or job.was_interrupted:
                 self._write(job, now)
             else:
+                if self.completions is not None and not job.unfinished:
+                    state = self.state[job.slot]
+                    ran_s = state["ran_s"] + state["ran_s_rate"] * (now - state["since"]) / SECOND
+                    outcome = self.capacity.shape_of(job.template), job.most_pods, now / SECOND, ran_s
+                    self.completions.append((*self.fixed.item(job.slot), *outcome))
                 self._drop(job)
         while len(self._absent) > _MAX_ABSENT:
             self._drop(next(iter(self._absent)))

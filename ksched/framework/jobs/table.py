@@ -8,7 +8,9 @@ from typing import Any
 
 import numpy as np
 
+from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import CLAIMED_GPUS
+from ksched.framework.jobs.completed import CompletedJobs
 from ksched.framework.jobs.store import TEXT_COLUMNS, Job, JobStore, Successor
 from ksched.objects.gpu import GPU_MILLI, WHOLE_GPU_RESOURCES
 from ksched.tables import WHOLE, PodView
@@ -127,6 +129,15 @@ class JobTable:
     def changed(self) -> IntArray:
         """The rows that are new, or whose pods or placement changed, since the last call."""
         return _read_only(self.rows_of(sorted(self._changed)))
+
+    @property
+    def completed(self) -> CompletedJobs:
+        """The jobs that have completed in this replay. The policy's class needs ``reads_completed_jobs = True``."""
+        store = self._store
+        if store.completions is None:
+            hint = "add reads_completed_jobs = True to the policy's class"
+            raise PluginError("a job policy read jobs.completed, which is kept only on request", hint=hint)
+        return CompletedJobs(store.completions.view(), store.texts, store.capacity)
 
     def rows_of(self, ids: Sequence[int]) -> IntArray:
         """Return the rows of those ``ids`` that are in the table."""

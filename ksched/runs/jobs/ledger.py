@@ -114,6 +114,8 @@ class JobLedger:
         """Called with the arrival of each replica that reaches a final state."""
         self.on_completed: list[Callable[[Arrival, int], object]] = []
         """Called with the arrival and the number of a replica that has received all its work."""
+        self.on_pod_completed: list[Callable[[str], object]] = []
+        """Called with the uid of a pod that has done its work, unless its replica is only counted."""
         self.on_held: list[Callable[[Arrival], object]] = []
         """Called with arrivals that have to wait for their dependencies."""
         self.on_change: list[Callable[[], object]] = []
@@ -363,6 +365,8 @@ class JobLedger:
         """Settle the work of a pod that has ended. ``is_last``: its controller will not replace it."""
         replica = attempt.replica
         if completed:
+            for notify in self.on_pod_completed:
+                notify(attempt.uid)
             self._pods.completed(attempt.row)
             self.progress.end(attempt.uid)
         else:
