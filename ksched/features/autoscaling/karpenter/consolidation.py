@@ -65,6 +65,8 @@ class Consolidation:
         """The next time at which a node loses the protection of its pods."""
         self.in_flight: Sequence[PodView] = ()
         """Pods of earlier disruptions that are expected back, and that the snapshot holds tentatively."""
+        self.settling: Collection[str] = ()
+        """Nodes within their ``consolidate_after``. They take pending pods, but none from a consolidation."""
         self._clock = clock
         self._snapshot = snapshot
         self._cloud = cloud
@@ -145,7 +147,7 @@ class Consolidation:
             for pod in moving:
                 self._snapshot.take_off(pod)
             packing = Packing(self._snapshot, self._cloud, self._options, self._samples, most=1)
-            packing.place(moving, set(places).difference(names))
+            packing.place(moving, set(places).difference(names, self.settling))
             starting = {machine.name for machine in self._cloud.upcoming()}
             if packing.left or len(packing.claims) > 1 or packing.used & starting:
                 return None

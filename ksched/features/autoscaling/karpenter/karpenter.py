@@ -100,6 +100,7 @@ class Karpenter:
         Yields that placement and the nodes that accept pods. Nodes that get a pod are nominated.
         """
         snapshot = self._snapshot
+        self._consolidation.settling = list(filter(self._is_settling, self._nodes()))
         with snapshot.trying():
             snapshot.add_missing_daemons()
             for machine in self._cloud.upcoming():
@@ -155,6 +156,9 @@ class Karpenter:
         pool = self._pool(name)
         after = None if pool is None else self._options.node_pools[pool].consolidate_after
         return None if after is None else self._snapshot.last_pod_event[name] + after
+
+    def _is_settling(self, name: str) -> bool:
+        return (self._quiet_until(name) or 0) > self._kernel.now
 
     def _is_quiet(self, name: str) -> bool:
         until = self._quiet_until(name)

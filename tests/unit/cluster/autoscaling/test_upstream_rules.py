@@ -177,6 +177,29 @@ def test_a_pod_with_two_budgets_keeps_its_node():
     assert not cluster.cluster.objects(Node)["a-0"].spec.taints
 
 
+def test_a_node_within_consolidate_after_takes_no_pods_from_a_consolidation():
+    cluster = karpenter({"a": group(4, 1, start=2)}, nodes=(), consolidate_after="5m")
+    cluster.add("long", "short", cpu=3)
+    cluster.run(10 * MINUTE)
+    home = cluster.places["long"]
+    cluster.delete("short")
+    cluster.run(15 * MINUTE)
+    assert len(cluster.nodes) == 2
+    cluster.run(15 * MINUTE + 30)
+    assert (cluster.nodes, cluster.evicted) == ([home], [])
+
+
+def test_a_node_takes_pods_from_a_consolidation_once_consolidate_after_has_passed():
+    cluster = karpenter({"a": group(4, 1, start=2)}, nodes=(), consolidate_after="5m")
+    cluster.add("p", cpu=1, node_name="a-0")
+    cluster.run(4 * MINUTE)
+    cluster.add("q", cpu=1, node_name="a-1")
+    cluster.run(9 * MINUTE)
+    assert cluster.evicted == []
+    cluster.run(11 * MINUTE)
+    assert (len(cluster.nodes), len(cluster.evicted)) == (1, 1)
+
+
 @pytest.mark.parametrize(("capacity_type", "node"), [("spot", "big-0"), ("on-demand", "small-0")])
 def test_a_spot_node_is_not_replaced_by_another(capacity_type, node):
     label = "karpenter.sh/capacity-type"
