@@ -19,7 +19,7 @@ from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_rea
 from ksched.play.file import Play, Step
 from ksched.play.observer import Observer
 from ksched.play.record import Record, Request
-from ksched.play.remarks import never_ending, unavailable_metrics, without_effect
+from ksched.play.remarks import inactive_autoscalers, invalid_loads, never_ending, unavailable_metrics, without_effect
 from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.units import SECOND
@@ -93,6 +93,8 @@ def _play(file: Play, cell: Cell) -> Record:
         *addon_warnings(cluster, applied),
         *never_ending(cluster),
         *unavailable_metrics(applied),
+        *invalid_loads(applied),
+        *inactive_autoscalers(cluster),
     ):
         warnings.warn(f"{file.path}: {warning}", ManifestWarning, stacklevel=3)
     return record

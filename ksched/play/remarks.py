@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from ksched.cluster.controllers.apps.scaling import LOAD
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
 from ksched.objects import KubeObject
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
+from ksched.objects.machinery.meta import condition_of
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.wellknown import RUNNING
 from ksched.play.record import Record
 from ksched.play.words import clock
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
+
+_NO_RESOURCE_METRIC = ("FailedGetResourceMetric", "FailedGetContainerResourceMetric")
 
 
 def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
@@ -50,3 +55,30 @@ def unavailable_metrics(applied: Iterable[KubeObject]) -> Iterator[str]:
                     f"HorizontalPodAutoscaler {obj.name} never scales down, because metrics of type {metric.type} are "
                     "not modelled: keep only Resource and ContainerResource metrics"
                 )
+
+
+def invalid_loads(applied: Iterable[KubeObject]) -> Iterator[str]:
+    """Warn of load annotations that are ignored because they are not quantities."""
+    for obj in applied:
+        for key, value in obj.metadata.annotations.items():
+            if key.startswith(LOAD):
+                try:
+                    Quantity.parse(value)
+                except ValueError:
+                    yield f"{obj.KIND} {obj.name}: {key} is ignored: {value!r} is not a quantity such as 2, 500m or 1Gi"
+
+
+def inactive_autoscalers(cluster: AssembledCluster) -> Iterator[str]:
+    """Warn of HorizontalPodAutoscalers that end the run without a target or a resource metric."""
+    for obj in cluster.objects(HorizontalPodAutoscaler).values():
+        able, active = (condition_of(obj.status.conditions, kind) for kind in ("AbleToScale", "ScalingActive"))
+        subject, target = f"HorizontalPodAutoscaler {obj.name} cannot scale", obj.spec.scale_target_ref
+        if able is not None and able.reason == "FailedGetScale":
+            yield f"{subject}: {able.message}; check its scaleTargetRef"
+        elif active is not None and active.reason in _NO_RESOURCE_METRIC:
+            yield (
+                f"{subject}: {active.message}; {target.kind} {target.name} needs ready pods, requests for a "
+                f'utilization target, and a usage, such as the annotation {LOAD}cpu: "2"'
+            )
+        elif active is not None and active.reason == "AmbiguousSelector":
+            yield f"{subject}: {active.message}; keep one of them"

@@ -22,13 +22,14 @@ def metric(name="cpu", only=None):
     return {"type": "ContainerResource", "containerResource": source | {"container": only}}
 
 
-def replicas(folder, usage, *metrics, autoscalers=1, span="20s", **spec):
+def replicas(folder, usage, *metrics, autoscalers=1, span="20s", target="web", load=None, **spec):
     """The pods after the first decisions of an autoscaler, of which there were four."""
     metadata = {"labels": {"app": "web"}, "annotations": {"ksched.dev/containers": usage}}
     template = {"metadata": metadata, "spec": {"containers": [container("c")], **spec}}
     web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}
     web["spec"] = {"replicas": 4, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    web["metadata"]["annotations"] = {} if load is None else {"ksched.dev/load-cpu": load}
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": target}
     scaler = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler"}
     scaler["spec"] = {"scaleTargetRef": target, "maxReplicas": 20, "metrics": list(metrics)}
     scalers = [scaler | {"metadata": {"name": f"h{number}"}} for number in range(autoscalers)]
@@ -44,12 +45,16 @@ SIDECAR = {"initContainers": [container("s", restartPolicy="Always")]}
         (None, SIDECAR, 6),
         ("c", SIDECAR, 4),
         ("s", SIDECAR, 8),
-        ("absent", SIDECAR, 4),
         (None, SIDECAR | {"resources": {"requests": {"cpu": "300m"}}}, 4),
     ],
 )
 def test_sidecars_single_containers_and_pod_level_requests(tmp_path, only, spec, expected):
     assert replicas(tmp_path, "{c: {cpu: 50m}, s: {cpu: 100m}}", metric(only=only), **spec) == expected
+
+
+def test_the_metric_of_an_absent_container_is_unavailable(tmp_path):
+    with pytest.warns(ManifestWarning, match="did not receive metrics"):
+        assert replicas(tmp_path, "{c: {cpu: 75m}}", metric(only="absent")) == 4
 
 
 @pytest.mark.parametrize(("cpu", "span", "expected"), [("10m", "7m", 4), ("75m", "20s", 6)])
@@ -62,6 +67,7 @@ def test_an_unavailable_metric_allows_only_scaling_up(tmp_path, cpu, span, expec
     assert found == expected
 
 
+@pytest.mark.filterwarnings("ignore:.*cannot scale.*needs ready pods")
 @pytest.mark.parametrize(("name", "expected"), [("memory", 6), ("cpu", 4)])
 def test_only_the_memory_of_pods_that_were_never_ready_counts(tmp_path, name, expected):
     spec = {"readinessGates": [{"conditionType": "example.com/never"}]}
@@ -69,7 +75,21 @@ def test_only_the_memory_of_pods_that_were_never_ready_counts(tmp_path, name, ex
 
 
 def test_two_autoscalers_of_one_workload_do_nothing(tmp_path):
-    assert replicas(tmp_path, "{c: {cpu: 75m}}", metric(), autoscalers=2) == 4
+    with pytest.warns(ManifestWarning, match="controlled by multiple HPAs"):
+        assert replicas(tmp_path, "{c: {cpu: 75m}}", metric(), autoscalers=2) == 4
+
+
+@pytest.mark.parametrize(
+    ("usage", "mistake", "warning"),
+    [
+        ("{}", {}, "h0 cannot scale: .*Deployment web needs .* a usage"),
+        ("{c: {cpu: 75m}}", {"target": "wbe"}, 'h0 cannot scale: .*"wbe" not found; check its scaleTargetRef'),
+        ("{c: {cpu: 50m}}", {"load": "two"}, "Deployment web: ksched.dev/load-cpu is ignored: 'two' is not a quantity"),
+    ],
+)
+def test_a_mistake_that_keeps_an_autoscaler_idle_gets_a_warning(tmp_path, usage, mistake, warning):
+    with pytest.warns(ManifestWarning, match=warning):
+        assert replicas(tmp_path, usage, metric(), **mistake) == 4
 
 
 def test_a_policy_counts_from_the_size_at_the_start_of_its_period():
