@@ -659,12 +659,21 @@ def cluster_autoscaler(s, rng):
     delays = {"scale_down_unneeded_time": "30s", "scale_down_delay_after_add": "30s"}
     _autoscale(s, rng, {"kind": "cluster-autoscaler", **delays})
     s.configure(autoscaling={"scaler": {"ignore_daemonsets_utilization": rng.random() < 0.5}})
+    options = {
+        "new_pod_scale_up_delay": rng.choice(["0s", "25s"]),
+        "scale_down_gpu_utilization_threshold": rng.choice([0.2, 0.5, 1]),
+        "max_bulk_soft_taint_count": rng.choice([0, 1, 10]),
+        "blocking_system_pod_distruption_timeout": rng.choice(["0s", "1h"]),
+    }
+    s.configure(autoscaling={"scaler": options})
 
 
 @feature(0.1, group="autoscaler", full_model=True)
 def karpenter(s, rng):
     _autoscale(s, rng, {"kind": "karpenter", "pools": {"all": {"consolidate_after": rng.choice(["0s", "30s"])}}})
     s.configure(autoscaling={"scaler": {"preference_policy": rng.choice(["Respect", "Ignore"])}})
+    if grace := rng.choice([None, "10s", "2m"]):
+        s.configure(autoscaling={"scaler": {"pools": {"all": {"termination_grace_period": grace}}}})
 
 
 def _descheduler_policy(strategies, rng):
