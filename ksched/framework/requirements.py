@@ -34,7 +34,10 @@ def check_node_label(user: str, key: str, known: Collection[str], *, where: str)
     """Raise InputError unless ``key``, which ``user`` needs, is a ``known`` label or the column of one."""
     if resolve_label(key, known) not in known:
         guess = nearest(key, [*known, *(column for column, label in NODE_LABELS.items() if label in known)])
-        choices = f"give the nodes that label, or use one of {', '.join(sorted(known))}"
+        choices = (
+            f"give the nodes that label (in a node table, a column 'labels' with values such as {key}=a), "
+            f"or use one of {', '.join(sorted(known))}"
+        )
         raise InputError(
             f"{user} needs the node label {key!r}, which no node has",
             where=where,

@@ -197,7 +197,8 @@ def test_rules_choose_by_labels_and_size():
         ({"levels": []}, "give either 'levels'"),
         ({"levels": ["node", "rack"]}, "can only be the last"),
         ({"levels": ["rack", "ksched.dev/rack"]}, "named twice"),
-        ({"required": "row"}, "not a topology level"),
+        ({"required": "row"}, "not a topology level; the levels are block, rack"),
+        ({"required": "rak"}, "did you mean 'rack'"),
         ({"required": "rack", "preferred": "rack"}, "not both"),
     ],
 )
@@ -242,6 +243,11 @@ FRAGMENTED = [(0, 100, 1), (0, 200, 1), (1, 10, 2)]
 def test_a_required_rack_costs_wait_and_a_preferred_one_speed(tmp_path, kind, expected, full_model):
     keys = {"run_time": {"span": {"rack": 0.5}}, "cluster": {"full_model": full_model}}
     assert starts(tmp_path, FRAGMENTED, policy(**{kind: "rack"}) | BY_ROW, **keys)[2] == expected
+
+
+def test_a_missing_level_names_the_column_for_labels(tmp_path):
+    with pytest.raises(InputError, match="a column 'labels' with values such as row=a"):
+        starts(tmp_path, FRAGMENTED, policy(levels=["row", "rack"]))
 
 
 def test_preemption_frees_one_rack(tmp_path):
@@ -304,6 +310,10 @@ def test_a_scenario_reads_a_topology_and_places_a_job_as_a_whole(tmp_path):
     assert Counter(pod.node for pod in record.pods.values()) == {"a2x": 4, "a2y": 3}
     with pytest.warns(ManifestWarning, match="topology annotations .* have no effect"):
         played(tmp_path, header, job)
+    groups = {"g": {"resources": {"cpu": 8}, "labels": {"block": "a", "rack": "1"}, "start": 1, "max": 2}}
+    scaled = {"nodes": 0, "autoscaling": {"groups": groups, "scaler": "cluster-autoscaler"}}
+    with pytest.warns(ManifestWarning, match="required-topology .* autoscalers add nodes for single pods"):
+        played(tmp_path, scaled, topology | {"spec": {"levels": levels}}, job)
     with pytest.raises(InputError, match=r"play.yaml:\d+.*levels"):
         played(tmp_path, header, topology | {"spec": {"levels": []}}, job)
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
-from ksched.features.autoscaling.annotations import ignored_annotations
+from ksched.features.autoscaling.annotations import ignored_annotations, unplanned_levels
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.autoscaler import ClusterAutoscaler
 from ksched.features.autoscaling.descheduler.descheduler import Descheduler, Strategy
@@ -48,6 +48,9 @@ class Autoscaling:
                 client, configuration, seed=streams.seed, on_change=self._changed, required_labels=required_labels
             )
             snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(ignored_annotations(pod, kind))))
+            plugins = (plugin.cls for profile in configuration.profiles for plugin in profile.plugins())
+            if any(getattr(cls, "job_stage", None) == "topology" for cls in plugins):
+                snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(unplanned_levels(pod))))
             if isinstance(options.scaler, KarpenterOptions):
                 self.scaler = Karpenter(clock, client, snapshot, self.cloud, options.scaler)
             else:

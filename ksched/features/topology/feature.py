@@ -26,7 +26,7 @@ class TopologyOptions(Options):
     levels: tuple[str, ...] = Field(
         min_length=1,
         max_length=16,
-        description="node labels or columns of the trace's nodes, largest domain first; `node` is the host",
+        description="node labels, or columns such as `zone` and `rack`, largest domain first; `node` is the host",
     )
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from pydantic import Field
 
 from ksched.documents import each_document, validated
-from ksched.errors import InputError
+from ksched.errors import InputError, nearest
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.manifests import each_object
 from ksched.objects.node_labels import topology_label
@@ -85,7 +85,9 @@ def constraint_of(asked: Mapping[str, str], levels: Sequence[str]) -> Constraint
 
     def number(level: object) -> int:
         if (label := topology_label(str(level), ())) not in labels:
-            raise ValueError(f"{level!r} is not a topology level; the levels are {', '.join(levels)}")
+            guess = nearest(str(level), levels)
+            hint = f"did you mean {guess!r}?" if guess else f"the levels are {', '.join(levels)}"
+            raise ValueError(f"{level!r} is not a topology level; {hint}")
         return labels.index(label)
 
     if sum(key in asked for key in (REQUIRED, PREFERRED, UNCONSTRAINED)) > 1:

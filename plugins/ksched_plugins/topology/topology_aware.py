@@ -63,7 +63,7 @@ class TopologyAwareArgs(LevelArgs):
     levels: tuple[str, ...] = Field(
         (),
         max_length=MAX_LEVELS,
-        description="node labels or columns of the trace's nodes, largest domain first; `node` is the host",
+        description="node labels, or columns such as `zone` and `rack`, largest domain first; `node` is the host",
     )
     file: InputFile = Field("", description="instead of `levels`: manifests with a Topology of Kueue")
     topology: str | None = Field(None, description="its name, if the file has several")
