@@ -79,7 +79,7 @@ class UNICEP(PriorityFunction):
     name = "UNICEP"
 
     def ranks(self, wait_s: FloatArray, run_s: FloatArray, size: FloatArray, submit_s: FloatArray) -> FloatArray:
-        return -wait_s / (np.log2(np.maximum(size, 1 + 1e-15)) * run_s)
+        return np.asarray(-wait_s / (np.log2(np.maximum(size, 1 + 1e-15)) * run_s))
 
 
 class F1(PriorityFunction):
@@ -94,4 +94,4 @@ class F1(PriorityFunction):
     name = "F1"
 
     def ranks(self, wait_s: FloatArray, run_s: FloatArray, size: FloatArray, submit_s: FloatArray) -> FloatArray:
-        return np.log10(run_s) * size + 870 * np.log10(submit_s)
+        return np.asarray(np.log10(run_s) * size + 870 * np.log10(submit_s))
