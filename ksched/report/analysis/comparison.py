@@ -39,7 +39,7 @@ from ksched.report.analysis.workload import WorkloadProfile
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Function, Metric, metrics_of
-from ksched.report.page.numbers import scale
+from ksched.report.page.numbers import change, scale
 from ksched.report.statistics.heavy_tails import WIDENED
 
 SIGNIFICANT = 0.05
@@ -499,18 +499,19 @@ def _row(
     key: tuple[str, ...], metric: Metric, estimate: Estimate, differences: npt.NDArray[np.float64], collected: Collected
 ) -> dict[str, Any]:
     policy, workload, _, part = key
-    found, relative = estimate.found, estimate.relative
+    found = estimate.found
     common = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs), {})
     if (policy, workload) in collected.batching:
         notes = list(_notes(found, found.n, metric, [common[ALL_WINDOWS]] if common else None))
     else:
         notes = list(_notes(found, len(differences), metric, list(common.values())))
         notes += _skew_note(found, differences, metric.unit, "\0".join(key))
+    if estimate.whole and estimate.is_contradicted:
+        notes.append(f"on the whole replay: {change({'unit': metric.unit, **estimate.whole.as_row()})}")
     return {
         "policy": policy, "workload": workload, "metric": metric.name, "part": part,
         "title": metric.label(part), "unit": metric.unit, "better": metric.better,
-        "value": found.value, "baseline": found.baseline, "diff": found.difference, "lo": found.low, "hi": found.high,
-        "relative": relative[0], "relative_lo": relative[1], "relative_hi": relative[2],
+        **estimate.as_row(),
         "effect": found.effect, "rank_biserial": found.rank_biserial,
         "p": found.p, "p_wilcoxon": found.p_wilcoxon, "p_permutation": found.p_permutation,
         "n": found.n, "method": found.method, "note": "; ".join(notes), "shape": _shape(differences.tolist()),

@@ -23,12 +23,26 @@ class Estimate:
     """A difference with its tests, and the same in percent of the baseline as (estimate, low, high).
 
     For the windows of a replay, ``parts`` are their contributions to the difference, which form ``batches`` batches.
+    If the windows leave jobs out, ``whole`` is the difference over the whole replay.
     """
 
     found: statistics.PairedDifference
     relative: tuple[float, float, float]
     parts: Floats | None = None
     batches: int = 0
+    whole: Estimate | None = None
+
+    @property
+    def is_contradicted(self) -> bool:
+        """Whether the whole replay's difference has another sign. A policy can gain by delaying unmeasured jobs."""
+        return self.whole is not None and bool(np.sign(self.whole.found.difference) != np.sign(self.found.difference))
+
+    def as_row(self) -> dict[str, float]:
+        """Return the values, the difference and its intervals under their names in a comparison's frame."""
+        found = self.found
+        row = {"value": found.value, "baseline": found.baseline, "diff": found.difference}
+        relative = zip(("relative", "relative_lo", "relative_hi"), self.relative, strict=True)
+        return row | {"lo": found.low, "hi": found.high} | dict(relative)
 
 
 def pair_values(
@@ -78,8 +92,32 @@ def of_replay(
 ) -> Estimate:
     """Estimate from the windows of one replay per policy. ``cell`` is (policy, workload).
 
-    The difference is that of all windows measured together. It is tested only if they form independent batches.
+    The difference is that of all windows measured together. It is tested only if they form independent batches,
+    and it has no verdict if the whole replay contradicts it.
     """
+    policy, workload = cell
+    estimate = _of_windows(grid, collected, metric, part, cell, confidence)
+    if (workload, WHOLE_REPLAY, policy) not in collected.values or not estimate.found.n:
+        return estimate
+    whole = _exact(grid, collected, metric, part, (workload, WHOLE_REPLAY, policy))
+    estimate = replace(estimate, whole=whole if whole.found.n else None)
+    found = estimate.found
+    is_confirmed = whole.found.n and not estimate.is_contradicted
+    if is_confirmed or not found.difference or found.low <= 0 <= found.high:
+        return estimate
+    measured = _exact(grid, collected, metric, part, (workload, ALL_WINDOWS, policy))
+    return replace(measured, found=replace(measured.found, n=found.n, note=batches.NOT_OVERALL), whole=estimate.whole)
+
+
+def _exact(grid: Grid, collected: Collected, metric: Metric, part: str, cell: tuple[str, str, str]) -> Estimate:
+    """Return the difference of one pair, which has no interval."""
+    value, baseline = pair_values(collected, metric, part, cell, grid.baseline)
+    return of_replicates(np.array([value]), np.array([baseline]), key="", varied=False)
+
+
+def _of_windows(
+    grid: Grid, collected: Collected, metric: Metric, part: str, cell: tuple[str, str], confidence: float
+) -> Estimate:
     policy, workload = cell
     starts = {pair: runs[policy].replicate["measure_from_us"] for pair, runs in grid.of(workload)}
     pairs = sorted(starts, key=starts.__getitem__)
@@ -89,15 +127,15 @@ def of_replay(
 
     key = f"{policy}\0{workload}\0{metric.name}\0{part}"
     windows, pooled = np.array([values(pair) for pair in pairs]), values(ALL_WINDOWS)
-    whole = of_replicates(pooled[:1], pooled[1:], key=key, varied=False)
+    measured = _exact(grid, collected, metric, part, (workload, ALL_WINDOWS, policy))
     known = windows[np.isfinite(windows).all(axis=1)]
-    if not whole.found.n or len(pairs) == 1:
-        return whole
+    if not measured.found.n or len(pairs) == 1:
+        return measured
 
     def untested(note: str) -> Estimate:
-        return replace(whole, found=replace(whole.found, n=max(len(known), 1), note=note))
+        return replace(measured, found=replace(measured.found, n=max(len(known), 1), note=note))
 
-    if not whole.found.difference and not differences(known[:, 0], known[:, 1]).any():
+    if not measured.found.difference and not differences(known[:, 0], known[:, 1]).any():
         return untested(statistics.TIED)
     parts = batches.contributions(windows, pooled, _weights(collected, metric, cell, grid.baseline, pairs))
     if parts is None:
@@ -108,15 +146,11 @@ def of_replay(
         return untested(batches.GROWING if batching.growing else batches.CORRELATED)
     x, y = merged(parts.values, batching.count), merged(parts.baseline, batching.count)
     tested = of_batches(x, y, key=key, bounded=metric.unit == "%", confidence=confidence)
-    if (workload, WHOLE_REPLAY, policy) in collected.values and not tested.found.low <= 0 <= tested.found.high:
-        # A policy can gain in the windows by delaying the jobs outside them.
-        overall = differences(*values(WHOLE_REPLAY)[:, None])[0]
-        if not overall * whole.found.difference > 0:
-            return untested(batches.NOT_OVERALL)
     note = f"{len(pairs)} windows merged into {batching.count} batches" if batching.count < len(pairs) else ""
-    exact = {name: getattr(whole.found, name) for name in ("value", "baseline", "difference")}
+    exact = {name: getattr(measured.found, name) for name in ("value", "baseline", "difference")}
     found = replace(tested.found, **exact, note="; ".join(filter(None, [tested.found.note, note])))
-    return Estimate(found, (whole.relative[0], *tested.relative[1:]), parts.values - parts.baseline, batching.count)
+    relative = (measured.relative[0], *tested.relative[1:])
+    return Estimate(found, relative, parts.values - parts.baseline, batching.count)
 
 
 def _weights(

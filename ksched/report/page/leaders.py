@@ -12,6 +12,7 @@ from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.analysis.estimates import Estimate
 from ksched.report.page.headlines import Column
 from ksched.report.page.unequal_rules import preemption_conflict
+from ksched.report.page.whole_replay import overtakers
 from ksched.report.statistics.batch_means import merged
 
 FEWEST_WORKLOADS = 5
@@ -30,6 +31,8 @@ class Leaders:
     excluded: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()
     """Those of ``open`` whose difference from the leader could not be tested."""
+    overtakers: tuple[str, ...] = ()
+    """Those that are behind the leader in windows that leave jobs out, but not on the whole replay."""
 
 
 def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | None:
@@ -71,7 +74,7 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     )
     untold = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if not p_holm < SIGNIFICANT)
     untested = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if math.isnan(p_holm))
-    return Leaders(best, equal, untold, excluded, untested)
+    return Leaders(best, equal, untold, excluded, untested, tuple(overtakers(comparison, workload, column, best, rest)))
 
 
 def _p_of_batches(mine: Estimate | None, other: Estimate | None) -> float:

@@ -30,6 +30,7 @@ from ksched.report.page.significance import Significance, caveat, significance
 from ksched.report.page.terms import clause, name_of, row_name
 from ksched.report.page.unequal_rules import preemption_conflict
 from ksched.report.page.validity import cannot_separate
+from ksched.report.page.whole_replay import is_contradicted, overtakers, whole_row, whole_sentence
 
 Row = Mapping[str, Any]
 
@@ -54,11 +55,11 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     by_significance = {one: [row for row in rows if significance(row) is one] for one in Significance}
     order = {"better": 0, "worse": 1}
     shown = sorted(by_significance[Significance.SHOWN], key=lambda row: order.get(row["verdict"], 2))
-    found = [Statement(_qualified(row), row["verdict"] if row["verdict"] in order else "neutral") for row in shown]
+    found = [Statement(_qualified(comparison, r), r["verdict"] if r["verdict"] in order else "neutral") for r in shown]
     by_caveat: dict[str, list[str]] = {}
     for one in (Significance.LIKELY, Significance.ONE_SEED, Significance.ONE_RUN, Significance.ONE_REPLAY):
         for row in by_significance[one]:
-            by_caveat.setdefault(caveat(row), []).append(_qualified(row))
+            by_caveat.setdefault(caveat(row), []).append(_qualified(comparison, row))
     found += [Statement(f"{', '.join(wording)}; {note}", "undecided") for note, wording in by_caveat.items()]
     for note in dict.fromkeys(map(caveat, by_significance[Significance.OPEN])):
         names = [row_name(row) for row in by_significance[Significance.OPEN] if caveat(row) == note]
@@ -67,13 +68,18 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     return [*found, *(Statement(text, "equal") for text in same)]
 
 
-def _qualified(row: Row) -> str:
-    """State a difference, and that the work differs if that may explain it."""
+def _qualified(comparison: Comparison, row: Row) -> str:
+    """State a difference with what qualifies it: the whole replay, unequal rules or unequal work."""
+    text = clause(row) + _whole_note(comparison, row)
     if row["comparable"]:
-        return clause(row)
+        return text
     if DIFFERENT_RULES in row["note"]:
-        return f"{clause(row)} ({DIFFERENT_RULES})"
-    return f"{clause(row)} ({'the baseline' if _for_the_worse(row) else 'but it'} did less work)"
+        return f"{text} ({DIFFERENT_RULES})"
+    return f"{text} ({'the baseline' if _for_the_worse(row) else 'but it'} did less work)"
+
+
+def _whole_note(comparison: Comparison, row: Row) -> str:
+    return f" (whole replay: {change(whole_row(comparison, row))})" if is_contradicted(comparison, row) else ""
 
 
 def _across(comparison: Comparison, policy: str, column: Column) -> Statement | None:
@@ -87,7 +93,7 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     words[INCOMPARABLE] = "incomparable"
     words["undecided"] = "not significant"
     counts = Counter(dict.fromkeys(words.values(), 0))
-    counts.update(words.get(row["verdict"]) or _untested(row) for row in records)
+    counts.update(words.get(row["verdict"]) or _untested(comparison, row) for row in records)
     wording = [f"{word} on {count}" for word, count in counts.items() if count]
     one = records[0]
     relative = one["unit"] != "%" and bool(selected["relative"].notna().all())
@@ -101,9 +107,11 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     return Statement(text, tone if better or worse else "undecided")
 
 
-def _untested(row: Row) -> str:
+def _untested(comparison: Comparison, row: Row) -> str:
     """Give the direction of a difference that was not tested, and the reason."""
     direction = "higher" if row["diff"] > 0 else "lower" if row["diff"] < 0 else "unchanged"
+    if is_contradicted(comparison, row):
+        return f"{direction} in the windows only"
     return f"{direction} ({caveat(row).partition(', because')[0]})"
 
 
@@ -113,7 +121,22 @@ def finding(comparison: Comparison) -> str:
     limits = [scope(comparison)] if len(comparison.frame) else []
     best = _best_variants(comparison) if comparison.variants and len(comparison.frame) else []
     axes = [] if POLICY_AXIS in comparison.compared else [f"Comparing values of {listed(comparison.compared)}."]
-    return " ".join([*axes, *empty, *less_work_sentences(comparison), _answer(comparison), *best, *limits])
+    answer = [_answer(comparison), *(_contradictions(comparison) if len(comparison.frame) else [])]
+    return " ".join([*axes, *empty, *less_work_sentences(comparison), *answer, *best, *limits])
+
+
+def _contradictions(comparison: Comparison) -> list[str]:
+    """State the whole replay's differences in the metric of the finding, where they contradict the windows."""
+    column, rows = separating_column(comparison), []
+    for workload in (w for w in comparison.workloads if w in comparison.continuous):
+        ahead = leaders(comparison, workload, column)
+        disputed = (ahead.best, *ahead.overtakers) if ahead and ahead.overtakers else ()
+        for policy in dict.fromkeys([*disputed, *comparison.policies]):
+            row = cell(comparison, policy, workload, column)
+            if row and (policy in disputed or is_contradicted(comparison, row)):
+                rows.append(row)
+    more = [f"The whole replay disagrees in {len(rows) - MOST_NAMED} more cases."] if len(rows) > MOST_NAMED else []
+    return [*(whole_sentence(comparison, row, column) for row in rows[:MOST_NAMED]), *more]
 
 
 def _best_variants(comparison: Comparison) -> list[str]:
@@ -134,6 +157,9 @@ def _best_variants(comparison: Comparison) -> list[str]:
             best = [policy for policy, mean in means.items() if mean == min(means.values())]
             values = " or ".join(policy.removeprefix(f"{family}, ") for policy in best[:MOST_NAMED])
             place = f" on {workload}" if len(comparison.workloads) > 1 else ""
+            if overtakers(comparison, workload, column, best[0], means):
+                sentences.append(f"The windows and the whole replay disagree on the best variant of {family}{place}.")
+                continue
             name = name_of(column.metric, metric.label(column.part), column.part)
             value = mean_text(comparison, best[0], workload, column)
             sentences.append(
@@ -167,6 +193,10 @@ def _answer(comparison: Comparison) -> str:
         return f"{'. '.join(wording)}." if wording else f"No winner: {name} is not defined under two policies."
     if comparison.baseline in ahead.excluded:
         return f"No winner in {name}: the value of {comparison.baseline} comes with less work."
+    if ahead.overtakers:
+        beats = _better(comparison, workload, column)
+        others = f" Significantly better than {comparison.baseline}: {listed(beats)}." if beats else ""
+        return f"No winner in {name}: the windows leave jobs out, and the whole replay does not confirm them.{others}"
     if ahead.best == comparison.baseline or comparison.baseline in ahead.equal:
         return _baseline_ahead(comparison, column, ahead)
     answer = _policy_ahead(comparison, workload, column, ahead)
@@ -176,7 +206,7 @@ def _answer(comparison: Comparison) -> str:
 def _with_caveat(comparison: Comparison, row: Row) -> str:
     """State a difference and why it is not significant."""
     note = caveat(row, comparison.test_count(row["policy"], row["workload"]))
-    return f"{_qualified(row)}; {note}" if note else _qualified(row)
+    return "; ".join(filter(None, [_qualified(comparison, row), note]))
 
 
 def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> str:
@@ -228,7 +258,7 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
         wording += f"; {note}"
     jct = comparison.row(ahead.best, workload, "job_completion_mean")
     if jct is not None and jct is not row:
-        wording += f". Mean JCT: {change(jct) if jct['diff'] else 'equal'}"
+        wording += f". Mean JCT: {change(jct) if jct['diff'] else 'equal'}{_whole_note(comparison, jct)}"
     wording += f".{_trade_off(comparison, workload, ahead.best)}{others}"
     rivals = {p: f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline}
     return wording + _unproven(comparison, ahead, "The lead", rivals)
@@ -243,12 +273,14 @@ def _better(comparison: Comparison, workload: str, column: Column) -> list[str]:
 def _trade_off(comparison: Comparison, workload: str, policy: str) -> str:
     """Name the other tested metrics that get worse."""
     rows = [cell(comparison, policy, workload, column) for column in headline_columns(comparison)]
-    worse = [row for row in rows if row is not None and row["family"] == "primary" and _for_the_worse(row)]
+    primary = [row for row in rows if row is not None and row["family"] == "primary"]
     clauses = [
         clause(row) if significance(row) is Significance.SHOWN else f"possibly {clause(row)}"
-        for row in worse
-        if significance(row) is not Significance.OPEN
+        for row in filter(_for_the_worse, primary)
+        if significance(row) is not Significance.OPEN and not is_contradicted(comparison, row)
     ]
+    wholes = [whole_row(comparison, row) for row in primary if is_contradicted(comparison, row)]
+    clauses += [f"{clause(row)} on the whole replay" for row in wholes if _for_the_worse(row)]
     return f" Trade-off: {listed(clauses)}." if clauses else ""
 
 
@@ -306,7 +338,8 @@ def _rank_sentence(comparison: Comparison, column: Column) -> str:
         return ""
     apart = found.critical_difference
     level = [p for p, rank in zip(found.policies, found.ranks, strict=True) if rank - found.ranks[0] <= apart]
-    if _mostly_did_less(comparison, level[0]):
+    is_overtaken = any(overtakers(comparison, w, column, level[0], found.policies) for w in comparison.continuous)
+    if is_overtaken or _mostly_did_less(comparison, level[0]):
         return ""
     if len(level) == 1:
         return f" By mean rank {level[0]} is ahead of every other policy."

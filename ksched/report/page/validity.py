@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import pandas as pd
 
@@ -165,6 +165,8 @@ def _replication(comparison: Comparison) -> list[str]:
     if single:
         return [f"One {comparison.replicate_name} only: there are no confidence intervals or significance tests."]
     if len(decided) and decided["note"].astype(str).str.startswith("no replication").all():
+        if _measured_in_part(comparison, comparison.workloads):
+            return [f"Every {comparison.replicate_name} gives the same differences, which have no confidence interval."]
         return ["The seed changes nothing: differences are exact for this workload and have no confidence interval."]
     counts = comparison.frame["n"][comparison.frame["lo"].notna()]
     if comparison.replicate_kinds and len(counts) and (count := counts.max()) < CALIBRATED_FROM:
@@ -177,6 +179,11 @@ def _replication(comparison: Comparison) -> list[str]:
     return []
 
 
+def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
+    """Test whether the values of some workload are those of windows or draws, and not of a whole replay."""
+    return any(runs[0].replicate for workload in workloads for runs in comparison.runs[workload].values())
+
+
 def _windows(comparison: Comparison) -> list[str]:
     """Warn about windows that were replayed separately, or that do not support a test of the primary metrics."""
     runs = comparison.results.finished
@@ -184,8 +191,8 @@ def _windows(comparison: Comparison) -> list[str]:
     found = [SEPARATE_WINDOWS] if is_separate else []
     rows = comparison.frame[comparison.frame["family"] == "primary"]
     consequences = {
-        GROWING: "The difference is exact for this trace, and depends on its length.",
-        CORRELATED: "The difference is exact for this trace; a longer trace or draws show whether it generalises.",
+        GROWING: "The difference {extent}, and depends on the length of the trace.",
+        CORRELATED: "The difference {extent}; a longer trace or draws show whether it generalises.",
         NOT_OVERALL: "The jobs outside the windows offset the difference.",
     }
     for reason, consequence in consequences.items():
@@ -193,7 +200,9 @@ def _windows(comparison: Comparison) -> list[str]:
         if len(affected):
             names = listed(list(dict.fromkeys(map(row_name, affected.to_dict("records"))))[:3])  # type: ignore[arg-type]
             place = f" on {listed(list(affected['workload'].unique()))}" if len(comparison.workloads) > 1 else ""
-            found.append(f"No confidence interval for {names}{place}: {reason}. {consequence}")
+            is_part = _measured_in_part(comparison, affected["workload"].unique())
+            extent = "holds for the measured windows only" if is_part else "is exact for this trace"
+            found.append(f"No confidence interval for {names}{place}: {reason}. {consequence.format(extent=extent)}")
     return found
 
 

@@ -93,6 +93,51 @@ def test_waiting_that_is_moved_onto_the_warm_up_wins_nothing():
     assert row["diff"] < 0 and row["verdict"] != "better" and "does best" not in summary.finding(result.comparison)
 
 
+def hold_early_jobs(policies, **keys):
+    """Eight jobs at time 0, then a queue that grows. Holding the eight helps the others, and raises the mean wait."""
+    submits = np.concatenate([np.zeros(8), 100 + 80 * np.arange(24)])
+    return evaluate(policies | {"hold": delay(seconds=5000, before_s=1)}, submits, **keys)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"replicates": {"windows": 4, "warm_up": "50s"}},
+        {"replicates": {"windows": 4}, "seed": [3, 4]},
+        {"replicates": {"windows": 4}, "seed": [4], "baseline": "hold"},
+    ],
+    ids=["warm-up", "seeds", "one window, baseline leads"],
+)
+def test_a_lead_that_the_whole_replay_reverses_names_no_winner(keys):
+    result = hold_early_jobs({"fifo": "Fifo"}, **keys)
+    text = " ".join(repr(result).split())
+    assert "No winner in mean job wait" in text and "ahead" not in text and "exact" not in text
+    # The waits add up to 2,800 + 22,320 s under fifo, and to 42,800 + 5,520 s under hold.
+    whole = "fifo has 48% lower" if "baseline" in keys else "hold has 92% higher"
+    assert f"On the whole replay, {whole} mean job wait" in text
+    row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
+    assert row["verdict"] == "untested" and row["note"].startswith(f"{batches.NOT_OVERALL}; on the whole replay: ")
+
+
+@pytest.mark.slow
+def test_the_leader_of_the_windows_must_also_beat_the_other_policies_on_the_whole_replay():
+    policies = {"late": delay(seconds=3000), "fifo": "Fifo"}
+    comparison = hold_early_jobs(policies, replicates={"windows": 2, "warm_up": "50s"}).comparison
+    text = summary.finding(comparison)
+    assert (
+        text.startswith("No winner") and "replay, hold has 60% lower" in text and "replay, fifo has 79% lower" in text
+    )
+    assert "measured windows only" in " ".join(validity.warnings(comparison))
+
+
+@pytest.mark.slow
+def test_the_whole_replay_is_stated_for_each_workload():
+    axes = {"cluster": {"a": {}, "b": {}}}
+    text = summary.finding(hold_early_jobs({"fifo": "Fifo"}, replicates={"windows": 2}, seed=[2], axes=axes).comparison)
+    assert "lower in the windows only on 2 of 2" in text and "whole replay of b, hold has 92% higher" in text
+
+
 @pytest.mark.slow
 def test_sampled_windows_keep_the_clock_and_are_weighted_by_time():
     submits = [0, *(3600 * (24 * day + 10) + 200 * i for day in (1, 2, 3) for i in range(day))]
