@@ -40,7 +40,9 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
         submitted = seconds(replicas["t_submit_us"])
         begin, end = float(np.nanmin(submitted)), float(np.nanmax(submitted))
         span = end - begin
-        if run.run.replicate.get("measure_to_us") is not None:
+        if run.run.replicate.get("includes_drain"):  # nothing arrives while the cluster drains
+            span = float(np.diff(np.clip(np.array(run.periods_us) / 1e6, begin, end)).sum())
+        elif run.run.replicate.get("measure_to_us") is not None:
             end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
         if span:
             nominal = replicas["nominal_s"].to_numpy(dtype="float64")

@@ -139,6 +139,14 @@ def test_the_whole_replay_is_stated_for_each_workload():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("seeds", "span"), [([3, 4], 23 * 80), ([1, 4], 23 * 80), ([2, 3], 24 * 80)])
+def test_the_offered_load_of_windows_leaves_out_the_drain(overloaded, seeds, span):
+    comparison = ksched.compare(overloaded.results.of_seeds(list(map(str, seeds))))
+    (profile,) = comparison.profiles["jobs"]
+    assert profile.span_s == span and profile.load["cpu"] == pytest.approx(24 * 100 / span)
+
+
+@pytest.mark.slow
 def test_sampled_windows_keep_the_clock_and_are_weighted_by_time():
     submits = [0, *(3600 * (24 * day + 10) + 200 * i for day in (1, 2, 3) for i in range(day))]
     result = evaluate({"fifo": "Fifo"}, submits, replicates={"starts": ["72h", "24h"], "length": "24h"}, energy=ENERGY)
