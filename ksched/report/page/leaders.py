@@ -33,6 +33,8 @@ class Leaders:
     """Those of ``open`` whose difference from the leader could not be tested."""
     overtakers: tuple[str, ...] = ()
     """Those that are behind the leader in windows that leave jobs out, but not on the whole replay."""
+    after_holm: tuple[str, ...] = ()
+    """Those of ``open`` whose difference from the leader is significant before the correction."""
 
 
 def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | None:
@@ -69,12 +71,13 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     else:
         equal = tuple(p for p in others if found[p].n and found[p].difference == 0 and _without_spread(found[p]))
     rest = [p for p in others if p not in equal]
-    p_values = statistics.holm(
-        [_p_of_batches(estimates[best], estimates[p]) if is_replay else found[p].p for p in rest]
-    )
+    unadjusted = {p: _p_of_batches(estimates[best], estimates[p]) if is_replay else found[p].p for p in rest}
+    p_values = statistics.holm(list(unadjusted.values()))
     untold = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if not p_holm < SIGNIFICANT)
     untested = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if math.isnan(p_holm))
-    return Leaders(best, equal, untold, excluded, untested, tuple(overtakers(comparison, workload, column, best, rest)))
+    overtaking = tuple(overtakers(comparison, workload, column, best, rest))
+    after_holm = tuple(p for p in untold if unadjusted[p] < SIGNIFICANT)
+    return Leaders(best, equal, untold, excluded, untested, overtaking, after_holm)
 
 
 def _p_of_batches(mine: Estimate | None, other: Estimate | None) -> float:

@@ -220,20 +220,20 @@ def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> s
     level = [p for p in (ahead.best, *ahead.equal) if p != baseline]
     if level:
         wording += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"
-    return f"{wording}.{_unproven(comparison, ahead, f'The lead of {baseline}', {p: p for p in ahead.open})}"
+    return f"{wording}.{_unproven(ahead, f'The lead of {baseline}', {p: p for p in ahead.open})}"
 
 
-def _unproven(comparison: Comparison, ahead: Leaders, subject: str, rivals: Mapping[str, str]) -> str:
+def _unproven(ahead: Leaders, subject: str, rivals: Mapping[str, str]) -> str:
     """Describe the leads that the test of the leader against all other policies does not establish.
 
     ``rivals`` maps policies to their names in the sentence.
     """
-    correction = " after Holm correction over the policies" if len(comparison.policies) > 2 else ""
-    groups = {
-        f"not significant{correction}": [text for policy, text in rivals.items() if policy not in ahead.untested],
-        "not tested": [text for policy, text in rivals.items() if policy in ahead.untested],
-    }
-    return "".join(f" {subject} over {listed(names)} is {state}." for state, names in groups.items() if names)
+    states = dict.fromkeys(ahead.after_holm, "not significant after Holm correction over the policies")
+    states |= dict.fromkeys(ahead.untested, "not tested")
+    groups: dict[str, list[str]] = {}
+    for policy, text in rivals.items():
+        groups.setdefault(states.get(policy, "not significant"), []).append(text)
+    return "".join(f" {subject} over {listed(names)} is {state}." for state, names in groups.items())
 
 
 def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: Leaders) -> str:
@@ -261,7 +261,7 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
         wording += f". Mean JCT: {change(jct) if jct['diff'] else 'equal'}{_whole_note(comparison, jct)}"
     wording += f".{_trade_off(comparison, workload, ahead.best)}{others}"
     rivals = {p: f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline}
-    return wording + _unproven(comparison, ahead, "The lead", rivals)
+    return wording + _unproven(ahead, "The lead", rivals)
 
 
 def _better(comparison: Comparison, workload: str, column: Column) -> list[str]:

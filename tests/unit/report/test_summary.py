@@ -145,6 +145,12 @@ def test_a_policy_that_may_be_as_good_as_the_leader_is_named_beside_it() -> None
     assert "behind" not in text
 
 
+def test_holm_is_named_only_for_a_lead_that_the_correction_made_insignificant() -> None:
+    values = {"default": [100, 100, 100], "near": [103, 104, 106.5], "noisy": [90, 101, 115]}  # p = 0.0496 and 0.81
+    text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
+    assert "over near is not significant after Holm" in text and "over noisy is not significant." in text
+
+
 def test_the_baseline_may_lead_and_share_the_lead() -> None:
     values = {"default": around(50), "same": around(50), "bad": around(90)}
     text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
