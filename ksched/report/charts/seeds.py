@@ -32,12 +32,12 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
         selected = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
         if selected["value"].nunique() > 1 and len(panels) < MOST_PANELS:
             name = name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part)
-            panels.append(_panel(comparison, selected, name, column.metric))
+            panels.append(_panel(comparison, workload, selected, name, column))
     if not panels:
         return []
-    caption = (
-        "Dot: one window; bar: their mean." if workload in comparison.continuous else "Dot: one run; bar: the mean."
-    )
+    caption = "Dot: one run; bar: the mean."
+    if workload in comparison.continuous:
+        caption = "Dot: one window; bar: all windows measured together, as in the tables."
     if behind := [policy for policy in comparison.policies if comparison.shortfalls(policy, workload)]:
         caption += f" {listed(behind)} did less work."
     return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MOST_PANELS})]
@@ -54,11 +54,11 @@ def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
     return [*first, *(c for c in columns if c not in first)]
 
 
-def _panel(comparison: Comparison, rows: pd.DataFrame, name: str, metric: str) -> Spec:
-    definition = comparison.metrics[metric]
+def _panel(comparison: Comparison, workload: str, rows: pd.DataFrame, name: str, column: Column) -> Spec:
+    definition = comparison.metrics[column.metric]
     shown = scale(definition.unit, float(rows["value"].abs().max()))
     frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / shown.factor)
-    frame["mean"] = frame.groupby("policy")["value"].transform("mean")
+    frame["mean"] = [comparison.mean(p, workload, column.metric, column.part) / shown.factor for p in frame["policy"]]
     present = ordered(list(frame["policy"]), comparison.policies)
     shade = policy_colour(comparison, present) | {"legend": None}
     y = category("policy", present, axis={"ticks": False, "domain": False})

@@ -11,6 +11,7 @@ from ksched.cli.report import report_if_changed
 from ksched.errors import PluginError
 from ksched.report import RunTables, all_metrics
 from ksched.report.analysis import batches
+from ksched.report.charts.seeds import by_seed
 from ksched.report.page import summary, validity
 from ksched.report.statistics.batch_means import backlog, batching, correlation_time, merged
 
@@ -68,6 +69,15 @@ def test_a_growing_queue_has_no_verdict_and_the_report_says_why(overloaded, tmp_
     text = " ".join(repr(overloaded).split())
     assert "no steady state" in text and "not significant" not in text
     assert "2 of 2" in overloaded.report(tmp_path, figures=False).read_text()
+
+
+@pytest.mark.slow
+def test_the_bar_among_the_windows_is_the_value_of_the_table(overloaded, monkeypatch):
+    frames = []
+    monkeypatch.setattr("ksched.report.charts.seeds.chart", lambda frame, *_: frames.append(frame) or {})
+    by_seed(ksched.compare(overloaded.results, primary=["job_wait_p99"]), "jobs")
+    fifo = frames[0].query("policy == 'fifo'")
+    assert fifo["mean"].iloc[0] / fifo["value"].min() == pytest.approx(47 / 11, rel=0.02)  # not the mean, 29 / 11
 
 
 @pytest.mark.slow
