@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -10,7 +11,7 @@ from typer.core import TyperGroup
 
 from ksched.cli.wide_table import print_table, same_in_all
 from ksched.common.terminal import Console
-from ksched.errors import short_path
+from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -68,6 +69,7 @@ def list_(
     if len(directories) > 1 and status is None:
         joined = side_by_side(directories, only=only or (), metrics=metric or (), by=by or ())
         print_table(out, list(map(str, joined.columns)), _cells(joined))
+        _warn_about_windows(directories)
         return
     frame = results(*directories, only=only or (), status=status, metrics=metric or ())
     columns = list(frame.columns)
@@ -81,6 +83,17 @@ def list_(
         out.print(f"{row.run_id}: {str(row.error).splitlines()[0]}", markup=False, soft_wrap=True)
     counts = frame["status"].value_counts()
     out.print(", ".join(f"{counts[name]} {name}" for name in counts.index) or "no runs", markup=False)
+    _warn_about_windows(directories)
+
+
+def _warn_about_windows(directories: list[Path]) -> None:
+    from ksched.report.data.opening import open_results
+    from ksched.report.data.windows import method_warnings
+
+    for directory in directories:
+        with suppress(InputError):  # a directory without finished runs is listed too
+            for text in method_warnings(open_results(directory)):
+                Console(stderr=True).print(f"! {short_path(directory)}: {text}", style="yellow", highlight=False)
 
 
 @app.command()

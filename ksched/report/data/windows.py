@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -12,10 +12,15 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 if TYPE_CHECKING:
-    from ksched.report.data.results import Run
+    from ksched.report.data.results import Results, Run
 
 ALL_WINDOWS = "all"
 """The seed of the windows of a replay taken together."""
+SEPARATE_WINDOWS = (
+    "Each window was replayed separately, without the backlog, time of day and run-time history of the simulated "
+    "cluster, and nothing arrived while it drained. Waits can be far too short, and a policy that favours new jobs can "
+    "win here although it is worse on the whole trace."
+)
 
 
 def select_window(run: Run) -> Run:
@@ -48,6 +53,24 @@ def pool_windows(windows: Sequence[Run], like: Run | None = None) -> Run:
 def whole_replay(run: Run) -> Run:
     """Return the run that measures all of a window's replay."""
     return replace(run, config={**run.config, "replicate": {}})
+
+
+def method_warnings(results: Results) -> list[str]:
+    """Warn if windows were replayed separately, on request or by an earlier release."""
+    if not any(run.replicate.get("kind") == "window" and not run.is_window_of_replay for run in results.finished):
+        return []
+    if _asks_for_separate(results.experiment):
+        return [f"{SEPARATE_WINDOWS} Run the experiment again without `separate` for a verdict on it."]
+    return [f"{SEPARATE_WINDOWS} These results are of an earlier release; run the experiment again."]
+
+
+def _asks_for_separate(fragment: object) -> bool:
+    if not isinstance(fragment, Mapping):
+        return False
+    replicates = fragment.get("replicates")
+    if isinstance(replicates, Mapping) and replicates.get("separate"):
+        return True
+    return any(map(_asks_for_separate, fragment.values()))
 
 
 def row_times(run: Run, table: pa.Table) -> npt.NDArray[np.float64]:

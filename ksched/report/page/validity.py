@@ -11,18 +11,13 @@ import pandas as pd
 from ksched.report import statistics
 from ksched.report.analysis.batches import CORRELATED, GROWING, NOT_OVERALL
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, ordered
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
 from ksched.report.page.terms import row_name
 from ksched.report.page.unequal_rules import rule_warnings
 from ksched.report.statistics.heavy_tails import CALIBRATED_FROM
-
-SEPARATE_WINDOWS = (
-    "Each window was replayed separately, without the backlog, time of day and run-time history of the simulated "
-    "cluster, and nothing arrived while it drained. Waits can be far too short, and a policy that favours new jobs can "
-    "win here although it is worse on the whole trace. Run the experiment again without `separate` for a verdict on it."
-)
 
 
 def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:
@@ -186,9 +181,7 @@ def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
 
 def _windows(comparison: Comparison) -> list[str]:
     """Warn about windows that were replayed separately, or that do not support a test of the primary metrics."""
-    runs = comparison.results.finished
-    is_separate = any(run.replicate.get("kind") == "window" and not run.is_window_of_replay for run in runs)
-    found = [SEPARATE_WINDOWS] if is_separate else []
+    found = method_warnings(comparison.results)
     rows = comparison.frame[comparison.frame["family"] == "primary"]
     consequences = {
         GROWING: "The difference {extent}, and depends on the length of the trace.",

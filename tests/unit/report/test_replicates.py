@@ -83,7 +83,7 @@ def test_the_headline_counts_windows(windows: Comparison) -> None:
     row = windows.row(MINE, "workload", "pending_mean")
     assert row["diff"] == pytest.approx(-8 / 3)
     assert row["method"] == "widened t" and row["lo"] < 0 < row["hi"]
-    assert validity.SEPARATE_WINDOWS in validity.warnings(windows)
+    assert "Each window was replayed separately" in " ".join(validity.warnings(windows))
 
 
 @pytest.mark.slow

@@ -5,8 +5,10 @@ import shutil
 import numpy as np
 import pandas as pd
 import pytest
+from typer.testing import CliRunner
 
 import ksched
+from ksched.cli.app import app
 from ksched.cli.report import report_if_changed
 from ksched.errors import PluginError
 from ksched.report import RunTables, all_metrics
@@ -169,10 +171,12 @@ def test_sampled_windows_keep_the_clock_and_are_weighted_by_time():
 @pytest.mark.slow
 def test_separate_windows_warn_and_those_of_earlier_releases_reopen(tmp_path):
     result = evaluate({"fifo": "Fifo"}, 80 * np.arange(16), replicates={"windows": 2, "separate": True})
-    assert validity.SEPARATE_WINDOWS in validity.warnings(result.comparison)
+    assert "again without `separate`" in " ".join(validity.warnings(result.comparison))
     earlier = shutil.copytree(result.directory, tmp_path / "earlier")
     file = earlier / "experiment.yaml"
     file.write_text(file.read_text().replace("separate: true", "separate: false"))
+    listed = " ".join(CliRunner().invoke(app, ["results", str(earlier)]).stderr.split())
+    assert "replayed separately" in listed and "earlier release" in listed and "`separate`" not in listed
     assert ksched.open_run(earlier, seed=2).spec.run_id == result.results.finished[1].run_id
 
 
