@@ -318,7 +318,8 @@ def _single(document: Document, name: str, raw: Any) -> Axis:
         return Axis(name, "kubernetes", (_version(document, raw, at),))
     fragment = _fragment(document, name, raw, at)
     if name in _WORD_TARGETS:
-        return Axis(name, name, (AxisValue(name, fragment, at),))
+        word = fragment if isinstance(fragment, str) and "${" not in fragment else name
+        return Axis(name, name, (AxisValue(word, fragment, at),))
     written = fragment.get("name") or fragment.get("path") or fragment.get("profile")
     if "generate" in fragment:
         written = "generated"

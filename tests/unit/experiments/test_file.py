@@ -302,6 +302,11 @@ def test_faults_traffic_and_autoscaling_are_keys_of_the_cluster(tmp_path):
     assert zone.cluster.where(("faults", "a")).endswith("axes.faults.zone.a")
 
 
+def test_a_key_whose_value_is_a_word_labels_runs_with_that_word(tmp_path):
+    experiment = load(tmp_path, "name: x\ntrace: quickstart\non_preemption: restart\n")
+    assert list(experiment.axis_values["on_preemption"]) == ["restart"]
+
+
 def test_an_axis_of_plain_values_may_still_be_called_traffic(tmp_path):
     text = "name: x\naxes: {traffic: [1, 2], faults: {target: cluster, values: {a: {f: 1}}}}\n"
     first, _ = cells(tmp_path, text + "cluster: {load: '${traffic}'}\n" + TRACE)
