@@ -15,7 +15,7 @@ class ShortestRemainingTimeArgs(ShortestJobFirstArgs):
 
 
 class ShortestRemainingTime(ShortestJobFirst):
-    """Runs the jobs with the least estimated remaining time; others are preempted and resume later.
+    """Runs the jobs with the least estimated remaining time; others are preempted and wait.
 
     With ``by: service`` the remaining time is multiplied by the job's GPUs (SRSF).
 
