@@ -157,7 +157,16 @@ def separating_column(comparison: Comparison) -> Column:
         if (column.metric, column.part) in chosen or verdicts & {"better", "worse", INCOMPARABLE}:
             return column
         differing.append(column)
-    return (differing or columns)[0]
+    # Policies that tie in the windows may differ in the jobs outside them.
+    outside = [
+        column
+        for column in columns
+        if any(
+            (one := comparison.estimate(*at, column.metric, column.part)) and one.is_contradicted
+            for at in comparison.cells
+        )
+    ]
+    return (differing or outside or columns)[0]
 
 
 def ordered(values: Sequence[str], known: Sequence[str]) -> list[str]:

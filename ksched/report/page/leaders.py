@@ -32,7 +32,7 @@ class Leaders:
     untested: tuple[str, ...] = ()
     """Those of ``open`` whose difference from the leader could not be tested."""
     overtakers: tuple[str, ...] = ()
-    """Those that are behind the leader in windows that leave jobs out, but not on the whole replay."""
+    """Those that catch up with the leader or pass it once the jobs outside the windows count."""
     after_holm: tuple[str, ...] = ()
     """Those of ``open`` whose difference from the leader is significant before the correction."""
 
@@ -75,7 +75,7 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     p_values = statistics.holm(list(unadjusted.values()))
     untold = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if not p_holm < SIGNIFICANT)
     untested = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if math.isnan(p_holm))
-    overtaking = tuple(overtakers(comparison, workload, column, best, rest))
+    overtaking = tuple(overtakers(comparison, workload, column, best, others))
     after_holm = tuple(p for p in untold if unadjusted[p] < SIGNIFICANT)
     return Leaders(best, equal, untold, excluded, untested, overtaking, after_holm)
 

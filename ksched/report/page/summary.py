@@ -176,6 +176,8 @@ def _answer(comparison: Comparison) -> str:
     if not len(comparison.frame):
         return f"No run can be paired with a finished run of {comparison.baseline}."
     if cannot_separate(comparison):
+        if _contradictions(comparison):
+            return "No difference in the windows, which leave jobs out."
         return "No difference: every metric is equal under all policies."
     if conflict := preemption_conflict(comparison):
         return f"No winner: {conflict}. Set on_preemption."

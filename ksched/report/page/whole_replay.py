@@ -25,7 +25,7 @@ def is_contradicted(comparison: Comparison, row: Row) -> bool:
 
 
 def overtakers(comparison: Comparison, workload: str, column: Column, leader: str, rivals: Iterable[str]) -> list[str]:
-    """List the rivals that are behind ``leader`` in the windows, but not on the whole replay."""
+    """List the rivals that catch up with ``leader`` or pass it once the jobs outside the windows count."""
     sign = -1 if comparison.metrics[column.metric].better == "lower" else 1
     gains = {comparison.baseline: (0.0, 0.0)}
     for policy in comparison.policies[1:]:
@@ -34,7 +34,8 @@ def overtakers(comparison: Comparison, workload: str, column: Column, leader: st
     if leader not in gains:
         return []
     measured, whole = gains[leader]
-    return [p for p in rivals if p in gains and gains[p][0] < measured and gains[p][1] >= whole]
+    differing = [p for p in rivals if gains.get(p, gains[leader]) != gains[leader]]
+    return [p for p in differing if gains[p][0] <= measured and gains[p][1] >= whole]
 
 
 def whole_sentence(comparison: Comparison, row: Row, column: Column) -> str:

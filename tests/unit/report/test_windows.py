@@ -144,6 +144,13 @@ def test_the_leader_of_the_windows_must_also_beat_the_other_policies_on_the_whol
 
 
 @pytest.mark.slow
+def test_a_tie_in_the_windows_does_not_hide_a_difference_outside_them():
+    policies, keys = {"hold": delay(before_s=1), "fifo": "Fifo"}, {"replicates": {"windows": 2, "warm_up": "50s"}}
+    text = summary.finding(evaluate(policies, 200 * np.arange(5), **keys).comparison)
+    assert "On the whole replay, fifo has 100% lower mean job wait" in text and "No policy does better" not in text
+
+
+@pytest.mark.slow
 def test_the_whole_replay_is_stated_for_each_workload():
     axes = {"cluster": {"a": {}, "b": {}}}
     text = summary.finding(hold_early_jobs({"fifo": "Fifo"}, replicates={"windows": 2}, seed=[2], axes=axes).comparison)
