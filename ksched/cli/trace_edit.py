@@ -68,6 +68,9 @@ def edit(
         raise InputError("expected KIND=COUNT", where="--node-count", hint="for example T4=20 or 'gpus == 0=50%'")
     for key, texts in (("mark_nodes", mark_nodes), ("mark_jobs", mark_jobs)):
         marks = [one for text in texts or () for one in load_documents(text, f"--{key.replace('_', '-')}")]
+        if not all(isinstance(mark.data, dict) for mark in marks):
+            hint = "write for example '{share: 30%, labels: disk=ssd}'"
+            raise InputError("expected a mapping", where=f"--{key.replace('_', '-')}", hint=hint)
         asked[key] = [validated(NodeMark if key == "mark_nodes" else JobMark, mark) for mark in marks]
     edits = validated(
         TraceEdits, Document({key: value for key, value in asked.items() if value is not None}, "options")

@@ -63,6 +63,10 @@ def nodes_of_kind(nodes: pa.Table, kind: str) -> Array:
         return np.ones(len(nodes), dtype=bool)
     named = {"name": "name", "model": "gpu_model"} | {name: name for name in ("partition", "zone", "rack", "platform")}
     columns = {name: texts_of(nodes[source]) for name, source in named.items()}
+    words = set(re.findall(r"[\w.-]+", kind.casefold()))
+    columns["name"] = texts_of(
+        pa.chunked_array([[_origin(name, words) for name in nodes["name"].to_pylist()]], pa.utf8())
+    )
     columns |= {"cpu": column(nodes, "cpu_milli") / 1000, "gpus": column(nodes, "gpu_count").astype(np.float64)}
     columns["memory"] = column(nodes, "memory_b").astype(np.float64)
     labels = [
@@ -81,6 +85,13 @@ def nodes_of_kind(nodes: pa.Table, kind: str) -> Array:
         hint = f"write a name, GPU model, partition or filter such as 'gpus > 0'; the nodes include {listed}"
         raise InputError(f"no node matches {kind!r}", hint=hint)
     return selected
+
+
+def _origin(name: str, mentioned: set[str]) -> str:
+    """Drop the suffixes that edits gave a node's name, up to a name that is ``mentioned``."""
+    while name.casefold() not in mentioned and (found := re.fullmatch(r"(.+)-(marked|more)\d*", name)):
+        name = found[1]
+    return name
 
 
 def _gone(before: pa.Table, after: pa.Table, kinds_of: Callable[[pa.Table], list[str]]) -> str:

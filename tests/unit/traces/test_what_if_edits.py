@@ -99,3 +99,16 @@ def test_the_command_takes_counts_and_marks(tmp_path):
     trace = load_trace(tmp_path / "out")
     assert kinds(trace)["cpu"] == 4
     assert trace.manifest.edits[-1].endswith("2 of 20 jobs")
+
+
+@pytest.mark.parametrize("kind", ["cpu", "name == cpu"])
+def test_a_name_selects_its_marked_and_added_nodes(kind):
+    trace = edited(mark_nodes={"share": "50%", "where": "cpu", "labels": "disk=ssd"}, node_counts={kind: "20"})
+    assert kinds(trace)["cpu"] == 20
+    assert kinds(edit_trace(trace, TraceEdits(node_counts={kind: "4"})))["cpu"] == 4
+    assert kinds(edit_trace(trace, TraceEdits(node_counts={"cpu-marked": "1"})))["cpu"] == 11
+
+
+def test_a_mark_that_is_no_mapping_gets_an_example():
+    result = CliRunner().invoke(app, ["traces", "edit", "in", "-o", "out", "--mark-nodes", "disk=ssd"])
+    assert "{share: 30%, labels: disk=ssd}" in result.output + getattr(result.exception, "hint", "")
