@@ -73,6 +73,8 @@ def boundary(
 
 def _is_better(point: Point, before: Point) -> bool:
     """Return whether more capacity shortened the queue, whatever the target's own metric did."""
+    if 0 < point.overall.unserved == before.overall.unserved:  # jobs that fit no node, however soon the others start
+        return False
     return point.overall.unserved < before.overall.unserved or point.overall.wait < 0.99 * before.overall.wait
 
 

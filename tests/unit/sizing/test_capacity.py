@@ -113,3 +113,14 @@ def test_a_job_that_never_starts_misses_the_target(tmp_path):
     found = ksched.capacity({"default": {}}, too_few, target="job_wait_p95<=1h", kind="cpu", **QUIET)
     assert found.answers["default"].value is None
     assert "1 job never started" in repr(found)
+
+
+def test_shorter_waits_are_no_progress_while_the_same_jobs_never_start():
+    levels = set()
+
+    def probe(level):
+        levels.add(level)
+        return Point([TARGET], Sample((1 / level,), 1, 1 / level), ())
+
+    assert boundary(probe, SCALE, 10, 3) is None
+    assert len(levels) == 4
