@@ -23,6 +23,8 @@ _WITH_UNIT = re.compile(r"([-+]?[\d.]+(?:e[-+]?\d+)?)\s*([a-zµ%]*)")
 _CLOCK = re.compile(r"(?:(\d+)(?:-| days? ?,? ?|d ))?(\d+):(\d\d(?:\.\d+)?)(?::(\d\d(?:\.\d+)?))?")
 _SHORT_CLOCK = r"^\d+:\d\d(\.\d+)?$"
 _RESOURCE = re.compile(r"(?!nvidia\.com/gpu$)[a-z0-9-]+(\.[a-z0-9-]+)+/[\w.-]+")
+_GRES = re.compile(r"(?:^|[,/]|gres:)gpu(?::(?!\d+(?:[,(]|$))[^:,=(]+)?(?::(\d+))?(?=[,(]|$)")
+_DECIMAL_SUFFIXES = "kMGT"
 _NO_VALUE = ("unlimited", "infinite", "partition_limit", "invalid", "unknown")
 _DEFAULT_UNIT = {"cpu": "cores", "gpu": "gpus", "duration": "s", "time": "s"}
 _MAX_AMOUNT = 2.0**60
@@ -41,7 +43,12 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, 
     if kind == "duration" and pa.types.is_duration(cells.type):
         microseconds = cells.cast(pa.duration("us"), safe=False).cast(pa.int64())
         return microseconds.to_numpy(zero_copy_only=False) / 1e6, replace(taken, unit="s")
-    if _has_units(rows, column, *_NO_VALUE):
+    if kind == "gpu" and rows.is_text(column) and matches(cells, r"(^|[,/:])gpu(:|,|$)").any():
+        rows.refuse(matches(cells, "gpu[^,]*="), column, "is not written as gpu:N or gpu:TYPE:N")
+        counts, codes = rows.parse(column, lambda cell: sum(float(count or 1) for count in _GRES.findall(cell)))
+        values, unit = np.array([*counts, np.nan])[codes], "gpus"
+        rows.note(column, "GPUs counted as in Slurm's gpu:TYPE:N; types and other resources are not read")
+    elif _has_units(rows, column, *_NO_VALUE):
         values, unit = _with_units(rows, taken), "the units of its cells"
     else:
         values = rows.numbers(column)
@@ -50,6 +57,18 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, 
     if kind != "duration":
         rows.refuse(values > _MAX_AMOUNT, column, f"is absurdly large in {unit}", taken.unit_hint("UNIT"))
     return values, replace(taken, unit=unit)
+
+
+def per_unit(rows: Rows, taken: Taken, others: Mapping[str, Array]) -> Array:
+    """Return each row's CPUs or GPUs if the column is an amount for each, such as ``mem_per_cpu``; otherwise ones."""
+    if taken.per is None:
+        return np.ones(len(rows))
+    if taken.per not in others:
+        text = f"column {taken.column} is per {taken.per.upper()}, but no column counts those"
+        hint = f"name it with --column {'nodes.' * taken.of_nodes}{taken.per}=COLUMN, or give --column {taken.option}="
+        raise InputError(text, where=rows.where, hint=hint)
+    rows.note(taken.column, f"multiplied by the number of {taken.per.upper()}s")
+    return others[taken.per] / (1000 if taken.per == "cpu" else 1)
 
 
 def duration_readings(rows: Rows, taken: Taken) -> dict[str, Array]:
@@ -119,7 +138,21 @@ def _with_units(rows: Rows, taken: Taken) -> Array:
         rows.note(column, f"numbers without a unit read as {unit}")
     short_clock = _short_clock_unit(rows, taken, text) if kind == "duration" else 0
     values, codes = rows.parse(column, lambda cell: _amount(cell.casefold(), kind, unit, short_clock), text=text)
-    return np.asarray(np.array([*values, np.nan])[codes])
+    read = np.asarray(np.array([*values, np.nan])[codes])
+    return _with_decimal_suffixes(rows, column, text, read) if kind == "memory" else read
+
+
+def _with_decimal_suffixes(rows: Rows, column: str, text: pa.Array, values: Array) -> Array:
+    """Read ``1G`` as 10^9 beside ``512Mi``, and warn if only the CPUs are written as in Kubernetes."""
+    if not matches(text, rf"\d[{_DECIMAL_SUFFIXES}]$").any():
+        return values
+    if matches(text, r"\d[KMGT]i$").any():
+        rows.note(column, "k, M, G and T read as powers of 1000, as in Kubernetes quantities")
+        for power, suffix in enumerate(_DECIMAL_SUFFIXES, 1):
+            values = np.where(matches(text, rf"\d{suffix}$"), values / 1024**power * 1000**power, values)
+    elif any(matches(rows.columns[key], r"^\d+m$").any() for key in rows.columns if "cpu" in key and rows.is_text(key)):
+        rows.note(column, "warning: 1G read as 2^30 bytes, but Kubernetes means 10^9; for that, write bytes")
+    return values
 
 
 def _short_clock_unit(rows: Rows, taken: Taken, text: pa.Array) -> float:

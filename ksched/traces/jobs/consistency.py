@@ -7,7 +7,8 @@ total. Each function uses a reading that the table settles and notes it, or refu
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -60,6 +61,43 @@ def without_placeholders(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
 def _agree(seconds: Array, expected: Array, factor: float | Array, resolution: float) -> Array:
     near = (seconds <= expected * factor) & (expected <= seconds * factor)
     return np.asarray(near | (np.abs(seconds - expected) <= resolution))
+
+
+def time_units(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, Taken]:
+    """Return the columns of bare relative times whose unit the run times or another time show not to be seconds."""
+    quiet, scale, numbers = replace(rows, notes={}), UNITS["duration"], {}
+    for name in filter(taken.__contains__, ("submit", "eligible", "start", "end", "deadline")):
+        if not pa.types.is_temporal(rows.columns[column_key(taken[name].column)].type):
+            with suppress(InputError):
+                numbers[name] = quiet.numbers(taken[name].column)
+    bare = [name for name in numbers if taken[name].unit is None]
+    stated = next((name for name in numbers if taken[name].unit in scale), None)
+    since, found = "start" if "start" in taken else "submit", {}
+    if "end" in bare and since in numbers and "run" in taken and not duration_readings(rows, taken["run"]):
+        span, run = numbers["end"] - numbers[since], amounts(quiet, taken["run"])[0]
+        known = (span > 0) & (run > 0)
+        for unit in ("s", "min", "h", "days", "ms", "us", "ns") if known.any() else ():
+            if _agree(run[known], span[known] * scale[unit], 1.1, 0).mean() >= 0.9:
+                found = dict.fromkeys(bare, (unit, taken["run"].column))
+                break
+    if not found and stated is not None:
+        unit = taken[stated].unit or "s"
+        for name in bare:  # of the two units, the one that keeps the times in order and closest together
+            sign = 1 if list(numbers).index(name) > list(numbers).index(stated) else -1
+            known = (numbers[name] > 0) & (numbers[stated] > 0)
+            gaps = {
+                one: sign * (numbers[name] * scale[one] - numbers[stated] * scale[unit])[known] for one in (unit, "s")
+            }
+            ordered = [one for one, gap in gaps.items() if (gap < 0).sum() <= 0.1 * len(gap)]
+            totals = {one: float(gaps[one].sum()) for one in ordered}
+            found[name] = (min(totals, key=totals.__getitem__, default="s"), taken[stated].column)
+    settled = {}
+    for name, (unit, source) in found.items():
+        largest = np.nanmax(numbers[name], initial=0)
+        if scale[unit] != 1 and largest < 1e11 and largest * scale[unit] < 1e9:  # larger ones are dates
+            rows.note(taken[name].column, f"unit {unit}, as {source} shows; --unit changes that")
+            settled[name] = replace(taken[name], unit=unit)
+    return settled
 
 
 def with_run_unit(rows: Rows, taken: Taken, recorded: Recorded) -> Taken:
@@ -152,24 +190,49 @@ def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: M
     """
     if "pods" not in taken or not (counts_nodes(taken["pods"]) or "tasks" in column_key(taken["pods"].column)):
         return set()
-    votes = {}
+    votes, constant = {}, set()
     for name in filter(taken.__contains__, _LARGEST_NODE):
+        if taken[name].per or column_key(taken[name].column) == "gres":  # per node by definition
+            continue
         values = amounts(replace(rows, notes={}), taken[name])[0]
-        if ((count > 1) & (values > 0)).any():
+        if len(asked := values[(count > 1) & (values > 0)]):
             votes[name] = _is_total(rows, taken[name], values, count, largest.get(name) or _LARGEST_NODE[name])
+            sizes = np.unique(count[(count > 1) & (values > 0)])
+            if votes[name] is None and name != "memory" and np.ptp(asked) == 0 and len(sizes) > 1:
+                constant.add(name)
+    if not any(votes.values()):  # one amount at every size suggests a request per node, but yields to other columns
+        votes |= dict.fromkeys(constant, False)
     usual = next((vote for vote in votes.values() if vote is not None), None)
-    if usual is None and any(re.match("n[cg]pus$|num_cores_", column_key(taken[name].column)) for name in votes):
+    if usual is None and any(
+        re.match(r"(.*\.)?n[cg]pus$|num_cores_", column_key(taken[name].column)) for name in votes
+    ):
         usual = True  # PBS and Slurm define these as totals
     over = taken["pods"].column
     for name, vote in votes.items():
         if usual is None:
             text = f"warning: read as the request of each of the {over}, which the table does not confirm"
             rows.note(taken[name].column, f"{text}; give {_TOTAL_OPTIONS}")
+        elif vote is None and name in constant:
+            text = f"warning: read as {'totals' if usual else 'per node'} like the other requests, although it is equal"
+            rows.note(taken[name].column, f"{text} for any number of {over}; --total names the totals")
+        elif vote is False and any(votes.values()) and not re.search("per_|ppn", column_key(taken[name].column)):
+            text = f"warning: read as the request of each of the {over}, although other requests are totals"
+            rows.note(taken[name].column, f"{text}; give {_TOTAL_OPTIONS}")
         elif usual if vote is None else vote:
             rows.note(taken[name].column, f"read as totals over {over}; give --total none if that is wrong")
         else:
             rows.note(taken[name].column, f"read as the request of each of the {over}; give --total if that is wrong")
     return {name for name, vote in votes.items() if (usual if vote is None else vote)}
+
+
+def warn_of_other_totals(
+    rows: Rows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float], given: Collection[str]
+) -> None:
+    """Warn of requests that look like totals, but are not among the ``given`` ones."""
+    with suppress(InputError):
+        for name in sorted(find_totals(replace(rows, notes={}), taken, count, largest) - {*given}):
+            text = f"warning: looks like totals, but is read per pod, as --total does not name it; add --total {name}"
+            rows.note(taken[name].column, text)
 
 
 def _is_total(rows: Rows, taken: Taken, values: Array, count: Array, node: float) -> bool | None:
@@ -198,4 +261,4 @@ def _is_total(rows: Rows, taken: Taken, values: Array, count: Array, node: float
     growth = np.polyfit(np.log(pods), np.log(asked), 1)[0]  # 1 for totals over equal nodes, 0 for amounts per node
     if growth > 0.5 and divisible >= 0.8 and (asked.max() > alone >= np.median(asked / pods) if alone else sizes > 2):
         return True
-    return False if np.ptp(asked) == 0 and name != "memory" else None
+    return None

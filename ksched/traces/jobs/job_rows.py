@@ -14,11 +14,11 @@ from ksched.common import limits
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency, numbering
-from ksched.traces.jobs.cells import amounts, duration_readings
+from ksched.traces.jobs.cells import amounts, duration_readings, per_unit
 from ksched.traces.jobs.clock import UNIX_S, Clock
-from ksched.traces.jobs.usual_columns import UNITS, YES, Taken, counts_nodes
-from ksched.traces.rows import Array, Rows
-from ksched.traces.schema import Quality
+from ksched.traces.jobs.usual_columns import STATES, UNITS, YES, Taken, counts_nodes
+from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.schema import EndState, Quality
 
 REQUESTS = ("cpu", "memory", "disk", "gpu")
 UNKNOWN_RUN = "run time unknown: runs until the trace ends"
@@ -34,13 +34,25 @@ class _Faulty(Exception):
         self.rows, self.reason, self.error = rows, reason, error
 
 
+class _NeverStarted(Exception):
+    """The rows of jobs that left the queue without running."""
+
+    def __init__(self, rows: Array) -> None:
+        super().__init__()
+        self.rows = rows
+
+
 def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: bool, **how: Any) -> JobRows:
     """Convert the rows; with ``drop_faulty``, without the invalid ones. ``how`` is passed to :class:`JobRows`."""
     if clock.strict:
         rows = consistency.without_placeholders(rows, taken)
+        if clock.time_format is None:
+            taken = taken | consistency.time_units(rows, taken)
     while True:
         try:
             return JobRows(rows, dict(taken), clock, **how)
+        except _NeverStarted as never:
+            rows = rows.without(never.rows, "jobs that never started")
         except _Faulty as fault:
             if not drop_faulty or fault.rows.all():
                 raise fault.error from None
@@ -80,7 +92,16 @@ class JobRows:
         limits.PODS.check(self.pods.sum(), rows.where)
         self.counts_nodes = clock.strict and "pods" in taken and counts_nodes(taken["pods"])
         self.one_per_node = (self.pods > 1) & self.counts_nodes & (self._number("max_per_node", 1) == 1)
+        hosts, unequal = numbering.host_rows(self)
+        self.pods = np.where(unequal, 1, self.pods)
         self.totals = totals if totals or not clock.strict else consistency.find_totals(rows, taken, self.pods, largest)
+        if (
+            clock.strict
+            and totals
+            and "none" not in totals
+            and not {"cpu", "memory", "gpu"} & taken.keys() <= {*totals}
+        ):
+            consistency.warn_of_other_totals(rows, taken, self.pods, largest, totals)
         self.total: dict[str, Array] = {}
         """The undivided amounts of the requests in ``totals``."""
         self.uneven: dict[int, dict[str, Array]] = {}
@@ -95,6 +116,8 @@ class JobRows:
         self.refuse(self.limit > MAX_US / US_PER_S, "time_limit", "is more than 290 years")
         self.refuse(self.think > MAX_US / US_PER_S, "think_time", "is more than 290 years")
         self.gpus, self.gpu_milli = self._gpus()
+        self.total = {name: np.where(hosts, getattr(self, name), total) for name, total in self.total.items()}
+        self.pods = np.where(hosts, 1, self.pods)
         self._numbering()
         self.gang_min = self._gang_min()
 
@@ -126,11 +149,14 @@ class JobRows:
     def _requests(self, name: str) -> Array:
         if name not in self.taken:
             return np.full(len(self.rows), np.nan)
-        cpu = None
-        if name == "memory" and self.clock.strict:
+        cpu, per = None, self.taken[name].per
+        factor = per_unit(self.rows, self.taken[name], {per: self._requests(per)} if per and per in self.taken else {})
+        if name == "memory" and self.clock.strict and per is None:
             cpu = np.maximum(self.cpu, _NODE_MILLICORES * self.one_per_node) * (self.pods if name in self.totals else 1)
         values, self.taken[name] = amounts(self.rows, self.taken[name], cpu)
         self.refuse(values < 0, name, "is negative")
+        if per is not None:
+            values = values * factor * (self.pods if name in self.totals else 1)
         if name not in self.totals:
             return values
         self.total[name], shares = values, values / self.pods
@@ -263,6 +289,7 @@ class JobRows:
                 text = "is end minus submission, so the wait was subtracted; --column run=COLUMN keeps it"
                 self.rows.note(self.taken["run"].column, text)
                 seconds = np.maximum(seconds - np.nan_to_num(self.recorded.wait), 0)
+        self._drop_never_started(seconds)
         given = ~np.isnan(seconds)
         waited = ended & ~given & ~self.started & ~self.before
         if waited.any():
@@ -273,6 +300,19 @@ class JobRows:
             self.quality[~self.has_run] |= Quality.NO_END.value
             self.changes[UNKNOWN_RUN] = int((~self.has_run).sum())
         self.last = int(max((self.submit + self.run).max(), self.end.max(initial=0)))
+
+    def _drop_never_started(self, seconds: Array) -> None:
+        """Drop cancelled jobs, and ended ones that failed or were pending, if unlike others they have no start."""
+        if not self.clock.strict or "state" not in self.taken or self.started.all() or not self.started.any():
+            return
+
+        def has(*states: EndState) -> Array:
+            words = "|".join(word for state in states for word in STATES[state].split())
+            return matches(self.texts("state"), rf"(?i)^({words})\b")
+
+        ran = self.started | self.before | (seconds > 0) & (seconds != self.recorded.span)
+        if (never := ~ran & (has(EndState.KILL) | self.ended & has(EndState.FAIL, EndState.PENDING))).any():
+            raise _NeverStarted(never)
 
     def _warn_of_seconds(self, run: Taken) -> None:
         if "s" in duration_readings(self.rows, run):

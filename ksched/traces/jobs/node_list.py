@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -10,9 +11,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
+from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import masked, table_of
-from ksched.traces.jobs.cells import amounts, extended
+from ksched.traces.jobs.cells import amounts, extended, per_unit
 from ksched.traces.jobs.clock import Clock
 from ksched.traces.jobs.placement import parsed, renamed, valid_node_name
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
@@ -47,7 +49,28 @@ def read_nodes(
         table.rows = table.rows.without_totals(taken["name"].column, ())
     if not len(table.rows):
         raise InputError("has no nodes", where=rows.where)
-    return table, taken
+    return table, taken | _totals(table, taken)
+
+
+def _totals(table: InputTable, taken: Mapping[str, Taken]) -> dict[str, Taken]:
+    """Find the columns that sum over the nodes of a row. ``total_mem`` alone may as well be that of one node."""
+    rows, count = table.rows, _whole(table.rows, taken, "count", 1)
+    keys = {name: column_key(taken[name].column) for name in ("cpu", "memory", "disk", "gpu") if name in taken}
+    named = [name for name, key in keys.items() if "total" in key and "per_" not in key]
+    if not named or (count == 1).all():
+        return {}
+    whole = [amounts(rows, taken[name])[0] / (1000 if name == "cpu" else 1) for name in named if name in ("cpu", "gpu")]
+    is_shown = bool(whole) or any("per_node" in key for key in keys.values())
+    divides = is_shown and not any((values % count > 0).any() for values in whole)
+    found = {name: replace(taken[name], is_total=True) for name in named if divides and name not in table.columns}
+    for name in named:
+        one, over = taken[name], taken["count"].column
+        if name in found:
+            text = f"read as totals and divided by {over}; --column {one.option}={one.column} reads it per node"
+        else:
+            text = f"warning: read as the size of each node; if it is a total, divide it by {over}"
+        rows.note(one.column, text)
+    return found
 
 
 def largest_node(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, float]:
@@ -58,9 +81,12 @@ def largest_node(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, float]:
 
 def _amounts(rows: Rows, taken: dict[str, Taken], *, strict: bool) -> dict[str, Array]:
     found: dict[str, Array] = {}
-    for name in filter(taken.__contains__, ("cpu", "memory", "disk", "gpu", "gpu_memory")):
-        cpu = found.get("cpu") if name == "memory" and strict else None
-        found[name], taken[name] = amounts(rows, taken[name], cpu)
+    count = _whole(rows, taken, "count", 1)
+    for name in filter(taken.__contains__, ("gpu", "cpu", "memory", "disk", "gpu_memory")):
+        factor = 1 / count if taken[name].is_total else per_unit(rows, taken[name], found)
+        cpu = found["cpu"] / np.maximum(factor, 1e-9) if name == "memory" and strict and "cpu" in found else None
+        values, taken[name] = amounts(rows, taken[name], cpu)
+        found[name] = values / count if taken[name].is_total else values * factor
     return found
 
 

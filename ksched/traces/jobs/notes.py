@@ -20,7 +20,11 @@ from ksched.traces.rows import Array
 from ksched.traces.schema import WARNING
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
-_REQUEST_WORDS = {"cpu": "cpu|core|proc(essor)?s", "memory": "mem(?!b)", "gpu": "gpu(?!.*(type|model|mem|util|spec))"}
+_REQUEST_WORDS = {
+    "cpu": "cpu|core|proc(essor)?s",
+    "memory": "mem(?!b)",
+    "gpu": r"((?<!per_)gpu|accel|(?<![a-z])[gt]res(?![a-z]))(?!.*(type|model|mem|util|spec))",
+}
 
 
 def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) -> Iterator[str]:

@@ -53,7 +53,36 @@ def job_names(jobs: JobRows) -> pa.Array:
         return pc.if_else(shared, pc.binary_join_element_wise(names, number, "_"), names)
     text = f"and are joined, so {len(job):,} rows are {nouns.count(int(job.max()) + 1, 'job', ',')}"
     jobs.rows.note(column, f"{told} {text}; --column job= makes each row a job")
+    if (again := _repeated(jobs, shared)).any():
+        text = f"warning: {nouns.count(int(again.sum()), 'row', ',')} repeating an earlier one in every column"
+        place = jobs.rows.place(int(np.flatnonzero(shared)[again.argmax()]))
+        jobs.rows.note(column, f"{text}, read as further pods of the job; remove them if they are not; first: {place}")
     return names
+
+
+def _repeated(jobs: JobRows, among: Array) -> Array:
+    """Mark those of the rows ``among`` that equal an earlier one."""
+    plain = [
+        cells for cells in jobs.rows.columns.values() if cells.type == pa.utf8() or pa.types.is_primitive(cells.type)
+    ]
+    columns = [jobs.texts("job"), *plain]
+    frame = pd.DataFrame({number: cells.filter(among).to_pandas() for number, cells in enumerate(columns)})
+    return np.asarray(frame.duplicated())
+
+
+def host_rows(jobs: JobRows) -> tuple[Array, Array]:
+    """Mark the rows of jobs that list each of their N nodes in a row, and those whose rows differ in their requests."""
+    hosts = np.zeros(len(jobs.rows), dtype=bool)
+    if not jobs.one_per_node.any() or not {"job", "node"} <= jobs.taken.keys():
+        return hosts, hosts
+    frame = pd.DataFrame({name: codes(jobs.texts(name)) for name in ("job", "attempt", "node", "cpu", "memory", "gpu")})
+    runs = frame.assign(pods=jobs.pods).groupby(["job", "attempt"])
+    distinct = runs.transform("nunique")
+    size = runs["node"].transform("size")
+    hosts = np.asarray((size == jobs.pods) & (distinct["node"] == size) & (distinct["pods"] == 1)) & jobs.one_per_node
+    if hosts.any():
+        jobs.rows.note(jobs.taken["node"].column, "a job on N nodes with N rows has one pod for each row")
+    return hosts, hosts & np.asarray(distinct[["cpu", "memory", "gpu"]].max(axis=1) > 1)
 
 
 def parts(jobs: JobRows) -> Array:

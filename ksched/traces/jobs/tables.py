@@ -22,24 +22,11 @@ from ksched.traces.jobs.placement import (
     renamed,
     valid_node_name,
 )
-from ksched.traces.jobs.usual_columns import YES
+from ksched.traces.jobs.usual_columns import STATES, YES
 from ksched.traces.nodes import valid_label
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.rows import Array
 from ksched.traces.schema import CONSTRAINTS, PODS, USAGE, WORKLOADS, ConstraintOp, EndState, WorkloadKind
-
-STATES = {
-    EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated",
-    EndState.FAIL: "fail failed failure error out_of_memory out_of_me oom",
-    EndState.KILL: "kill killed cancelled canceled aborted deleted",
-    EndState.EVICT: "evict evicted preempted interrupted requeued resizing",
-    EndState.LOST: "lost",
-    EndState.TIMEOUT: "timeout timed_out deadline",
-    EndState.NODE_FAIL: "node_fail boot_fail",
-    EndState.RUNNING: "running suspended completing",
-    EndState.PENDING: "pending waiting queued ready",
-}
-"""Words for how a job ended, in any case."""
 
 
 def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[str, pa.Table]:

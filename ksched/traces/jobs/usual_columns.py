@@ -11,6 +11,7 @@ from typing import Literal
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError, nearest
 from ksched.traces.rows import Rows, matches
+from ksched.traces.schema import EndState
 
 Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration"]
 
@@ -31,6 +32,19 @@ UNITS["time"]["excel"] = 86400
 
 YES = ("yes", "true", "1", "spot", "low", "preemptible")
 """Words for yes, in any case."""
+
+STATES = {
+    EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated",
+    EndState.FAIL: "fail failed failure error out_of_memory out_of_me oom",
+    EndState.KILL: "kill killed cancelled canceled aborted deleted",
+    EndState.EVICT: "evict evicted preempted interrupted requeued resizing",
+    EndState.LOST: "lost",
+    EndState.TIMEOUT: "timeout timed_out deadline",
+    EndState.NODE_FAIL: "node_fail boot_fail",
+    EndState.RUNNING: "running suspended completing",
+    EndState.PENDING: "pending waiting queued ready",
+}
+"""Words for how a job ended, in any case."""
 
 _WRITTEN = {"us": "µs", "cpus": "cores"}
 
@@ -53,7 +67,10 @@ CPU = (
     "cores cpus vcpus vcpu ncpus cpu_num num_cpu num_cpus cpu_count cpu_cores cpu_request cpu_req req_cpu cpu_requests "
     "num_cores ncores processors total_cpus total_cores cpus_per_node cores_per_node"
 )
-MEMORY = "mem ram memory_request mem_request mem_req req_mem memory_requests mem_size total_mem mem_per_node"
+MEMORY = (
+    "mem ram memory_request mem_request mem_req req_mem memory_requests mem_size total_mem total_memory mem_per_node "
+    "mem_per_cpu memory_per_cpu mem_per_core memory_per_core"
+)
 GPU = (
     "gpus gpu_num num_gpu num_gpus number_of_gpus gpu_count ngpus gpu_request gpu_req gpu_requests nvidia.com/gpu "
     "total_gpus gpus_per_node"
@@ -69,27 +86,28 @@ JOB_COLUMNS = (
     _meaning("role", "text", "what the row's pods do within the job: worker, ps ..."),
     _meaning("submit", "time", "when it was submitted", "submit_time submitted submitted_time submission_time "
              "submitted_at time_submit arrival arrival_time arrived creation_time created created_at create_time "
-             "queued_timestamp timestamp time"),
+             "queued_timestamp creation_timestamp qtime timestamp time"),
     _meaning("eligible", "time", "when a hold ended; a replay submits it then", "eligible_time time_eligible"),
     _meaning("start", "time", "when it started", "start_time started started_at time_start launch_time begin "
-             "starting_time start_timestamp scheduled_time"),
+             "starting_time start_timestamp scheduled_time stime"),
     _meaning("end", "time", "when it ended; empty or 0: it had not, or it is not recorded", "end_time ended ended_at "
              "time_end finish_time finished finished_at completion_time deletion_time deleted stop_time "
-             "end_timestamp complete"),
+             "end_timestamp deletion_timestamp complete"),
     _meaning("run", "duration", "how long it ran once it had started", "run_time runtime duration elapsed "
-             "elapsed_time service_time execution_time exec_time length lifetime wall_clock realtime"),
+             "elapsed_time service_time execution_time exec_time length lifetime wall_clock realtime "
+             "resources_used.walltime"),
     _meaning("pods", "number", "how many equal pods the row stands for, or how many nodes", "num_pods replicas "
              "instances num_instances instance_num inst_num worker_num num_workers workers num_replicas "
-             f"{NODE_COUNT} num_tasks tasks"),
+             f"{NODE_COUNT} nodect resource_list.nodect num_tasks tasks"),
     _meaning("gang_min", "number", "the fewest pods of the job that run together; makes it a gang", "min_member"),
     _meaning("cpu", "cpu", "CPU a pod asks for", CPU + " num_cores_alloc num_cores_req processors_req cpus_req "
-             "ppn requested_number_of_processors"),
-    _meaning("memory", "memory", "memory a pod asks for", MEMORY),
+             "ppn requested_number_of_processors resource_list.ncpus"),
+    _meaning("memory", "memory", "memory a pod asks for", MEMORY + " resource_list.mem"),
     _meaning("cpu_used", "cpu", "CPU a pod used on average", "used_cpu"),
     _meaning("memory_used", "memory", "memory a pod used on average", "used_memory mem_used used_mem"),
     _meaning("disk", "memory", "local disk a pod asks for", "disk_request storage ephemeral_storage"),
     _meaning("gpu", "gpu", "GPUs a pod asks for: whole ones, or a share of one", GPU + " num_gpus_alloc "
-             "num_gpus_req gpus_req"),
+             "num_gpus_req gpus_req resource_list.ngpus gres"),
     _meaning("gpu_model", "text", "models it may run on, with | between them", GPU_MODEL),
     _meaning("user", "text", "who submitted it", "user_id username user_name owner id_user submitter"),
     _meaning("tenant", "text", "organisation or group of the user", "group group_id organization organisation org "
@@ -103,7 +121,8 @@ JOB_COLUMNS = (
     _meaning("max_per_node", "number", "most of its pods on one node", "max_instance_per_node"),
     _meaning("deadline", "time", "when it should be done", "due due_date"),
     _meaning("time_limit", "duration", "the user's own estimate or limit of the run time", "timelimit walltime "
-             "wall_time requested_time req_time requested_runtime estimated_runtime estimate wallclock_req"),
+             "wall_time requested_time req_time requested_runtime estimated_runtime estimate wallclock_req "
+             "resource_list.walltime"),
     _meaning("state", "text", "how it ended", "status end_state final_state exit_status phase job_state"),
     _meaning("after", "text", "jobs that must end first, with | or ; between them", "depends_on dependencies deps "
              "dependency preceding_job"),
@@ -125,7 +144,7 @@ NODE_COLUMNS = (
     _meaning("memory", "memory", "memory that pods may request", MEMORY + " cap_mem memory_capacity mem_capacity "
              "real_memory"),
     _meaning("disk", "memory", "local disk that pods may request", "storage disk_size"),
-    _meaning("gpu", "gpu", "whole GPUs", GPU + " cap_gpu gpu_capacity gpu_capacity_num"),
+    _meaning("gpu", "gpu", "whole GPUs", GPU + " cap_gpu gpu_capacity gpu_capacity_num gres"),
     _meaning("gpu_model", "text", "their model", GPU_MODEL + " model"),
     _meaning("gpu_memory", "memory", "memory of each GPU", "gpu_mem single_gpu_mem"),
     _meaning("max_pods", "number", "pod slots; without it 110", "pod_slots pods slots"),
@@ -154,6 +173,15 @@ class Taken:
     meaning: Meaning
     column: str
     unit: str | None = None
+    is_total: bool = False
+    """Whether a column of the node table sums over the nodes of its row."""
+
+    @property
+    def per(self) -> str | None:
+        """The resource for each unit of which the column gives an amount: "cpu" for ``mem_per_core``."""
+        found = re.search(r"per_?(cpu|core|gpu)", column_key(self.column))
+        resource = found[1].replace("core", "cpu") if found else None
+        return resource if self.meaning.name in ("cpu", "memory") and resource != self.meaning.name else None
 
     @property
     def of_nodes(self) -> bool:
@@ -225,6 +253,10 @@ def _is_plausible(rows: Rows, name: str, column: str) -> bool:
         return bool(matches(rows.text(column), "=").any())
     if (name, column) == ("task", "index"):  # rather than the row numbers of a data frame
         return len(rows.text(column).unique()) < len(rows)
+    if column == "gres":  # rather than other generic resources alone
+        return bool(matches(rows.text(column), r"\bgpu\b").any())
+    if column == "accelerator":  # a model rather than a count
+        return not matches(rows.text(column).drop_null(), r"^\d\d?$").all()
     if column in ("complete", "eligible"):  # rather than yes or no
         return bool(matches(rows.text(column), r"\d\d").any())
     return True
