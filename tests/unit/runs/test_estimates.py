@@ -88,9 +88,11 @@ class Observer:
 
     name = "Observer"
     job_stage = "admit"
+    reads_completed_jobs = True
 
     def plan_jobs(self, plan, jobs, nodes):
         values = {name: getattr(jobs, name) for name in dir(jobs) if not name.startswith("_")}
+        values["completed_run_s"] = jobs.completed.run_s
         seen = {name: value.tolist() for name, value in values.items() if isinstance(value, np.ndarray)}
         pods = [repr(jobs.pod(row).pod) for row in range(len(jobs))]
         SEEN.append({"now_s": plan.now_s, "objects": pods, "free": nodes.free("cpu").tolist(), **seen})
