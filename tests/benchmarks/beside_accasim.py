@@ -60,6 +60,7 @@ def write_layout(fields: list[list[str]], processors: int, layout: str, folder: 
 def through_ksched(policy: str, layout: str, processors: int, folder: Path) -> tuple[pd.DataFrame, float]:
     """Return the table ``jobs`` of a replay, and its CPU seconds."""
     replay = {"mode": "timestamp", "expand": "pods", "estimates": "requested", "max_pods": processors}
+    replay["decisions"] = "none"
     experiment = {
         "name": "log",
         "policy": {"score": {"FirstFit": 1}, "plugins": list(POLICIES[policy]), "args": POLICIES[policy]},

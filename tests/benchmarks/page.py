@@ -16,15 +16,20 @@ BACKLOG_PLOT = DOCS / "images" / "backlog-cost.svg"
 SIZES = ("500", "1000", "5000")
 
 REPLAY_ROWS = {
-    "burst-1000": "burst of 1,000 jobs, every attempt recorded",
-    "burst-1000-own-policy": "the same with a user's Score plugin",
-    "burst-1000-full-model": "the same with `full_model: true`",
-    "burst-1000-counted": "burst of 1,000 jobs, repeats counted",
-    "burst-10000-counted": "burst of 10,000 jobs, repeats counted",
     "philly": "Philly, 82,247 jobs on 552 nodes",
-    "philly-contended": "Philly with a median wait of {median_wait_s:,} s, repeats counted",
-    "million": "Alibaba 2018, 1,000,805 pods on 4,034 nodes",
-    "quickstart": "the baseline's quickstart, nine runs and the report",
+    "philly-all": "the same with every decision stored",
+    "philly-contended": "the same jobs on 46 nodes",
+    "million": "Alibaba 2018 on 4,034 nodes",
+    "steady": "jobs of 288 shapes on 200 nodes",
+    "steady-more-jobs": "ten times the jobs",
+    "steady-more-nodes": "ten times the nodes",
+    "mixed": "such jobs overloading 50 nodes",
+    "mixed-own-policy": "the same with README's policy, which is not `node_local`",
+    "burst-1000-none": "burst of 1,000 jobs",
+    "burst-10000-none": "ten times the jobs",
+    "burst-1000-all": "burst of 1,000 jobs with every decision stored",
+    "burst-1000-full-model": "the same with `full_model: true`",
+    "quickstart": "the quickstart, runs and report",
 }
 
 KUBE_SCHEDULER: dict[str, tuple[int, int | None]] = {
@@ -86,25 +91,17 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
 
 
 def _replays(figures: dict[str, Any]) -> str:
-    def cost(name: str, run: dict[str, float] | None) -> str:
-        if run is None:
-            return ""
-        # A process inherits the peak memory of the benchmark that starts it, which exceeds that of a burst.
-        return f"{run['cpu_s']:,.1f} s" + ("" if name.startswith("burst") else f", {run['memory_mib']:,} MiB")
-
     def row(name: str) -> list[str]:
-        before, now = figures[name].get("baseline"), figures[name]["current"]
-        ratio = f"{before['cpu_s'] / now['cpu_s']:.1f}" if before else ""
+        run = figures[name]
         return [
-            REPLAY_ROWS[name].format(**figures[name]),
-            f"{figures[name]['attempts']:,}",
-            cost(name, before),
-            cost(name, now),
-            ratio,
+            REPLAY_ROWS[name],
+            f"{run['pods']:,}",
+            f"{run['attempts']:,}",
+            f"{run['cpu_s']:,.1f} s",
+            f"{run['memory_mib']:,} MiB",
         ]
 
-    names = [name for name in REPLAY_ROWS if name in figures]
-    return _table(["workload", "attempts", figures["baseline"], "this version", "speed-up"], map(row, names))
+    return _table(["workload", "pods", "attempts", "CPU time", "peak memory"], map(row, REPLAY_ROWS))
 
 
 def _upstream(name: str) -> list[str]:
@@ -131,11 +128,10 @@ def plot(figures: dict[str, Any]) -> str:
 def backlog_plot(figures: dict[str, Any]) -> str:
     """Draw the cost of a burst against its number of jobs."""
     points = []
-    for name, runs in figures.items():
-        if burst := re.fullmatch(r"burst-(\d+)(-counted)?", name):
-            labels = {"baseline": figures["baseline"], "current": "repeats counted" if burst[2] else "every attempt"}
-            points += [(label, int(burst[1]), runs[key]["cpu_s"]) for key, label in labels.items() if key in runs]
-    return _log_log(BACKLOG_PLOT.stem, points, "run", "jobs in the burst", "CPU time of the command, s")
+    for name, run in figures.items():
+        if burst := re.fullmatch(r"burst-(\d+)-(none|all)", name):
+            points.append((burst[2], int(burst[1]), run["cpu_s"]))
+    return _log_log(BACKLOG_PLOT.stem, points, "decisions", "jobs in the burst", "CPU time of the command, s")
 
 
 def _log_log(name: str, points: list[tuple[str, int, float]], legend: str, x: str, y: str) -> str:

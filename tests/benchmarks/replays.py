@@ -1,9 +1,9 @@
-"""Measure whole replays against an earlier commit, and rewrite their table and plot in docs/performance.md.
+"""Measure whole replays, and rewrite their table and plot in docs/performance.md.
 
-    KSCHED_DATA=DIR python tests/benchmarks/replays.py [--baseline COMMIT] [--only NAME ...]
+    KSCHED_DATA=DIR python tests/benchmarks/replays.py [--only NAME ...] [--baseline COMMIT]
 
-Both versions run each workload in turn, as a command with one worker, on the same stored trace. A figure is the CPU
-time of the whole process, including start-up. The baseline needs about 45 minutes, mostly for the million pods.
+Each workload runs as a command with one worker on a stored trace. A figure is the CPU time of the whole process,
+including start-up. With ``--baseline``, that commit runs each workload first; its figures are printed, not stored.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -26,43 +25,36 @@ import page
 
 ROOT = Path(__file__).resolve().parents[2]
 CONTENDED_NODES = 46
-LEAST_PODS = """
-import numpy as np
-
-class LeastPods:
-    name = "LeastPods"
-    node_local = True
+BUSY_FIRST = """
+class BusyFirst:
+    name = "BusyFirst"
 
     def score(self, cycle, pod, nodes):
-        return 100 * np.maximum(nodes.free("pods"), 0) // np.maximum(nodes.allocatable("pods"), 1)
+        return 100 * (nodes.free("cpu") < nodes.allocatable("cpu"))
 """
 
 
 class Workload(NamedTuple):
     trace: str
-    replay: dict = {}  # noqa: RUF012
+    decisions: str = "none"
     policy: dict = {}  # noqa: RUF012
     cluster: dict = {}  # noqa: RUF012
-    baseline: bool = True
-    """Whether the baseline can run it in reasonable time."""
-    repeats: int = 3
-    """Runs of the current version; the median counts."""
 
 
-COUNTED = {"decisions": "counted"}
 WORKLOADS = {
-    **{f"burst-{jobs}": Workload(f"burst-{jobs}") for jobs in (250, 500, 1000)},
-    "burst-3000": Workload("burst-3000", baseline=False, repeats=1),
-    **{
-        f"burst-{jobs}-counted": Workload(f"burst-{jobs}", COUNTED, baseline=False, repeats=3 if jobs <= 1000 else 1)
-        for jobs in (250, 1000, 3000, 10000)
-    },
-    "burst-1000-own-policy": Workload("burst-1000", policy={"score": {"least_pods.py:LeastPods": 1}}, baseline=False),
-    "burst-1000-full-model": Workload("burst-1000", cluster={"full_model": True}, baseline=False),
-    "philly": Workload("philly", repeats=1),
-    "philly-contended": Workload("philly-contended", COUNTED, baseline=False, repeats=1),
-    "quickstart": Workload("quickstart", repeats=1),
-    "million": Workload("million", repeats=1),
+    **{f"burst-{jobs}-none": Workload(f"burst-{jobs}") for jobs in (250, 1000, 3000, 10000)},
+    **{f"burst-{jobs}-all": Workload(f"burst-{jobs}", "all") for jobs in (250, 1000, 3000)},
+    "burst-1000-full-model": Workload("burst-1000", "all", cluster={"full_model": True}),
+    "mixed": Workload("mixed-4000-50"),
+    "mixed-own-policy": Workload("mixed-4000-50", policy={"score": {"busy_first.py:BusyFirst": 1}}),
+    "steady": Workload("mixed-20000-200"),
+    "steady-more-jobs": Workload("mixed-200000-200"),
+    "steady-more-nodes": Workload("mixed-20000-2000"),
+    "philly": Workload("philly"),
+    "philly-all": Workload("philly", "all"),
+    "philly-contended": Workload("philly-contended"),
+    "million": Workload("million"),
+    "quickstart": Workload("quickstart"),
 }
 
 
@@ -80,20 +72,37 @@ def command(source: Path, folder: Path, *arguments: object) -> dict[str, float]:
     return {"cpu_s": round(usage.ru_utime + usage.ru_stime, 2), "memory_mib": usage.ru_maxrss // 1024}
 
 
+def burst(jobs: int) -> tuple[pd.DataFrame, pd.DataFrame]:
+    """Return jobs that arrive within a minute, and ten nodes."""
+    random = np.random.default_rng(1)
+    table = pd.DataFrame({"job": range(jobs), "submit_time": np.sort(random.uniform(0, 60, jobs)).round(2)})
+    table["cpus"], table["memory_gib"] = random.choice([1, 2, 4, 8], jobs), random.choice([2, 4], jobs)
+    table["duration"] = random.uniform(60, 600, jobs).round(2)
+    return table, pd.DataFrame({"name": [f"n{i}" for i in range(10)], "cpus": 16, "memory_gib": 64})
+
+
+def mixed(jobs: int, nodes: int) -> tuple[pd.DataFrame, pd.DataFrame]:
+    """Return jobs of 288 shapes and nodes of four kinds. The jobs overload 50 nodes, and do not wait on 200."""
+    random, rows = np.random.default_rng(1), np.arange(nodes)
+    table = pd.DataFrame({"job": range(jobs), "submit": random.exponential(3.3, jobs).cumsum().round(3)})
+    table["cpu"], table["mem_gb"] = random.choice([0.5, 1, 2, 3, 4, 6, 8, 12, 16], jobs), random.integers(1, 33, jobs)
+    table["run"] = random.lognormal(6, 1, jobs).round(3)
+    sizes = {"cpu": np.where(rows % 2, 32, 16), "mem_gb": np.where(rows % 3, 64, 128)}
+    return table, pd.DataFrame({"name": [f"n{i:02}" for i in rows], **sizes})
+
+
 def prepare_trace(name: str, source: Path, folder: Path) -> None:
-    """Store a trace with the baseline, so that both versions can read it."""
+    """Store a trace with the ksched of a source tree."""
 
     def traces(*arguments: object, output: str = name) -> None:
         if not (folder / output).exists():
             command(source, folder, "traces", *arguments, "-o", output)
 
-    if name.startswith("burst"):
-        jobs, random = int(name.partition("-")[2]), np.random.default_rng(1)
-        table = pd.DataFrame({"job": range(jobs), "submit_time": np.sort(random.uniform(0, 60, jobs)).round(2)})
-        table["cpus"], table["memory_gib"] = random.choice([1, 2, 4, 8], jobs), random.choice([2, 4], jobs)
-        table["duration"] = random.uniform(60, 600, jobs).round(2)
-        table.to_csv(folder / "jobs.csv", index=False)
-        (folder / "nodes.csv").write_text("name,cpus,memory_gib\n" + "".join(f"n{i},16,64\n" for i in range(10)))
+    kind, *sizes = name.split("-")
+    if kind in ("burst", "mixed"):
+        jobs, nodes = (burst if kind == "burst" else mixed)(*map(int, sizes))
+        jobs.to_csv(folder / "jobs.csv", index=False)
+        nodes.to_csv(folder / "nodes.csv", index=False)
         traces("import", "jobs.csv", "--nodes", "nodes.csv")
     elif name == "million":
         traces("convert", "alibaba-2018", output="hour")
@@ -103,26 +112,30 @@ def prepare_trace(name: str, source: Path, folder: Path) -> None:
         traces("edit", "philly", "--nodes", CONTENDED_NODES)
 
 
-def measure(name: str, baseline: Path, folder: Path) -> dict:
-    workload = WORKLOADS[name]
+def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.DataFrame]:
+    """Return the cost of a workload with the ksched of a source tree, and its schedule."""
+    workload, results = WORKLOADS[name], folder / f"{name}.{'current' if source == ROOT else 'baseline'}"
     if name == "quickstart":
-        arguments = ["compare", baseline / "experiments" / "quickstart" / "experiment.yaml"]
+        arguments = ["compare", source / "experiments" / "quickstart" / "experiment.yaml"]
     else:
-        prepare_trace(workload.trace, baseline, folder)
-        trace = {"path": workload.trace, "replay": {"mode": "timestamp", **workload.replay}}
+        prepare_trace(workload.trace, source, folder)
+        # A baseline may not know "none".
+        decisions = "counted" if source != ROOT and workload.decisions == "none" else workload.decisions
+        expand = "workloads" if name == "million" else "pods"
+        trace = {"path": workload.trace, "replay": {"mode": "timestamp", "expand": expand, "decisions": decisions}}
         experiment = {"name": name, "axes": {"policy": {"policy": workload.policy}, "seed": [1]}, "trace": trace}
         (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"cluster": workload.cluster}))
         arguments = ["run", "experiment.yaml"]
-    figures = {}
-    if workload.baseline:
-        figures["baseline"] = command(baseline, folder, *arguments, "-j", 1, "-o", f"{name}.baseline")
-    runs = [command(ROOT, folder, *arguments, "-j", 1, "-o", f"{name}.{i}") for i in range(workload.repeats)]
-    figures["current"] = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
-    pods = schedule(folder / f"{name}.0")
-    figures["attempts"] = int(pods["attempts"].sum())
-    figures["median_wait_s"] = round((pods["t_scheduled_us"] - pods["t_create_us"]).median() / 1e6)
-    if workload.baseline:
-        figures["same_schedule"] = pods.equals(schedule(folder / f"{name}.baseline"))
+    return command(source, folder, *arguments, "-j", 1, "-o", results), schedule(results)
+
+
+def measure(name: str, baseline: Path | None, folder: Path) -> dict[str, float]:
+    before = baseline and replay(name, baseline, folder)
+    figures, pods = replay(name, ROOT, folder)
+    figures["pods"], figures["attempts"] = len(pods), int(pods["attempts"].sum())
+    print(name, figures, flush=True)
+    if before:
+        print("  baseline:", before[0], "same schedule:", pods.equals(before[1]), flush=True)
     return figures
 
 
@@ -134,21 +147,20 @@ def schedule(results: Path) -> pd.DataFrame:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--baseline", default="4043fc3", metavar="COMMIT")
     parser.add_argument("--only", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), metavar="NAME")
+    parser.add_argument("--baseline", metavar="COMMIT")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
-        folder, baseline = Path(scratch), Path(scratch) / "baseline"
-        archive = subprocess.check_output(["git", "archive", "--prefix=baseline/", options.baseline], cwd=ROOT)
-        subprocess.run(["tar", "-x"], input=archive, cwd=folder, check=True)
-        for source in (baseline, ROOT):
+        folder, baseline = Path(scratch), options.baseline and Path(scratch) / "baseline"
+        if baseline:
+            archive = subprocess.check_output(["git", "archive", "--prefix=baseline/", options.baseline], cwd=ROOT)
+            subprocess.run(["tar", "-x"], input=archive, cwd=folder, check=True)
+        for source in filter(None, (baseline, ROOT)):
             subprocess.run([sys.executable, "-m", "compileall", "-q", "ksched", "plugins"], cwd=source, check=True)
-        (folder / "least_pods.py").write_text(LEAST_PODS)
+        (folder / "busy_first.py").write_text(BUSY_FIRST)
         for name in options.only:
             figures = measure(name, baseline, folder)
-            print(name, figures, flush=True)
-            stored = page.read(page.REPLAYS) | {"baseline": options.baseline, name: figures}
-            page.REPLAYS.write_text(json.dumps(stored, indent=2) + "\n")
+            page.REPLAYS.write_text(json.dumps(page.read(page.REPLAYS) | {name: figures}, indent=2) + "\n")
     page.write()
 
 
