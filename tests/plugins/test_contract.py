@@ -47,7 +47,10 @@ VARIANTS: list[tuple[str, dict[str, Any]]] = [
 ]
 
 QUOTAS = [{"coveredResources": ["cpu"], "flavors": [{"resources": [{"name": "cpu", "nominalQuota": 4}]}]}]
-NEEDED: dict[str, dict[str, Any]] = {"Kueue": {"clusterQueues": {"a": {"resourceGroups": QUOTAS}}}}
+NEEDED: dict[str, dict[str, Any]] = {
+    "Kueue": {"clusterQueues": {"a": {"resourceGroups": QUOTAS}}},
+    "TopologyAware": {"levels": ["zone", "node"], "preferred": "zone"},
+}
 """Arguments of plugins that do nothing without."""
 
 CHECKS = [

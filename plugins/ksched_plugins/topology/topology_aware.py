@@ -81,6 +81,11 @@ class TopologyAwareArgs(LevelArgs):
         return self
 
 
+@lru_cache(maxsize=1024)
+def _constraint(levels: tuple[str, ...], asked: tuple[tuple[str, str], ...]) -> Constraint:
+    return constraint_of(dict(asked), levels)
+
+
 class TopologyAware:
     """Places each gang in as few blocks, racks and hosts as it asks for, whichever policy decides when it starts.
 
@@ -101,7 +106,7 @@ class TopologyAware:
         self.topology_levels = args.levels or read_levels(args.file, args.topology)
         self.required_node_labels = tuple(level for level in self.topology_levels if level != "node")
         self.required_level = next((one.required for one in (args, *args.rules) if one.required), None)
-        self._parse = lru_cache(maxsize=1024)(lambda asked: constraint_of(dict(asked), self.topology_levels))
+        self._parse = partial(_constraint, tuple(self.topology_levels))
         try:
             for one in (args, *args.rules):
                 self._parse(one.asked)
