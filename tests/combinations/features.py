@@ -896,7 +896,8 @@ def history(s, rng):
 
 @feature(0.06, needs="direct")
 def untimed(s, rng):
-    if "estimates" not in s.replay and not s.has("checkpoints", "gang_scheduling", "kueue", "job_overheads"):
+    timed = ("checkpoints", "gang_scheduling", "kueue", "job_overheads", "domain_counts")
+    if "estimates" not in s.replay and not s.has(*timed):
         inflate = {"mode": "inflate", "resource": "cpu", "ratio": 2, "batch": rng.choice([1, 4])}
         s.replay = rng.choice([inflate, {"mode": "snapshot"}])
         s.configure(kubelet={"enabled": rng.random() < 0.5})

@@ -38,6 +38,12 @@ def run_half(original, progress, pod, work, run_ns):
     return original(progress, pod, work, run_ns // 2)
 
 
+def exit_early(original, rows, row):
+    original(rows, row)
+    row.exit.cancel()
+    row.exit = rows._kernel.call_later(10**9, rows._exit, row)
+
+
 def ignore_gangs(original, metadata, workload, name):
     return {key: value for key, value in original(metadata, workload, name).items() if "gang" not in key}
 
@@ -61,7 +67,10 @@ BUGS = {
     "taints are ignored": Bug(
         "placement", "taints", "ksched_plugins.kubernetes.taint_toleration.TaintToleration.filter", do_nothing
     ),
-    "pods run half their time": Bug("work", "", "ksched.cluster.kubelet.execution.progress.Progress.start", run_half),
+    "pods run half their time": Bug(
+        "work", "apiserver_latency", "ksched.cluster.kubelet.execution.progress.Progress.start", run_half
+    ),
+    "rows end after a second": Bug("work", "", "ksched.runs.direct.rows.Rows._start", exit_early),
     "the direct path never syncs Jobs": Bug("paths", "direct", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
     "a flavor's labels are ignored": Bug(
