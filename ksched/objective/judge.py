@@ -36,6 +36,8 @@ class Judge:
 
     def __init__(self, problem: Problem) -> None:
         self._problem, self._inputs = problem, Inputs()
+        self.notes: list[str] = []
+        """What the import of the workloads inferred, changed or left out."""
         self._workloads = Workloads(problem.folder, problem.data)
         experiment = self._inputs.experiment(problem.keys, CALLER)
         known = checked_metrics(experiment, pickle.loads(problem.functions))
@@ -58,6 +60,7 @@ class Judge:
 
     def _simulate(self, experiment: Experiment, label: str, *, keeps_traces: bool = False) -> Grid:
         plan = make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads)
+        self.notes = [note for one in plan.imports.values() for note in one.notes]
         runs = []
         for planned in plan.runs:
             cells = [cell for cell in planned.cells if cell[SEED] in self._problem.seeds]

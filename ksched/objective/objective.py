@@ -60,6 +60,7 @@ class Objective:
 
     Attributes:
         direction: "minimize" or "maximize".
+        notes: What the import of the workload inferred, changed or left out. They are also printed.
         seeds: The seeds that candidates are measured on.
 
     Raises:
@@ -121,7 +122,8 @@ class Objective:
                 memory_limit=memory,
             )
         )
-        self._workers.start()
+        self.notes = self._workers.start()
+        sys.stderr.writelines(f"trace: {note}\n" for note in self.notes)
 
     def _set_up(self, problem: Problem) -> None:
         self._problem, self._id, self._workers = problem, uuid.uuid4().hex, Workers(problem)
@@ -135,7 +137,7 @@ class Objective:
             raise InputError("no seeds are held out", where=CALLER, hint="pass holdout=2, for example")
         if self._held_out is None:
             other = object.__new__(Objective)
-            other.direction, other._held_out_seeds = self.direction, ()
+            other.direction, other.notes, other._held_out_seeds = self.direction, self.notes, ()
             other._set_up(replace(self._problem, seeds=self._held_out_seeds))
             self._held_out = other
         return self._held_out

@@ -28,7 +28,7 @@ _PACKAGE = str(Path(__file__).parents[1]) + os.sep
 
 
 def serve(client: Connection) -> None:
-    """Answer a problem with None or its error, then each candidate with an outcome or an error text."""
+    """Answer a problem with its import notes or its error, then each candidate with an outcome or an error text."""
     problem: Problem = client.recv()
     os.chdir(problem.folder)
     sys.path[:] = problem.import_path
@@ -43,7 +43,7 @@ def serve(client: Connection) -> None:
         return
     gc.collect()
     gc.freeze()  # a collection in a child would copy every page
-    client.send(None)
+    client.send(judge.notes)
     while (candidate := client.recv()) is not None:
         with tempfile.TemporaryDirectory(prefix="ksched-", ignore_cleanup_errors=True) as scratch:
             folder = Path(scratch).resolve()

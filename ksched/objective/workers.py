@@ -25,6 +25,7 @@ class _Worker:
     def __init__(self, problem: Problem) -> None:
         self.connection, theirs = Pipe()
         self.is_ready = False
+        self.notes: list[str] = []
         command = [sys.executable, "-P", "-m", "ksched.objective.server", str(theirs.fileno())]
         environment = os.environ | _ENVIRONMENT | {"PYTHONPATH": os.pathsep.join(problem.import_path)}
         with theirs:
@@ -38,12 +39,12 @@ class _Worker:
         """Raise InputError if the workloads cannot be loaded or the baseline fails."""
         if not self.is_ready:
             try:
-                error = self.connection.recv()
+                answer = self.connection.recv()
             except (EOFError, OSError):
-                error = InputError("a worker process crashed during start-up", where=CALLER, hint="see its output")
-            if error is not None:
-                raise error
-            self.is_ready = True
+                answer = InputError("a worker process crashed during start-up", where=CALLER, hint="see its output")
+            if isinstance(answer, Exception):
+                raise answer
+            self.is_ready, self.notes = True, answer
 
 
 def _stop(connection: Connection, process: subprocess.Popen[bytes], owner: int) -> None:
@@ -65,8 +66,8 @@ class Workers:
         self._idle: list[_Worker] = []
         self._lock = threading.Lock()
 
-    def start(self) -> None:
-        """Start one worker and wait until it is ready."""
+    def start(self) -> list[str]:
+        """Start one worker, wait until it is ready, and return the notes of the workloads' import."""
         worker = self._take()
         try:
             worker.await_start()
@@ -74,6 +75,7 @@ class Workers:
             worker.stop()
             raise
         self._idle.append(worker)
+        return worker.notes
 
     def _take(self) -> _Worker:
         with self._lock:

@@ -198,3 +198,10 @@ def test_a_metric_of_ones_own_may_be_maximized(tmp_path):
         assert objective.direction == "maximize"
         assert objective("BestFit").value == (result.table("jobs")["wait_s"] == 0).sum()
         assert objective(Picky).value == -math.inf
+
+
+@pytest.mark.slow
+def test_the_notes_of_the_import_are_shown(capsys):
+    with ksched.Objective(JOBS.assign(colour="red"), nodes=NODES) as objective:
+        assert any("colour" in note for note in objective.notes)
+    assert "colour" in capsys.readouterr().err
