@@ -44,8 +44,11 @@ def exit_early(original, rows, row):
     row.exit = rows._kernel.call_later(10**9, rows._exit, row)
 
 
-def ignore_gangs(original, metadata, workload, name):
-    return {key: value for key, value in original(metadata, workload, name).items() if "gang" not in key}
+def ignore_gangs(original, metadata, workloads, names):
+    return [
+        tuple({key: value for key, value in part.items() if "gang" not in key} for part in parts)
+        for parts in original(metadata, workloads, names)
+    ]
 
 
 def end_early(original, end):
@@ -76,7 +79,7 @@ BUGS = {
     "a flavor's labels are ignored": Bug(
         "placement", "kueue_flavors", "ksched.framework.jobs.plan.JobPlan.require_labels", do_nothing
     ),
-    "gangs start pod by pod": Bug("gangs", "gangs", "ksched.traces.pod_metadata.PodMetadata.annotations", ignore_gangs),
+    "gangs start pod by pod": Bug("gangs", "gangs", "ksched.traces.pod_metadata.PodMetadata.of_many", ignore_gangs),
     "a required rack is ignored": Bug(
         "racks", "gangs required_rack", "ksched.framework.jobs.planner.Planner.chosen_fit", do_nothing
     ),
