@@ -10,7 +10,7 @@ import typer
 
 from ksched.cli.options import DataFolder
 from ksched.cli.plugins import parse_arguments
-from ksched.cli.run import Jobs, console
+from ksched.cli.run import Jobs, console, exiting_on_interrupt
 from ksched.errors import KschedError, short_path
 
 
@@ -37,7 +37,6 @@ def benchmark(
     from ksched.cli.own_plugins import warn_of_plugin
     from ksched.evaluation.run import label_of
     from ksched.experiments.inline import Inputs
-    from ksched.experiments.runner import Interrupted
     from ksched.experiments.store import writing
     from ksched.framework.configure import registry
 
@@ -47,12 +46,10 @@ def benchmark(
         for reference in plugins:
             if ".py:" in reference:
                 warn_of_plugin(registry.find(reference), arguments.get(reference, {}), console)
-        card = run_benchmark(
-            policy, name=label_of(plugins), scenarios=scenario or (), output=output, data=data, jobs=jobs
-        )
-    except Interrupted as stopped:
-        console.print(str(stopped), markup=False)
-        raise typer.Exit(130) from None
+        with exiting_on_interrupt():
+            card = run_benchmark(
+                policy, name=label_of(plugins), scenarios=scenario or (), output=output, data=data, jobs=jobs
+            )
     except KschedError as error:
         if as_json:
             typer.echo(json.dumps({"combined_score": 0.0, "error": str(error)}, indent=2))

@@ -9,7 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder
-from ksched.cli.run import Jobs, console
+from ksched.cli.run import Jobs, exiting_on_interrupt
 from ksched.errors import InputError, short_path
 
 
@@ -45,7 +45,6 @@ def capacity(
     """Find the fewest nodes, or the highest load, at which each policy meets a target."""
     from ksched import sizing
     from ksched.experiments.file import FILE
-    from ksched.experiments.runner import Interrupted
     from ksched.experiments.store import writing
     from ksched.report.export.load_curves import to_csv
 
@@ -55,7 +54,7 @@ def capacity(
         raise InputError("an experiment file names its own policies", where="--policy")
     inputs = (trace,) if is_experiment else ({name: _policy(name) for name in policy or ["default"]}, trace)
     folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", path.resolve().stem))
-    try:
+    with exiting_on_interrupt():
         found = sizing.capacity(
             *inputs,
             target=target,
@@ -67,9 +66,6 @@ def capacity(
             data=data,
             jobs=jobs,
         )
-    except Interrupted as stopped:
-        console.print(str(stopped), markup=False)
-        raise typer.Exit(130) from None
     typer.echo(found)
     with writing(folder):
         (folder / "capacity.csv").write_text(to_csv(found.curve), encoding="utf-8")

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -177,9 +178,8 @@ def _run(
     find_divergences: bool = True,
 ) -> Sweep:
     from ksched.experiments import run_plan
-    from ksched.experiments.runner import Interrupted
 
-    try:
+    with exiting_on_interrupt():
         return run_plan(
             plan,
             output,
@@ -189,6 +189,15 @@ def _run(
             events=events,
             find_divergences=find_divergences,
         )
+
+
+@contextmanager
+def exiting_on_interrupt() -> Iterator[None]:
+    """On Ctrl-C during a sweep, print how to resume and exit with code 130."""
+    from ksched.experiments.runner import Interrupted
+
+    try:
+        yield
     except Interrupted as stopped:
         console.print(str(stopped), markup=False)
         raise typer.Exit(130) from None

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from ksched.cli.run import Data, ExecutorName, ExperimentFile, Jobs, Output
+from ksched.cli.run import Data, ExecutorName, ExperimentFile, Jobs, Output, exiting_on_interrupt
 from ksched.common.terminal import Console
 from ksched.errors import short_path
 
@@ -24,12 +24,11 @@ def tune(
     """Tune a policy's arguments on training seeds or traces, and evaluate the best on held-out ones."""
     from ksched.cli.report import report
     from ksched.documents.yaml_dialect import dump
-    from ksched.experiments.runner import Interrupted
     from ksched.experiments.worker_process import start_small
     from ksched.tuning import tune as search
 
     start_small()
-    try:
+    with exiting_on_interrupt():
         tuned = search(
             experiment,
             output,
@@ -39,9 +38,6 @@ def tune(
             executor=executor,
             progress=lambda progress: console.print(str(progress), markup=False, highlight=False),
         )
-    except Interrupted as stopped:
-        console.print(str(stopped), markup=False)
-        raise typer.Exit(130) from None
     for warning in tuned.remarks:
         console.print(f"warning: {warning}", markup=False, highlight=False)
     report(tuned.sweep.directory)
