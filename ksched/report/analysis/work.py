@@ -6,6 +6,7 @@ The rule is documented in docs/background/statistics.md. Reports and ``ksched tu
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -17,12 +18,20 @@ from ksched.report.analysis.rules import Rules, combined, rules_of
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity
 from ksched.report.data.results import REPLICA_KEY, RunTables, last_attempts
+from ksched.report.metrics.registry import RESOURCE_NAMES
+from ksched.report.page.numbers import Scale
 
 TOLERANCE = 0.01
 """Relative difference below which two volumes of work count as equal."""
 MIN_UPTIME = 0.5
 """Share of its lifetime for which a service that the trace deletes must have had a node."""
 _EPSILON = 1e-12
+_MEASURES = {
+    "survivors": "jobs not lost",
+    "jobs": "jobs",
+    "work": "requested resource-seconds",
+    **{resource: f"requested {name}" for resource, name in RESOURCE_NAMES.items()},
+}
 
 
 class Work(NamedTuple):
@@ -60,10 +69,9 @@ class Shortfall(NamedTuple):
     other_share: float
 
     def __str__(self) -> str:
-        measures = {"jobs": "the jobs completed", "survivors": "the jobs not lost", "work": "the work delivered"}
-        measure = measures.get(self.measure, f"the {self.measure} demand placed")
-        digits = next((n for n in (1, 2, 3) if round(100 * self.share, n) != round(100 * self.other_share, n)), 4)
-        return f"{self.share:.{digits}%} of {measure}, against {self.other_share:.{digits}%}"
+        digits = max(1, math.ceil(-math.log10(100 * (self.other_share - self.share))))
+        shown = Scale(0.01, digits, "%")
+        return f"{shown.value(self.share)} vs {shown.value(self.other_share)} of the {_MEASURES[self.measure]}"
 
 
 def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:

@@ -5,8 +5,6 @@ from __future__ import annotations
 import math
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.work import Shortfall
-from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import Scale, listed
 from ksched.report.page.tables import Cell, Matrix
 
@@ -14,12 +12,6 @@ _ALWAYS = ("submitted", "completed", "lost", "never_started")
 _UNLESS_ZERO = ("still_running", "deleted")
 _MOST_EXPLAINED = 3
 _MOST_LISTED = 6
-_MEASURES = {
-    "survivors": "jobs not lost",
-    "jobs": "jobs",
-    "work": "requested resource-seconds",
-    **{resource: f"requested {name}" for resource, name in RESOURCE_NAMES.items()},
-}
 
 
 def job_counts(comparison: Comparison) -> Matrix:
@@ -64,15 +56,9 @@ def less_work_sentences(comparison: Comparison) -> list[str]:
         other, gap = next(iter(comparison.shortfalls(policy, workloads[0]).items()))
         scope = f" on {workloads[0]}" if len(comparison.workloads) > 1 else ""
         more = f", and less than another policy on {len(workloads) - 1} more" if len(workloads) > 1 else ""
-        sentences[policy] = f"{policy} did less work than {other}{scope} ({_amounts(gap)}){more}."
+        sentences[policy] = f"{policy} did less work than {other}{scope} ({gap}){more}."
     if len(sentences) <= _MOST_EXPLAINED:
         return list(sentences.values())
     first, *rest = sentences
     names = listed(rest) if len(rest) <= _MOST_LISTED else f"{len(rest)} more policies"
     return [sentences[first], f"{names} also did less work than another policy."]
-
-
-def _amounts(gap: Shortfall) -> str:
-    digits = max(1, math.ceil(-math.log10(100 * (gap.other_share - gap.share))))
-    shown = Scale(0.01, digits, "%")
-    return f"{shown.value(gap.share)} vs {shown.value(gap.other_share)} of the {_MEASURES[gap.measure]}"
