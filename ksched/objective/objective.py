@@ -85,6 +85,8 @@ class Objective:
             raise InputError("an objective needs Linux or macOS", where=CALLER, hint="on Windows, use WSL")
         if "policy" in keys or "policy" in (keys.get("axes") or ()):
             raise InputError("an objective has no 'policy'", where=CALLER, hint="call it with one, or pass baseline=")
+        if not isinstance(metrics, Iterable):
+            raise InputError("metrics= is a list of metrics", where=CALLER, hint="for none, pass metrics=[]")
         time_limit_s, memory = _limits(time_limit, memory_limit)
         names, custom = _named([metric, *([metrics] if isinstance(metrics, str) else metrics)])
         functions = [one for one in custom if not isinstance(one, str)]
@@ -154,7 +156,7 @@ class Objective:
             jobs: The number of worker processes (default: one per CPU).
             executor: "processes" or "dask://HOST:PORT". Dask workers need this process's temporary and working folders.
         """
-        if isinstance(candidates, str | Mapping):
+        if isinstance(candidates, str | Mapping) or not isinstance(candidates, Iterable):
             raise InputError("map takes a list of candidates", where=CALLER, hint="for one, call objective(candidate)")
         if jobs is not None and not (isinstance(jobs, int) and jobs > 0):
             raise InputError(f"jobs={jobs!r}: expected a positive number of worker processes", where=CALLER)
@@ -166,10 +168,12 @@ class Objective:
                     yield number, _pack(candidate)
                 except InputError as error:
                     answers[number] = str(error)
+                except (TypeError, RecursionError) as error:
+                    answers[number] = f"the candidate is not a plugin or plain data: {error}"
 
         if executor == PROCESSES:
             answers.update(self._workers.answers(packed(), jobs or default_jobs()))
-        elif executor.startswith("dask://"):
+        elif isinstance(executor, str) and executor.startswith("dask://"):
             with connect(executor.removeprefix("dask://")) as client:
                 futures = [client.submit(self._answer, numbered, pure=False) for numbered in packed()]
                 answers.update(client.gather(futures))

@@ -74,6 +74,7 @@ def test_every_form_of_a_candidate_has_the_value_that_evaluate_gives(objective, 
         ("x = 1\n", "defines no plugin"),
         ("BestFat", "did you mean 'BestFit'"),
         (3, "is not a policy"),
+        ({"score": {(1, 2): 1}}, "not a plugin or plain data"),
         (Picky, "less work than the baseline"),
     ],
     ids=lambda value: str(value)[-20:],
@@ -156,6 +157,7 @@ def test_threads_copies_and_dask_give_the_same_outcomes(objective):
     [
         ({"metric": "job_wait_meen"}, "did you mean"),
         ({"metric": "submitted_jobs"}, "lower or higher"),
+        ({"metrics": None}, "list of metrics"),
         ({"holdout": 1}, "holdout=1"),
         ({"time_limit": "soon"}, "not a duration"),
         ({"memory_limit": 100}, "64Mi"),
@@ -166,6 +168,13 @@ def test_threads_copies_and_dask_give_the_same_outcomes(objective):
 def test_wrong_arguments_are_refused(keys, text):
     with pytest.raises(InputError, match=text):
         ksched.Objective(JOBS, nodes=NODES, **keys)
+
+
+def test_wrong_arguments_of_map_are_refused(objective):
+    with pytest.raises(InputError, match="list of candidates"):
+        objective.map(Picky)
+    with pytest.raises(InputError, match="no executor None"):
+        objective.map([Picky], executor=None)
 
 
 def test_summary_marks_less_work():
