@@ -94,7 +94,7 @@ class Shortages:
         return self._is_decisive.get(kind, False)
 
     def persisting(self, kinds: Int64Array, known_kinds: int, since: int) -> BoolArray | None:
-        """Return which pods are certain to fail as they last did; None if that cannot be told.
+        """Return which pods are certain to fail as they last did; None if that is unknown.
 
         Args:
             kinds: The kind of each pod.

@@ -34,7 +34,7 @@ _MAX_STATES = 1 << 12
 
 
 class NoLongerValid(Exception):
-    """A plugin has read more than the states identify, or has told nodes apart that had one score so far."""
+    """A plugin has read more than the states identify, or has scored nodes differently that had one score so far."""
 
 
 class StateTotals:

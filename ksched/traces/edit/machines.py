@@ -33,8 +33,8 @@ def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
         other, notes = _listed(wanted, data)
         # Another list has other kinds anyway, so only the GPU models that it lacks are named.
         gone = _gone(nodes.filter(pa.array(column(nodes, "gpu_count") > 0)), other, _gpu_models)
-        said = f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}"
-        return Change(_on(tables, other), said, notes=notes)
+        summary = f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}"
+        return Change(_on(tables, other), summary, notes=notes)
     return resized(tables, ALL_NODES, wanted)
 
 

@@ -44,15 +44,15 @@ def job_names(jobs: JobRows) -> pa.Array:
     if not jobs.clock.strict:
         return names
     column, shared = jobs.taken["job"].column, np.bincount(job)[job] > 1
-    told = f"{shared.sum():,} rows share their value with others"
+    summary = f"{shared.sum():,} rows share their value with others"
     apart = jobs.started & jobs.started[first] & (jobs.start != jobs.start[first])
     if jobs.taken.keys().isdisjoint(_PARTS) and not jobs.gangs and apart.any():
         text = "but start at different times, so each is a job named ID_N; --column task=COLUMN joins them"
-        jobs.rows.note(column, f"{told} {text}")
+        jobs.rows.note(column, f"{summary} {text}")
         number = pa.array(pd.Series(job).groupby(job).cumcount().to_numpy()).cast(pa.utf8())
         return pc.if_else(shared, pc.binary_join_element_wise(names, number, "_"), names)
     text = f"and are joined, so {len(job):,} rows are {nouns.count(int(job.max()) + 1, 'job', ',')}"
-    jobs.rows.note(column, f"{told} {text}; --column job= makes each row a job")
+    jobs.rows.note(column, f"{summary} {text}; --column job= makes each row a job")
     if (again := _repeated(jobs, shared)).any():
         text = f"warning: {nouns.count(int(again.sum()), 'row', ',')} repeating an earlier one in every column"
         place = jobs.rows.place(int(np.flatnonzero(shared)[again.argmax()]))
