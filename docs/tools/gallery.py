@@ -20,8 +20,8 @@ from ksched.framework.configure.registry import points_of
 _INTRODUCTION = """# Policy gallery
 
 The built-in policies, grouped by their directory in `plugins/ksched_plugins`. Copy the last column into a `policy` of
-an [experiment file](experiment-file.md). *Measured* results come from the named ksched experiment, and *claimed*
-results from the cited source. *Lines* counts lines of code. The [plugin list](plugins.md) documents the arguments.
+an [experiment file](experiment-file.md). The directory under *measured in* has an experiment with the policy and
+its results. Claims are those of the cited source. *Lines* counts lines of code. The [plugin list](plugins.md) documents the arguments.
 
 Entries are generated from docstrings. `ksched plugins list` shows the same for your installed plugins."""
 
@@ -49,7 +49,7 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     own = folders.pop(THE_SCHEDULER)
     parts = [_INTRODUCTION, *_scores()]
     for folder in sorted(folders, key=lambda folder: (folder != "examples", folder)):
-        header = ["policy", "idea", "when it wins", "source", "lines", "configuration"]
+        header = ["policy", "idea", "source", "claim", "measured in", "lines", "configuration"]
         parts += [f"## {_TITLES.get(folder, folder.capitalize())}", markdown_table(header, _policies(folders[folder]))]
     parts += [
         "## In-tree kube-scheduler plugins",
@@ -83,9 +83,8 @@ def folder_of(cls: type[Any]) -> str:
 def _policies(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:
     for name, cls in plugins.items():
         said = about(cls)
-        wins = [f"{what}: {text}" for what, text in (("measured", said.measured), ("claimed", said.claimed)) if text]
         named = f"`{{{usage(name, cls, said)}}}`"
-        yield f"**{name}**", said.idea, ". ".join(wins), said.source, str(lines_of(cls)), named
+        yield f"**{name}**", said.idea, said.source, said.claimed, said.measured, str(lines_of(cls)), named
 
 
 def _short(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:

@@ -22,7 +22,7 @@ EXAMPLE = '''
         """The idea in one sentence: which node or pod comes first, and why.
 
         Source: Author et al., Title, Conference year (or the upstream project; or "an example, ...")
-        Measured: what it gains over what, in which experiment (experiments/quickstart)
+        Measured: experiments/quickstart   (no figures: editing a plugin invalidates its stored runs)
         Claimed: what the paper says it gains; Measured, Claimed or both
         Use: score: {{{name}: 1}}, filter: [GpuShare]   (only where the short form is more than its name)
         """'''
@@ -43,6 +43,8 @@ def missing(name: str, said: About) -> str:
 @pytest.mark.parametrize("name", POLICIES)
 def test_every_policy_says_its_idea_its_source_and_when_it_wins(name: str) -> None:
     assert not (found := missing(name, about(POLICIES[name]))), found
+    for experiment in filter(None, about(POLICIES[name]).measured.split(", ")):
+        assert (Path(__file__).parents[2] / experiment / "README.md").is_file()
 
 
 def by_class(written: str) -> str:

@@ -4,13 +4,13 @@
         '''The node on which the least remains free once the pod is there.
 
         Source: Johnson et al., SIAM J. Comput. 3(4), 1974
-        Measured: mean wait 29 s instead of the default's 105 s (experiments/quickstart)
+        Measured: experiments/quickstart
         Claimed: at most 1.7 times as many bins as the optimum
         Use: score: {BestFit: 1}
         '''
 
-The first paragraph is the idea. The rest is optional: its source; when it wins, as measured with ksched or as the
-source claims; how an experiment names it, if not obvious from its extension points.
+The first paragraph is the idea. The rest is optional: its source, the experiments that measure it, what the source
+claims, and how an experiment names it, if that is not obvious from its extension points.
 """
 
 from __future__ import annotations

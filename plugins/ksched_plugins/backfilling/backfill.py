@@ -37,8 +37,7 @@ class Backfill:
     """Starts jobs in order, and later ones early if that delays no reservation (EASY, conservative).
 
     Source: Mu'alem, Feitelson, IEEE TPDS 12(6), 2001
-    Measured: mean wait 25 s with BestFit, against 114 s with the default profile, with estimates up to 30 % off
-        (experiments/batches)
+    Measured: experiments/batches
     Claimed: far less waiting than first come, first served, and large jobs are not passed for ever
     """
 

@@ -34,8 +34,7 @@ class BatchAssignment:
     """Maximizes the number of pending pods placed, by integer programming.
 
     Source: Martello, Toth: Knapsack Problems, 1990, ch. 7 (the generalised assignment problem)
-    Measured: mean wait 25 s, 28 s with pod-by-pod BestFit and 114 s with the default profile; a
-        greedy plan does as well (experiments/batches)
+    Measured: experiments/batches
     Claimed: no plan for the same pods places more of them
     Use: place: BatchAssignment
     """

@@ -29,8 +29,7 @@ class BestFitDecreasing:
     """Places the largest pending pod first, each on the node with the least remaining capacity.
 
     Source: Johnson et al., SIAM J. Comput. 3(4), 1974
-    Measured: mean wait 23 s, 28 s with pod-by-pod BestFit and 114 s with the default profile
-        (experiments/batches)
+    Measured: experiments/batches
     Claimed: sorted by size, best fit needs 11/9 of the fewest nodes at most; in the order of arrival 17/10
     Use: place: BestFitDecreasing
     """

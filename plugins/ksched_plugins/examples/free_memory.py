@@ -11,8 +11,7 @@ class FreeMemory:
     """Prefers the node with the largest share of free memory; the incoming pod is not counted.
 
     Source: an example, the shortest useful score
-    Measured: combined with NodeResourcesFit, no significant difference in mean wait from the default profile
-        (experiments/quickstart)
+    Measured: experiments/quickstart
     Use: score: {FreeMemory: 5, NodeResourcesFit: 1}
     """
 

@@ -18,7 +18,7 @@ class DemandFGD(FGD):
     """Weights FGD's typical pods by GPU demand instead of by count.
 
     Source: an option of the simulator of Weng et al., USENIX ATC 2023
-    Measured: ahead of FGD on one of 17 workloads, by 0.2 points, and behind on most (experiments/fgd-extensions)
+    Measured: experiments/fgd-extensions
     Use: score: {DemandFGD: 1}, filter: [GpuShare]
     """
 

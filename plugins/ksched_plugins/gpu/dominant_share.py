@@ -24,8 +24,7 @@ class DominantShareFit:
     """Prefers the node with the smallest dominant share of remaining capacity.
 
     Source: best fit by the dominant share of Ghodsi et al., NSDI 2011
-    Measured: ahead of best fit only where many pods ask for a model of GPU, by 3 to 5 points of GPUs
-        (experiments/fgd-extensions)
+    Measured: experiments/fgd-extensions
     Use: score: {DominantShareFit: 1}, filter: [GpuShare]
     """
 

@@ -24,7 +24,7 @@ class DotProd:
     """Prefers the node with the smallest dot product of free and requested CPU and GPU.
 
     Source: Weng et al., USENIX ATC 2023, after Grandl et al. (Tetris), SIGCOMM 2014
-    Measured: 9.3 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)
+    Measured: experiments/fgd-atc23
     Use: score: {DotProd: 1}, filter: [GpuShare]
     """
 

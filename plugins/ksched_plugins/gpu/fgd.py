@@ -32,7 +32,7 @@ class FGD:
     """Prefers the node and device where the pod adds the least fragmentation for the workload's typical pods.
 
     Source: Weng et al., Beware of Fragmentation, USENIX ATC 2023
-    Measured: first of six, 4.7 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)
+    Measured: experiments/fgd-atc23
     Claimed: up to 49 % fewer GPUs unallocated than with the packing policies it is compared with
     Use: score: {FGD: 1}, filter: [GpuShare]
     """

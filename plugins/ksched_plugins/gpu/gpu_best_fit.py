@@ -28,7 +28,7 @@ class GpuBestFit:
     """Prefers the node with the least remaining CPU plus GPU after placement.
 
     Source: the BestFit of Weng et al., USENIX ATC 2023
-    Measured: second to FGD: 7.1 % of all GPUs left as fragments at full demand (experiments/fgd-atc23)
+    Measured: experiments/fgd-atc23
     Use: score: {GpuBestFit: 1}, filter: [GpuShare]
     """
 

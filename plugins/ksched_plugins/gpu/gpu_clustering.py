@@ -21,7 +21,7 @@ class GpuClustering:
     """Co-locates pods that request the same number of GPUs.
 
     Source: Xiao et al. (Gandiva), OSDI 2018, as in Weng et al., USENIX ATC 2023
-    Measured: 8.2 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)
+    Measured: experiments/fgd-atc23
     Use: score: {GpuClustering: 1}, filter: [GpuShare]
     """
 

@@ -25,7 +25,7 @@ class GpuPacking:
     """Prefers partly used GPUs and nodes to idle ones.
 
     Source: Weng et al. (MLaaS in the Wild), NSDI 2022, as in Weng et al., USENIX ATC 2023
-    Measured: 8.1 % of all GPUs left as fragments at full demand, best fit 7.1 % (experiments/fgd-atc23)
+    Measured: experiments/fgd-atc23
     Use: score: {GpuPacking: 1}, filter: [GpuShare]
     """
 

@@ -16,7 +16,7 @@ class GpuRandom(Random):
     """Picks a feasible node, and a feasible device on it, uniformly at random.
 
     Source: the baseline of Weng et al., USENIX ATC 2023
-    Measured: last of six, 13.6 % of all GPUs left as fragments at full demand (experiments/fgd-atc23)
+    Measured: experiments/fgd-atc23
     Use: score: {GpuRandom: 1}, filter: [GpuShare]
     """
 

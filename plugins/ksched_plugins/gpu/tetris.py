@@ -24,8 +24,7 @@ class Tetris:
     """Prefers the node whose free resource vector is best aligned with the pod's requests.
 
     Source: Grandl et al., Multi-resource Packing for Cluster Schedulers, SIGCOMM 2014
-    Measured: binds more pods than FGD on ten of 17 GPU workloads, but leaves more GPUs idle on all
-        (experiments/fgd-extensions)
+    Measured: experiments/fgd-extensions
     Use: score: {Tetris: 1}, filter: [GpuShare]
     """
 

@@ -35,8 +35,7 @@ class LearnedScore:
 
     Source: trained in ksched.gym by MaskablePPO (Huang, Ontañón, FLAIRS 2022); one network for all nodes as in Decima
         (Mao et al., SIGCOMM 2019)
-    Measured: mean wait 104 s, against 172 s with the default profile and 64 s with BestFit
-        (experiments/learned)
+    Measured: experiments/learned
     """
 
     name = "LearnedScore"

@@ -16,8 +16,7 @@ class BestFit:
     """Prefers the node with the least remaining capacity after placement.
 
     Source: Johnson et al., SIAM J. Comput. 3(4), 1974; Panigrahy et al., Heuristics for Vector Bin Packing, 2011
-    Measured: mean wait 66 s, against 183 s with the default profile (experiments/quickstart); on a
-        full GPU cluster it strands more than the default (experiments/openb)
+    Measured: experiments/quickstart, experiments/openb
     """
 
     name = "BestFit"

@@ -18,8 +18,7 @@ class FirstFit:
     """The first node, in the order of names, on which the pod fits.
 
     Source: Johnson et al., SIAM J. Comput. 3(4), 1974
-    Measured: allocates most of an overbooked GPU cluster, 94.5 % of its GPUs, default profile 93.7 %
-        (experiments/openb)
+    Measured: experiments/openb
     """
 
     name = "FirstFit"

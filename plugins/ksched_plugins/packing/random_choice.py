@@ -17,7 +17,7 @@ class Random:
     """Picks a feasible node at random: the baseline every policy should beat.
 
     Source: the usual baseline of scheduling papers
-    Measured: last of six on an overbooked GPU cluster, 87.9 % of GPUs allocated (experiments/openb)
+    Measured: experiments/openb
     """
 
     name = "Random"

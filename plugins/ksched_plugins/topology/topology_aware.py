@@ -90,8 +90,7 @@ class TopologyAware:
     """Places each gang in as few blocks, racks and hosts as it asks for, whichever policy decides when it starts.
 
     Source: Topology Aware Scheduling of Kueue (kubernetes-sigs/kueue, KEP-2724)
-    Measured: 26 % lower mean JCT than BestFit alone, if spanning racks or blocks costs 15 or 35 % of the speed
-        (experiments/topology)
+    Measured: experiments/topology
     Claimed: pods of a distributed job reach each other over the fastest links
     Use: plugins: [TopologyAware], args: {TopologyAware: {levels: [zone, node], preferred: zone}}
     """
