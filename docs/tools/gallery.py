@@ -21,7 +21,8 @@ _INTRODUCTION = """# Policy gallery
 
 The built-in policies, grouped by their directory in `plugins/ksched_plugins`. Copy the last column into a `policy` of
 an [experiment file](experiment-file.md). The directory under *measured in* has an experiment with the policy and
-its results. Claims are those of the cited source. *Lines* counts lines of code. The [plugin list](plugins.md) documents the arguments.
+its results. Claims are those of the cited source. *Lines* counts lines of code.
+The [plugin list](plugins.md) documents the arguments.
 
 Entries are generated from docstrings. `ksched plugins list` shows the same for your installed plugins."""
 

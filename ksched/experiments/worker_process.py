@@ -62,7 +62,7 @@ def release_memory() -> None:
 def _keep_pandas_out() -> None:
     """Let pyarrow find no pandas when it looks for it, which it does once, at the first conversion.
 
-    It imports pandas (33 MB) to recognise its arrays, and a run makes none. ``to_pandas`` and ``import pandas`` work
+    It imports pandas to recognise its arrays, and a run makes none. ``to_pandas`` and ``import pandas`` work
     all the same.
     """
     if "pandas" in sys.modules:

@@ -40,7 +40,7 @@ class DefaultNormalizer:
 
     def inputs(self, raw: Raw) -> Hashable:
         """Return the maximum, at least 0: upstream's search for it starts there."""
-        highest = raw.item(raw.argmax())  # several times as fast as max
+        highest = raw.item(raw.argmax())  # faster than max
         return 0 if highest <= 0 else highest  # NaN stays NaN: it is reported with the node it came from
 
     def apply(self, raw: Raw, inputs: Any) -> Raw:

@@ -18,8 +18,7 @@ Rows = list[int] | IntArray
 _KEEP = 1 << 15
 """Entries kept; a reader older than that recomputes everything, which is cheaper by then."""
 _FEW = 24
-"""Up to this many rows are returned as a list: 6 % of a decision in SchedulingBasic
-(tests/benchmarks/test_scheduler_perf.py)."""
+"""Up to this many rows are returned as a list, which is cheaper than an array."""
 
 
 def rows_where(mask: BoolArray) -> Rows:

@@ -205,8 +205,7 @@ class NodeTable:
     def resource_rows(self, resources: tuple[str, ...]) -> IntArray | slice | None:
         """Return the indices of ``resources`` in the resource-major arrays, None if one was never seen.
 
-        Neighbours are a slice, which copies nothing: 7 % of a decision in SchedulingBasic
-        (tests/benchmarks/test_scheduler_perf.py).
+        Adjacent indices are a slice, which copies nothing.
         """
         found = self._resource_rows.get(resources)
         if found is None:
@@ -221,8 +220,7 @@ class NodeTable:
     def neighbours(self, resources: tuple[str, ...]) -> tuple[Int64Array, Int64Array] | None:
         """Return ``allocatable`` and ``requested``, int64[k, capacity] each, if ``resources`` are adjacent; else None.
 
-        Views, which follow every change, and the same ones until there are more resources or nodes: 2 % of a decision
-        with all pods distinct and 5000 nodes (tests/benchmarks/test_node_count.py).
+        They are views that follow every change, and are reused until resources or nodes are added.
         """
         if resources not in self._neighbours:
             rows = self.resource_rows(resources)

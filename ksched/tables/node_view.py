@@ -58,7 +58,7 @@ class NodeView:
         if rows is None:
             self.n, self._select = table.n, slice(0, table.n)
         elif len(rows) == 1:
-            # Slices are cheaper than index arrays: 2 % of a decision in SchedulingBasic (test_scheduler_perf.py).
+            # Slices are cheaper than index arrays.
             row = int(rows[0])
             self.n, self._select = 1, slice(row, row + 1)
         else:

@@ -80,7 +80,7 @@ def _loops(edges: np.ndarray[tuple[int, int], np.dtype[np.intp]], count: int) ->
     graph: TopologicalSorter[int] = TopologicalSorter()
     for waiting, awaited in edges.tolist():
         graph.add(waiting, awaited)
-    with suppress(CycleError):  # most traces have no loop, and importing SciPy costs 0.3 s and 25 MB
+    with suppress(CycleError):  # most traces have no cycle, and SciPy is slow to import
         graph.prepare()
         return list(range(count))
     from scipy.sparse import coo_array

@@ -96,7 +96,7 @@ def _blank_pod() -> Pod:
     return Pod.model_validate({"metadata": metadata, "spec": _TEMPLATE.spec})
 
 
-@dataclass(slots=True)  # immutable by convention: a frozen one takes five times as long to build
+@dataclass(slots=True)  # immutable by convention: a frozen dataclass is slow to build
 class Arrival:
     """Objects to create at one time.
 

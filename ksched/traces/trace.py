@@ -177,7 +177,7 @@ def _read_table(path: Path, schema: TableSchema) -> pa.Table:
 
 
 def _read_columns(file: pq.ParquetFile) -> pa.Table:
-    """Read one column at a time, which takes a third of the memory. Empty columns of one type share their buffers."""
+    """Read one column at a time, to lower the peak memory. Empty columns of one type share their buffers."""
     names = file.schema_arrow.names
     if len(set(names)) < len(names) or file.metadata.num_rows < _LONG_TABLE:
         return file.read(use_threads=False)

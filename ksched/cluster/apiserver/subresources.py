@@ -85,7 +85,7 @@ def _refused(pod_name: str, why: str) -> errors.ApiError:
     return errors.conflict("pods/binding", pod_name, why)
 
 
-# Copies of a validated object cost a tenth of making one.
+# Copying a validated object is cheaper than constructing one.
 _SCHEDULED = Condition(type="PodScheduled", status="True", last_transition_time="")
 _LAST_SCHEDULED: IdentityCache[PodStatus, PodStatus] = IdentityCache(64)
 

@@ -24,7 +24,7 @@ from ksched.tables import Namespaces, PodView
 
 NOT_FINISHED = "status.phase!=Succeeded,status.phase!=Failed"
 """The field selector of kube-scheduler's pod informer."""
-# Copying a validated object costs a tenth of constructing one.
+# Copying a validated object is cheaper than constructing one.
 _NOT_SCHEDULED = Condition(type="PodScheduled", status="False")
 PortOrClient: TypeAlias = ClusterPort | Client
 K = TypeVar("K", bound=KubeObject)

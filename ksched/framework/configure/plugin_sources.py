@@ -39,7 +39,7 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
     def discover() -> str:
         return "\n".join(imported_sources(entries, root, {"ksched": root}.get, read))
 
-    # Following the imports takes a fifth of a short command, so the list of files is cached per installation.
+    # Following the imports is slow, so the list of files is cached per installation.
     name = f"run-sources-{crc32(os.fsencode(root)):08x}.txt"
     listed = cached_text(name, _file_states(root / "ksched"), discover) if read is read_source else discover()
     return {path: read(root / path) or b"" for path in listed.splitlines()}

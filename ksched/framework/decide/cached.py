@@ -70,8 +70,7 @@ class CachedEvaluation(PlainEvaluation):
     def pre_filter(self) -> PreFilterOutcome:
         """Run the uncached PreFilters and merge all results.
 
-        The merged result is cached as long as plugins only skip: 5 % of a decision in SchedulingBasic
-        (tests/benchmarks/test_scheduler_perf.py).
+        The merged result is cached as long as plugins only skip.
         """
         calls = self._uncached
         results: dict[str, Any] = {}

@@ -56,7 +56,7 @@ class Watermark:
             return []
         self.before, self.positions = before, after
         if before[0] == after[0] and before[2] == after[2]:
-            # Fast path when only usage changed: 19 % of a decision in SchedulingBasic (test_scheduler_perf.py).
+            # Fast path when only usage changed.
             self.moved = USAGE & self.groups
             return usage.touched(before[1]) if self.moved else []
         rows: Rows | None = []

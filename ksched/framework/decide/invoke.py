@@ -63,10 +63,7 @@ def call_plugin(plugin: Any, method: str, *args: Any) -> Any:
 
 
 def always_skips(plugin: Any, point: str, pod: PodView) -> bool:
-    """Return whether a plugin declares that it always returns ``Status.skip()`` for this pod signature.
-
-    11 % of a decision in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
-    """
+    """Return whether a plugin declares that it always returns ``Status.skip()`` for this pod signature."""
     return hasattr(plugin, "skips") and bool(call_plugin(plugin, "skips", point, pod))
 
 
@@ -80,7 +77,7 @@ def raw_scores(plugin: Any, scores: Any, n: int, method: str = "score") -> Raw:
 
 def check_bounds(plugin: Any, scores: Raw, raw: Raw, nodes: NodeView) -> None:
     """Raise PluginError unless ``scores``, normalised from ``raw``, are finite and within 0..100."""
-    # argmin and argmax are faster than min and max: 2 % in SchedulingBasic (tests/benchmarks/test_scheduler_perf.py).
+    # argmin and argmax are faster than min and max.
     if not len(scores) or (scores.item(scores.argmin()) >= 0 and scores.item(scores.argmax()) <= MAX_NODE_SCORE):
         return
     outside = ~((scores >= 0) & (scores <= MAX_NODE_SCORE))  # true for NaN, which makes the test above false

@@ -26,8 +26,7 @@ class ScorePart:
     A declared normaliser reduces all raw scores to its inputs (say, their maximum). While these stay the same, a node
     whose raw score did not change keeps its normalised score.
 
-    ``constant``: the score of all nodes, where the raw scores are all equal; else None. Then no array is made or read:
-    11 % of a decision in SchedulingBasic, 14 % in SchedulingNodeAffinity (tests/benchmarks/test_scheduler_perf.py).
+    ``constant``: the score of all nodes, where the raw scores are all equal; else None. Then no array is made or read.
     """
 
     __slots__ = (
@@ -58,8 +57,7 @@ class ScorePart:
         self._kept = bytearray()
         """Scores of all nodes; 0..100 fits into a byte."""
         self._latest: tuple[IntArray, Int64Array] | None = None
-        """Rows and scores that are not yet in ``_kept``. Often all change again before one is looked up there: 3 % of a
-        decision with 500 signatures (tests/benchmarks/test_node_count.py)."""
+        """Rows and scores that are not yet in ``_kept``. Often all change again before one is looked up there."""
 
     @property
     def is_normalised(self) -> bool:

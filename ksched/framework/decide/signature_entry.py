@@ -68,8 +68,7 @@ class SignatureEntry(CachedResults):
         self._totals: Int64Array = np.array([], dtype=np.int64)
         """Weighted sums of the feasible rows, int64[n]."""
         self._latest: tuple[IntArray, Int64Array] | None = None
-        """Feasible rows and their totals that are not yet in ``_totals``. Often all change again before: 4 % with all
-        pods distinct and 5000 nodes, 8 % with one Score plugin (tests/benchmarks/test_node_count.py)."""
+        """Feasible rows and their totals that are not yet in ``_totals``. They often change again before a read."""
         self._scored_rows: IntArray | None = None
         """The feasible rows when the totals were last refreshed; None if the totals are invalid."""
         self._memo = memo
@@ -140,7 +139,7 @@ class SignatureEntry(CachedResults):
         return first if others else first.copy()
 
     def _filter_few(self, rows: list[int]) -> list[int]:
-        """Do :meth:`_filter_rows` without arrays: 6 % of a decision in SchedulingBasic (test_scheduler_perf.py)."""
+        """Do :meth:`_filter_rows` without arrays, whose overhead dominates for few rows."""
         numbers = self.nodes_by_verdict
         feasible = []
         for row in rows:

@@ -144,7 +144,7 @@ def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, tab
 def _column_key(plugin: Any, pod: NodeLocalPod, key: Hashable) -> Hashable:
     """Return the cache key of a plugin's columns: its own signature if it has one, else the pod's.
 
-    This saves a fifth of a decision with all pods distinct (tests/benchmarks/test_node_count.py).
+    Pods that differ only in what the plugin ignores then share columns.
     """
     if not hasattr(plugin, "signature"):
         return key

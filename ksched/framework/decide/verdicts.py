@@ -23,12 +23,11 @@ from ksched.tables.arrays import BoolArray, Int32Array
 
 PASSES = 0
 _BOOL = np.dtype(np.bool_)
-"""Comparing with a dtype is three times as fast as comparing with the type."""
+"""Comparing with a dtype is faster than comparing with the type."""
 _BYTE = np.dtype(np.uint8)
 _FEW_ROWS = 32
 _MAX_LOOKUP_BITS = 6
-"""Up to so many reasons a row's combination is looked up by its bits: 9 % of a decision where most nodes are full
-(tests/benchmarks/test_node_count.py)."""
+"""Up to so many reasons a row's combination is looked up by its bits."""
 
 Reasons = tuple[str | tuple[str, bool | Code], ...]
 """Each is a string if preemption might help, (reason, ``Code.ERROR``) for an error, else (reason, False)."""

@@ -1,7 +1,6 @@
 """The first of the two filter passes, with nominated pods counted as running, cached per signature.
 
-A full cluster may have hundreds of nominated pods; between two decisions only a few of their nodes change. Worth 16 %
-of a preemption (tests/benchmarks/test_preemption.py).
+A full cluster may have hundreds of nominated pods; between two decisions only a few of their nodes change.
 """
 
 from __future__ import annotations

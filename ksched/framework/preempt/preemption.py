@@ -55,10 +55,7 @@ class Failure(NamedTuple):
 
 
 class RowMemory:
-    """Implements :class:`ksched.framework.protocols.RowMemory`.
-
-    Without it a preemption takes 60 % longer (tests/benchmarks/test_preemption.py).
-    """
+    """Implements :class:`ksched.framework.protocols.RowMemory`."""
 
     def __init__(self, table: NodeTable, nominator: Nominator) -> None:
         self.known: BoolArray = np.zeros(0, dtype=np.bool_)
@@ -231,10 +228,7 @@ class DryRuns:
         return trials
 
     def _in_columns(self, all_rows: IntArray, places: IntArray, order: EvictionOrder, trials: Trials) -> bool:
-        """Try many rows at once using only columns; return False if a filter reads anything else.
-
-        Row by row a preemption takes twice as long (tests/benchmarks/test_preemption.py).
-        """
+        """Try many rows at once using only columns; return False if a filter reads anything else."""
         rows = all_rows[places]
         what_if, table = self._what_if, self._table
         with columns_restored(table, rows, devices=bool(order.has_devices[rows].any())):

@@ -127,7 +127,7 @@ class KubeModel(BaseModel):
     )
 
     def replaced(self, **changes: Any) -> Self:
-        """Return a shallow copy with the given attributes replaced, without validation (1 us)."""
+        """Return a shallow copy with the given attributes replaced, without validation."""
         cls = self.__class__
         fields_set: Any = self.__pydantic_fields_set__
         if not fields_set.issuperset(changes):

@@ -71,7 +71,7 @@ def wilcoxon_p(differences: npt.ArrayLike) -> float:
         from scipy import stats
 
         return float(stats.wilcoxon(d).pvalue)
-    # Exact with ties too, by all 2**n assignments of signs; scipy's way to the same number takes 50 times as long.
+    # Exact with ties too, by all 2**n assignments of signs; scipy's exact method is much slower.
     doubled = np.rint(2 * midranks(np.abs(d))).astype(np.int64)
     sums = _all_signs(len(d)) @ doubled
     middle = doubled.sum()

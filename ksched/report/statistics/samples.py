@@ -61,6 +61,6 @@ def standard_error(d: Floats) -> float:
 
 
 def midranks(values: Floats) -> Floats:
-    """Rank from 1, giving ties their mean rank. Avoids scipy.stats, which takes a second to import."""
+    """Rank from 1, giving ties their mean rank. Avoids scipy.stats, which is slow to import."""
     ordered = np.sort(values)
     return (ordered.searchsorted(values, "left") + ordered.searchsorted(values, "right") + 1) / 2

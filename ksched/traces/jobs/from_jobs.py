@@ -132,7 +132,7 @@ def from_jobs(
     facts["drops"] = {**work.rows.left_out, **facts.get("drops", {})}
     facts["changes"] = {**work.changes, **(manifest or {}).get("changes", {})}
     where = rows.where
-    del rows, table, work, fit  # half a gigabyte for three million jobs, while the tables are checked
+    del rows, table, work, fit  # free them before the tables are validated
     return Trace.from_tables(Manifest.model_validate(facts), tables, where)
 
 
