@@ -1,53 +1,100 @@
-"""Prints the tests of what changed since this branch left main, for `make quick`; or since a commit that is named.
+"""Print the tests of the files that changed since this branch left main, or since the commit given as argument.
 
-tests/unit mirrors ksched: the tests of ksched/a/b/c.py are tests/unit/a/b/test_c.py or, where there is no such file,
-the deepest folder there is. Commands are tested in tests/e2e, documents by running their code.
+tests/unit mirrors ksched and tests/plugins mirrors ksched_plugins. A changed module selects the deepest folder that
+mirrors its package, the test files that import it by name, and its entries in ``ALSO_TESTED_IN``.
 """
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
+MIRRORS = {"ksched": "tests/unit", "plugins/ksched_plugins": "tests/plugins"}
+# Source paths, and the tests outside their mirror that exercise them.
+ALSO_TESTED_IN = {
+    "ksched/__init__.py": ["tests/unit/test_public.py"],
+    "ksched/__main__.py": ["tests/e2e/test_plugins_cli.py"],
+    "ksched/_compat.py": ["tests/released"],
+    "ksched/accounting": ["tests/unit/runs/jobs", "tests/unit/report/test_job_metrics.py"],
+    "ksched/cluster/kubelet/execution": ["tests/unit/features/run_time", "tests/unit/features/usage"],
+    "ksched/contract": ["tests/plugins/test_contract.py"],
+    "ksched/features": ["tests/unit/features/test_features.py"],
+    "ksched/features/autoscaling/descheduler": ["tests/plugins/descheduler"],
+    "ksched/features/control_plane": ["tests/unit/report/test_costs.py"],
+    "ksched/features/faults": ["tests/unit/report/test_costs.py"],
+    "ksched/features/job_policy": ["tests/plugins/job_policies"],
+    "ksched/features/run_time": ["tests/unit/report/test_effects.py"],
+    "ksched/features/topology": ["tests/plugins/topology"],
+    "ksched/features/traffic": ["tests/unit/report/test_costs.py"],
+    "ksched/features/usage": ["tests/unit/report/test_effects.py"],
+    "ksched/framework/jobs": ["tests/plugins/job_policies", "tests/plugins/backfilling"],
+    "ksched/result_directory": ["tests/unit/experiments/test_store.py", "tests/unit/report/test_results.py"],
+    "plugins/ksched_plugins": ["tests/plugins/test_contract.py"],
+    "plugins/ksched_plugins/compat": ["tests/released"],
+    "plugins/ksched_plugins/examples": ["tests/plugins/packing"],
+    ".ci": ["tests/ci"],
+}
 
 
 def changed(since: str | None) -> list[str]:
-    """Files that differ, those that git does not know yet included."""
+    """Return the files that differ from a commit, including untracked ones."""
     if since is None:
         mains = _git("for-each-ref", "--format=%(refname)", "refs/heads/main", "refs/remotes/origin/main")
         since = _git("merge-base", "HEAD", next(iter(mains), "HEAD"))[0]
     return [*_git("diff", "--name-only", "--diff-filter=d", since), *_git("ls-files", "--others", "--exclude-standard")]
 
 
-def tests_of(path: str) -> Iterator[str]:
-    """What pytest is to run for one changed file."""
-    first, *rest = Path(path).with_suffix("").parts
-    if first == "ksched":
-        yield "tests/docs/test_reference.py::test_the_pages_are_up_to_date"
-        if rest[0] == "cli":
-            command = f"tests/e2e/test_{rest[-1]}_cli.py"
-            yield command if (ROOT / command).exists() else "tests/e2e"
-        else:
-            yield _mirrored("tests/unit", rest) if len(rest) > 1 else "tests/unit/test_public.py"
-    elif first == "plugins":
-        yield _mirrored("tests/plugins", rest[-1:])
-    elif first == "tests" and rest[-1].startswith("test_"):
-        yield path
-    elif first == "docs" and path.endswith(".md") and rest[0] != "reference":
-        yield f"tests/docs/test_documents.py::test_what_a_document_shows_happens[{path}]"
+def select(paths: Iterable[str]) -> list[str]:
+    """Return pytest's arguments for the changed files, without those that another argument includes."""
+    found = {test for path in paths for test in _tests_of(Path(path))}
+
+    def included(test: str) -> bool:
+        file = Path(test.partition("::")[0])
+        return bool({above.as_posix() for above in (file, *file.parents)} & (found - {test}))
+
+    return sorted(test for test in found if not included(test))
 
 
-def _mirrored(folder: str, parts: Sequence[str]) -> str:
-    for part in parts:
-        if (ROOT / folder / f"test_{part}.py").exists():
-            return f"{folder}/test_{part}.py"
-        if not (ROOT / folder / part).is_dir():
-            break
-        folder += f"/{part}"
-    return folder
+def _tests_of(path: Path) -> Iterator[str]:
+    for source, tests in ALSO_TESTED_IN.items():
+        if path.is_relative_to(source):
+            yield from tests
+    for source, mirror in MIRRORS.items():
+        if path.is_relative_to(source):
+            yield "tests/docs/test_reference.py::test_the_pages_are_up_to_date"
+            yield from _mirrored(Path(mirror), path.relative_to(source))
+            yield from _importers(path.relative_to(Path(source).parent))
+    if path.is_relative_to("ksched/cli"):
+        command = f"tests/e2e/test_{path.stem}_cli.py"
+        yield command if (ROOT / command).exists() else "tests/e2e"
+    elif path.is_relative_to("tests") and path.suffix == ".py":
+        yield (path if path.name.startswith("test_") else path.parent).as_posix()
+        yield from _importers(path)
+    elif path.is_relative_to("docs") and path.suffix == ".md" and not path.is_relative_to("docs/reference"):
+        yield f"tests/docs/test_documents.py::test_what_a_document_shows_happens[{path.as_posix()}]"
+
+
+def _mirrored(mirror: Path, module: Path) -> Iterator[str]:
+    """Yield the deepest folder below ``mirror`` that corresponds to a package of the module, if there is one."""
+    folders = (mirror / package for package in module.parents[:-1])
+    yield from [folder.as_posix() for folder in folders if any((ROOT / folder).rglob("test_*.py"))][:1]
+
+
+def _importers(module: Path) -> Iterator[str]:
+    package, name = ".".join(module.parent.parts), module.stem
+    pattern = re.compile(rf"^\s*(?:(?:from|import) {package}\.{name}\b|from {package} import .*\b{name}\b)", re.M)
+    return (path for path, text in _test_files().items() if name in text and pattern.search(text))
+
+
+@cache
+def _test_files() -> dict[str, str]:
+    files = (file for mirror in MIRRORS.values() for file in (ROOT / mirror).rglob("test_*.py"))
+    return {file.relative_to(ROOT).as_posix(): file.read_text(encoding="utf-8") for file in files}
 
 
 def _git(*arguments: str) -> list[str]:
@@ -55,8 +102,4 @@ def _git(*arguments: str) -> list[str]:
 
 
 if __name__ == "__main__":
-    found = {test for path in changed(next(iter(sys.argv[1:]), None)) for test in tests_of(path)}
-    for test in sorted(found):
-        file = Path(test.partition("::")[0])
-        if not {str(above) for above in (file, *file.parents)} & (found - {test}):
-            sys.stdout.write(f"{test}\n")
+    sys.stdout.writelines(f"{test}\n" for test in select(changed(next(iter(sys.argv[1:]), None))))

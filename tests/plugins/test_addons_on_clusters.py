@@ -20,8 +20,8 @@ from ksched.sim import SECOND
 from ksched.testing import make_node
 from ksched.traces import write_trace
 from ksched.traces.formats.kubectl import FORMAT
-from tests.plugins import test_pod_group_resource as gangs
-from tests.plugins.test_kueue_manifests import QUEUE, job, pod, profile, queues, service, template
+from tests.plugins.groups import test_pod_group_resource as gangs
+from tests.plugins.shares.test_kueue_manifests import QUEUE, job, pod, profile, queues, service, template
 from tests.unit.experiments.small import columns, run_one
 
 PODS = "/api/v1/namespaces/default/pods"

@@ -15,7 +15,7 @@ from ksched.play.picture import draw
 from ksched.play.player import play
 from ksched.testing import make_node, make_pod
 from ksched.units import MINUTE
-from tests.unit.cluster.autoscaling import scenarios
+from tests.unit.features.autoscaling import scenarios
 
 FILE = """
 nodes:

@@ -1,0 +1,143 @@
+"""What Karpenter buys, replaces and gives back."""
+
+from __future__ import annotations
+
+import pytest
+from pydantic import ValidationError
+
+from ksched.features.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
+from ksched.features.autoscaling.options import AutoscalingOptions
+from ksched.features.autoscaling.trials import Trials
+from tests.unit.features.autoscaling.scaled import Scaled
+
+GROUPS = {
+    "small": {"resources": {"cpu": 2, "memory": "8Gi"}, "max": 9, "price": 1, "start_up": "30s"},
+    "medium": {"resources": {"cpu": 4, "memory": "16Gi"}, "max": 9, "price": 1.9, "start_up": "30s"},
+    "large": {"resources": {"cpu": 8, "memory": "32Gi"}, "max": 9, "price": 3.6, "start_up": "30s"},
+}
+
+
+def pool(**options):
+    return {"kind": "karpenter", "pools": {"default": {"budgets": ["100%"], **options}}}
+
+
+def with_sizes(**sizes):
+    return {name: group | {"start": sizes.get(name, 0)} for name, group in GROUPS.items()}
+
+
+def groups_of(scaled):
+    return sorted(scaled.cloud.group_of(name) for name in scaled.nodes)
+
+
+def test_pods_that_wait_are_put_together_on_the_cheapest_machine_for_all_of_them():
+    scaled = Scaled(GROUPS, scaler=pool(consolidate_after="Never"))
+    for second in range(3):
+        scaled.run(second * 0.8)
+        scaled.add(f"p{second}", cpu=1)
+    scaled.run(2.5)
+    assert not scaled.cloud.machines, "a batch ends a second after its last pod"
+    scaled.run(2.7)
+    assert [machine.group for machine in scaled.cloud.machines] == ["medium"]
+    scaled.run(60)
+    assert set(scaled.places.values()) == {"medium-0"}
+
+
+def test_a_batch_lasts_ten_seconds_at_most():
+    scaled = Scaled(GROUPS, scaler="karpenter")
+    for number in range(16):
+        scaled.run(number * 0.75)
+        scaled.add(f"p{number}", cpu="100m")
+    assert [machine.ordered / 1e9 for machine in scaled.cloud.machines] == [10]
+
+
+def test_pools_are_tried_by_weight_and_within_their_limits():
+    pools = {"spot": {"groups": ["large"], "weight": 10, "limits": {"nodes": 1}}, "rest": {"limits": {"cpu": 4}}}
+    scaled = Scaled(GROUPS, scaler={"kind": "karpenter", "pools": pools})
+    scaled.add(*(f"p{i}" for i in range(5)), cpu=4)
+    scaled.run(5)
+    assert sorted(machine.group for machine in scaled.cloud.machines) == ["large", "medium"]
+
+
+def test_full_machines_do_not_make_the_next_pod_dearer_to_place(monkeypatch):
+    asked, fitting = [], Trials.fitting
+    monkeypatch.setattr(Trials, "fitting", lambda self, pod: asked.append(pod.name) or fitting(self, pod))
+    scaled = Scaled({"small": GROUPS["small"] | {"max": 50}}, scaler="karpenter")
+    scaled.add(*(f"p{i}" for i in range(40)), cpu=2)
+    scaled.run(5)
+    assert len(scaled.cloud.machines) == 40
+    assert len(asked) <= 3 * 40, "each pod on empty machines, on those there are, and on the one bought for it"
+
+
+def test_an_empty_node_goes_at_once():
+    scaled = Scaled(with_sizes(small=2), scaler=pool())
+    scaled.run(40)
+    assert scaled.nodes == []
+
+
+def test_budgets_let_only_some_nodes_go_at_a_time():
+    scaled = Scaled(with_sizes(small=4), scaler={"kind": "karpenter"})
+    scaled.run(31)
+    assert len(scaled.nodes) == 3, "a tenth of four, rounded up"
+
+
+def test_a_node_whose_pods_fit_on_a_cheaper_one_is_replaced_once_that_is_there():
+    scaled = Scaled(with_sizes(large=1), scaler=pool())
+    scaled.add("p", cpu=1)
+    scaled.run(50)
+    assert groups_of(scaled) == ["large"] and scaled.cloud.size("small") == 1
+    scaled.run(120)
+    assert groups_of(scaled) == ["small"]
+
+
+def test_several_nodes_are_replaced_by_one_cheaper_one():
+    scaled = Scaled(with_sizes(medium=3), scaler=pool())
+    for number in range(3):
+        scaled.add(f"p{number}", cpu=2.5, node_name=f"medium-{number}")
+    scaled.run(200)
+    assert groups_of(scaled) == ["large"]
+
+
+def test_a_node_is_not_replaced_by_another_of_the_kind_it_could_keep():
+    scaled = Scaled(with_sizes(medium=2, small=1), scaler=pool())
+    scaled.add("a", cpu=2, node_name="medium-0")
+    scaled.add("b", cpu=2, node_name="medium-1")
+    scaled.run(200)
+    assert [machine.name for machine in scaled.cloud.machines] == ["small-0", "medium-0", "medium-1"]
+    assert groups_of(scaled) == ["medium"]
+
+
+@pytest.mark.parametrize(
+    ("options", "pod"),
+    [
+        pytest.param({"consolidation_policy": "WhenEmpty"}, {}, id="only empty nodes"),
+        pytest.param({"consolidate_after": "1h"}, {}, id="not yet"),
+        pytest.param({}, {"annotations": {DO_NOT_DISRUPT: "true"}}, id="the pod says so"),
+    ],
+)
+def test_what_keeps_a_node(options, pod):
+    scaled = Scaled(with_sizes(large=1), scaler=pool(**options))
+    scaled.add("p", cpu=1, **pod)
+    scaled.run(600)
+    assert groups_of(scaled) == ["large"]
+
+
+def test_a_node_of_a_certain_age_is_replaced_whatever_runs_there():
+    scaled = Scaled(with_sizes(small=1), scaler=pool(expire_after="1h"))
+    scaled.add("p", cpu=1)
+    scaled.run(3590)
+    assert scaled.nodes == ["small-0"]
+    scaled.run(3700)
+    assert scaled.nodes == ["small-1"]
+
+
+@pytest.mark.parametrize(
+    ("pools", "message"),
+    [
+        ({"a": {"groups": ["tiny"]}}, "there is no node group 'tiny'"),
+        ({"a": {"groups": ["small"]}, "b": {"groups": ["small"]}}, "is in two pools"),
+        ({"a": {"budgets": ["half"]}}, "'half'.*budget"),
+    ],
+)
+def test_pools_that_make_no_sense_are_refused(pools, message):
+    with pytest.raises(ValidationError, match=message):
+        AutoscalingOptions.model_validate({"groups": GROUPS, "scaler": {"kind": "karpenter", "pools": pools}})
