@@ -27,6 +27,7 @@ ALSO_TESTED_IN = {
     "ksched/features/autoscaling/descheduler": ["tests/plugins/descheduler"],
     "ksched/features/control_plane": ["tests/unit/report/test_costs.py"],
     "ksched/features/faults": ["tests/unit/report/test_costs.py"],
+    "ksched/features/gangs": ["tests/unit/report/test_groups.py"],
     "ksched/features/job_policy": ["tests/plugins/job_policies"],
     "ksched/features/run_time": ["tests/unit/report/test_effects.py"],
     "ksched/features/topology": ["tests/plugins/topology"],

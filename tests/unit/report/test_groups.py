@@ -12,8 +12,9 @@ from ksched.features.gangs import report as groups
 from ksched.features.gangs.report import group_wait_mean, groups_never_complete
 from ksched.report import Comparison, compare, open_results
 from ksched.report.data.results import RunTables
-from tests.unit.report.fabricated import Effect, Plan, fabricate
-from tests.unit.report.test_costs import add_table
+
+from .fabricated import Effect, Plan, fabricate
+from .test_costs import add_table
 
 S = 1_000_000
 
