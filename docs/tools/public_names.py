@@ -38,7 +38,9 @@ def manual(root: Path) -> str:
 def shipped_code(root: Path) -> list[str]:
     """Return the source of each shipped plugin and experiment script."""
     patterns = ("plugins/ksched_plugins/**/*.py", "experiments/**/*.py")
-    return [path.read_text("utf-8") for pattern in patterns for path in root.glob(pattern)]
+    return [
+        path.read_text("utf-8") for pattern in patterns for path in root.glob(pattern) if "compat" not in path.parts
+    ]
 
 
 def public_names(root: Path) -> set[Name]:

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ksched.framework.batch_plan import Batch, checked_rows
+from ksched.framework.batch_plan import checked_rows
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.columns import FilterColumn, ScoreColumn
@@ -28,6 +28,7 @@ from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import has_method
 from ksched.framework.queue import QueuedPod
+from ksched.framework.queue_view import Batch
 from ksched.objects import KubeObject, Node, Pod
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, IntArray

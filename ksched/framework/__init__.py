@@ -1,6 +1,5 @@
 """The plugin interfaces and the pipeline that runs them, independent of any policy or cluster."""
 
-from ksched.framework.batch_plan import Batch
 from ksched.framework.cache import SchedulerCache
 from ksched.framework.configure.input_files import InputFile
 from ksched.framework.configure.profile import (
@@ -23,6 +22,7 @@ from ksched.framework.kubernetes.version import DEFAULT_FEATURES, Features
 from ksched.framework.normalizers import BestOnlyNormalizer, DefaultNormalizer, MinMaxNormalizer, Normalizer
 from ksched.framework.protocols import Handle, PostFilterResult, PreFilterResult, Reject, Rejections
 from ksched.framework.queue import QueuedPod, QueueOptions, SchedulingQueue
+from ksched.framework.queue_view import Batch
 from ksched.framework.status import Code, Status
 
 __all__ = [

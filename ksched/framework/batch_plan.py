@@ -6,7 +6,6 @@ the filters run only on the planned node. If they reject it, a new plan is made.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -19,10 +18,10 @@ from ksched.framework.decide.verdicts import PASSES, Verdict
 from ksched.framework.events import NODE, POD, Action, ClusterEvent, EventToRegister
 from ksched.framework.pod_groups import GroupName
 from ksched.framework.queue import Place, QueuedPod
-from ksched.framework.queue_view import QueuedPods
+from ksched.framework.queue_view import Batch
 from ksched.framework.status import Code
 from ksched.tables import GROUPS, USAGE, NodeView, PodView
-from ksched.tables.arrays import BoolArray, readonly
+from ksched.tables.arrays import BoolArray
 
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
@@ -35,38 +34,6 @@ ROOM = (
     EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE)),
 )
 """Default requeueing events for a pod that a plan left out: those that free capacity."""
-
-
-class Batch(QueuedPods):
-    """The pods to plan for: the current pod, then those of ``cycle.queue`` that may be placed now."""
-
-    __slots__ = ("_fits", "_fitting")
-
-    def __init__(
-        self, pods: Iterable[tuple[str, QueuedPod]], now: int, fitting: Callable[[PodView], BoolArray]
-    ) -> None:
-        super().__init__(pods, now)
-        self._fitting = fitting
-        self._fits: dict[int, BoolArray] = {}
-
-    def fitting(self, number: int) -> BoolArray:
-        """Return the feasible nodes of pod ``number``, ignoring the rest of the batch, bool[nodes].
-
-        PreFilter and Filter run on the first call.
-        """
-        found = self._fits.get(number)
-        if found is None:
-            found = self._fits[number] = readonly(self._fitting(self.pods[number]))
-        return found
-
-    def fitting_other(self, pod: PodView) -> BoolArray:
-        """Return :meth:`fitting` for a pod of ``cycle.queue`` that is not in the batch; runs the filters each time."""
-        return self._fitting(pod)
-
-    @property
-    def fits(self) -> BoolArray:
-        """:meth:`fitting` of all pods, bool[pods, nodes]."""
-        return np.array([self.fitting(number) for number in range(len(self))], dtype=np.bool_)
 
 
 class _StateVersion(NamedTuple):

@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from ksched.framework.batch_plan import BatchPlan
-from ksched.framework.binding_cycle import PluginsBySpec, failure
+from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
@@ -32,7 +32,6 @@ from ksched.framework.decide.evaluator import Algorithm, evaluator, signature_ca
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
 from ksched.framework.decide.node_order import NodeOrder
 from ksched.framework.decide.plain import best
-from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.uncached import with_dormancy
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
@@ -42,13 +41,12 @@ from ksched.framework.events import EventToRegister
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import EXTENDER
 from ksched.framework.listers import Listers
-from ksched.framework.preempt.nominated_pass import NominatedPass, nominated_rows
+from ksched.framework.preempt.nominated_pass import NominatedPass, nominated_everywhere
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.preempt.preemption import DryRuns, Failure, RowMemory
 from ksched.framework.preempt.what_if import WhatIf
 from ksched.framework.protocols import PostFilterResult, has_method
 from ksched.framework.queue_view import OtherPodsView
-from ksched.framework.released import ReleasedDryRuns, ReleasedFramework
 from ksched.framework.served_resources import ServedResources
 from ksched.framework.status import Code, Status
 from ksched.objects import Node
@@ -61,7 +59,7 @@ _MAX_SHARED_CACHES = 8
 """Maximum PostFilter caches shared between signatures; each may hold an eviction order for every node."""
 
 
-class Framework(ReleasedFramework):
+class Framework(BindingCycle):
     """The plugins of one profile and their caches over one table.
 
     ``seed`` keys every draw. ``tie_break`` selects among equally scored nodes. ``plugins`` are instances by name;
@@ -317,49 +315,24 @@ class Framework(ReleasedFramework):
 
     # -- nominated pods -------------------------------------------------------------------------------------
 
-    def what_if(
-        self,
-        evaluation: Evaluation | None = None,
-        cycle: Cycle | None = None,
-        pod: PodView | None = None,
-        outcome: PreFilterOutcome | None = None,
-        *,
-        entry: object = None,
-    ) -> WhatIf:
-        """Return the filters that do not skip the pod, for asking about a table that is changed in a fork.
-
-        Only ``evaluation`` is needed. The form of 0.1.0, ``what_if(entry, cycle, pod, outcome)``, is accepted too.
-        """
-        if evaluation is None or cycle is not None:
-            evaluation = self._evaluation_of(cycle, pod, outcome)
+    def what_if(self, evaluation: Evaluation) -> WhatIf:
+        """Return the filters that do not skip the pod, for asking about a table that is changed in a fork."""
         return WhatIf(self.deciding, evaluation, self.nominator)
 
-    def nominated_verdicts(
-        self,
-        evaluation: Evaluation | WhatIf | None = None,
-        rows: IntArray | None = None,
-        *,
-        what_if: WhatIf | None = None,
-        entry: object = None,
-    ) -> Int32Array:
+    def nominated_verdicts(self, evaluation: Evaluation, rows: IntArray | None = None) -> Int32Array:
         """Return verdict ids of ``rows`` (None: all) with the nominated pods that the pod must yield to in place.
 
-        The id is 0 where there are none. The form of 0.1.0, ``nominated_verdicts(what_if, entry)``, is accepted too.
+        The id is 0 where there are none.
         """
-        if isinstance(evaluation, WhatIf):
-            what_if, evaluation, rows = evaluation, None, None
-        what_if = what_if or self.what_if(evaluation)
+        what_if = self.what_if(evaluation)
         if rows is not None:
             return what_if.with_nominated(rows)
-        if what_if.is_local and evaluation is not None:
-            if evaluation.kept.nominated is None:
-                evaluation.kept.nominated = NominatedPass(self.table, self.nominator)
-            column: NominatedPass = evaluation.kept.nominated
-            return column.refresh(what_if)
-        ids = np.zeros(self.table.n, dtype=np.int32)
-        rows = nominated_rows(self.table, self.nominator)
-        ids[rows] = what_if.with_nominated(rows)
-        return ids
+        if not what_if.is_local:
+            return nominated_everywhere(what_if, self.table, self.nominator)
+        if evaluation.kept.nominated is None:
+            evaluation.kept.nominated = NominatedPass(self.table, self.nominator)
+        column: NominatedPass = evaluation.kept.nominated
+        return column.refresh(what_if)
 
     # -- scoring and choosing -------------------------------------------------------------------------------
 
@@ -450,7 +423,7 @@ class Framework(ReleasedFramework):
         failure = cycle.failure
         if failure is None:
             raise RuntimeError("PostFilter is for a cycle in which schedule found no node")
-        return ReleasedDryRuns(
+        return DryRuns(
             failure,
             self.deciding,
             what_if=partial(self.what_if, failure.evaluation),
@@ -459,9 +432,6 @@ class Framework(ReleasedFramework):
             choose=lambda rows: int(rows[self._break_tie(rows, cycle)]),
             extenders=self.extenders,
         )
-
-    rejected = preemption_helper
-    """Its name in 0.1.0."""
 
     def _memory_of(self, evaluation: Evaluation, what_if: WhatIf) -> RowMemory:
         kept = evaluation.kept

@@ -41,9 +41,9 @@ from ksched.tables import ExpectedPod, NodeView, PlacedPod, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 if TYPE_CHECKING:
-    from ksched.framework.batch_plan import Batch
     from ksched.framework.jobs.plan import JobPlan
     from ksched.framework.jobs.table import JobTable
+    from ksched.framework.queue_view import Batch
 
 Scores: TypeAlias = npt.NDArray[np.int64] | npt.NDArray[np.float64]
 

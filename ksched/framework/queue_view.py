@@ -12,7 +12,7 @@ import numpy as np
 
 from ksched.framework.queue import QueuedPod, SchedulingQueue
 from ksched.tables import NodeTable, PodView
-from ksched.tables.arrays import FloatArray, Int64Array, IntArray, StrArray
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.pod_columns import PodColumns
 from ksched.units import SECOND
 
@@ -65,6 +65,38 @@ class QueuedPods(PodColumns):
     def waited_s(self) -> FloatArray:
         """Seconds since the scheduler first saw the pod, float64[n]."""
         return np.asarray((self._now - self._made["since"]) / SECOND)
+
+
+class Batch(QueuedPods):
+    """The pods to plan for: the current pod, then those of ``cycle.queue`` that may be placed now."""
+
+    __slots__ = ("_fits", "_fitting")
+
+    def __init__(
+        self, pods: Iterable[tuple[str, QueuedPod]], now: int, fitting: Callable[[PodView], BoolArray]
+    ) -> None:
+        super().__init__(pods, now)
+        self._fitting = fitting
+        self._fits: dict[int, BoolArray] = {}
+
+    def fitting(self, number: int) -> BoolArray:
+        """Return the feasible nodes of pod ``number``, ignoring the rest of the batch, bool[nodes].
+
+        PreFilter and Filter run on the first call.
+        """
+        found = self._fits.get(number)
+        if found is None:
+            found = self._fits[number] = readonly(self._fitting(self.pods[number]))
+        return found
+
+    def fitting_other(self, pod: PodView) -> BoolArray:
+        """Return :meth:`fitting` for a pod of ``cycle.queue`` that is not in the batch; runs the filters each time."""
+        return self._fitting(pod)
+
+    @property
+    def fits(self) -> BoolArray:
+        """:meth:`fitting` of all pods, bool[pods, nodes]."""
+        return np.array([self.fitting(number) for number in range(len(self))], dtype=np.bool_)
 
 
 class RunningPods(PodColumns):

@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 import cloudpickle
 
+from ksched._compat.deprecation import silenced
 from ksched.errors import InputError
 from ksched.framework.configure.imported import Read
 from ksched.framework.configure.plugin_sources import source_digest
@@ -91,7 +92,8 @@ def _load(path: Path) -> type:
     python, digest, modules, payload = pickle.loads(path.read_bytes())
     if python != _PYTHON:
         raise ValueError(f"it needs Python {python}")
-    plugin = pickle.loads(payload)
+    with silenced():
+        plugin = pickle.loads(payload)
     cls = plugin if isinstance(plugin, type) else type(plugin)
     members: dict[str, Any] = {
         "__snapshot__": Identity(digest, modules),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from itertools import chain, islice
 from math import ceil, isfinite
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -13,13 +13,11 @@ import numpy.typing as npt
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import Placement
 from ksched.framework.jobs.node_request import Fit
+from ksched.framework.jobs.plan_source import PlanSource
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import line_of
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
-
-if TYPE_CHECKING:
-    from ksched.framework.jobs.planner import Planner
 
 _NOWHERE = Placement([], [])
 _NO_ROWS: IntArray = np.empty(0, dtype=np.intp)
@@ -48,7 +46,7 @@ class JobPlan:
         sizes: The planned size of each job. Change it only through the methods.
     """
 
-    def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
+    def __init__(self, planner: PlanSource, jobs: JobTable, now: int) -> None:
         self.now_s = now / SECOND
         self.sizes: Int64Array = jobs.gather("size")
         self.capacity = planner.capacity

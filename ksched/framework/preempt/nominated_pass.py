@@ -54,6 +54,13 @@ class NominatedPass:
         return _NO_ROWS if row is None else np.array([row], dtype=np.intp)
 
 
+def nominated_everywhere(what_if: WhatIf, table: NodeTable, nominator: Nominator) -> Int32Array:
+    """Return the verdict id of each node with its nominated pods in place, uncached; 0 where there are none."""
+    ids, rows = np.zeros(table.n, dtype=np.int32), nominated_rows(table, nominator)
+    ids[rows] = what_if.with_nominated(rows)
+    return ids
+
+
 def nominated_rows(table: NodeTable, nominator: Nominator) -> IntArray:
     """Return rows of ``table`` with nominated pods, ascending."""
     found = sorted(table.index[name] for name in nominator.nodes() if name in table.index)

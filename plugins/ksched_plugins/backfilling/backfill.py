@@ -10,18 +10,14 @@ System, 1995), with one for every job conservative backfilling, both as in Mu'al
 from __future__ import annotations
 
 import math
-from typing import Any
 
 import numpy as np
 from pydantic import Field
 
-from ksched.framework import Batch, Cycle, JobPlan, JobTable
-from ksched.framework.protocols import has_method, retired
+from ksched.framework import JobPlan, JobTable
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray, IntArray
 from ksched_plugins.backfilling.forecast import US, CapacityForecast
-from ksched_plugins.batches.best_fit_decreasing import BestFitDecreasing, BestFitDecreasingArgs
-from ksched_plugins.compat.reservations import backfill_pods
 from ksched_plugins.plugin_args import PluginArgs
 
 
@@ -45,17 +41,6 @@ class Backfill:
     Args = BackfillArgs
     job_stage = "backfill"
     saves_work = False
-    places_planned_jobs = False
-    """A subclass that overrides ``place`` and not ``plan_jobs`` decides there which pods start. If it sets this,
-    ``plan_jobs`` still starts the jobs, and ``place`` only chooses their nodes."""
-
-    def __init_subclass__(cls) -> None:
-        """Disable the inherited ``plan_jobs`` in a subclass that decides pod by pod."""
-        inherited: Any = cls.plan_jobs
-        if cls.places_planned_jobs and inherited is None:
-            cls.plan_jobs = Backfill.plan_jobs  # type: ignore[method-assign]
-        elif not cls.places_planned_jobs and inherited is Backfill.plan_jobs and cls.place is not Backfill.place:
-            cls.plan_jobs = None  # type: ignore[assignment, method-assign]
 
     def __init__(self, args: BackfillArgs) -> None:
         self.batch_size = args.batch_size
@@ -89,13 +74,6 @@ class Backfill:
         elif not plan.changes:
             self._easy(plan, jobs, waiting, fitting, self._reservations)
         plan.repeat()  # a forecast needs to know where the scores have placed the jobs that start
-
-    @retired
-    def place(self, cycle: Cycle, pods: Batch, nodes: NodeView) -> IntArray:
-        """Pack the pods of the jobs that the plan has started; without ``plan_jobs``, backfill pod by pod."""
-        if not has_method(self, "plan_jobs"):
-            return backfill_pods(cycle, pods, nodes, self._reservations)
-        return BestFitDecreasing(BestFitDecreasingArgs()).place(cycle, pods, nodes)
 
     def _easy(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, fitting: BoolArray, reservations: int) -> None:
         """Reserve for the first jobs, and start those of the other ``fitting`` ones that delay none of them."""

@@ -5,11 +5,13 @@ The job level does their work, so they accept every pod and enable no extension 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
+from functools import wraps
+from typing import Any, TypeVar, cast
 
 import numpy as np
 
+from ksched._compat.deprecation import is_called_by_ksched, warn
 from ksched.framework import Action, ClusterEvent, Cycle, EventToRegister, JobPlan, JobTable, PostFilterResult, Status
 from ksched.framework.events import POD
 from ksched.framework.protocols import PreemptionHelper, retired
@@ -17,14 +19,28 @@ from ksched.tables import PodView
 from ksched.tables.arrays import IntArray
 from ksched.units import SECOND
 
+_Method = TypeVar("_Method", bound=Callable[..., Any])
+
+
+def former_hook(method: _Method) -> _Method:
+    """Mark a hook that enables no extension point, and warn when a subclass calls it."""
+
+    @wraps(method)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        if not is_called_by_ksched():
+            warn(f"the inherited {method.__name__} of a job policy", "plan_jobs, or rank in a queue policy")
+        return method(*args, **kwargs)
+
+    return retired(cast(_Method, call))
+
 
 class _FilterHooks:
-    @retired
+    @former_hook
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         """Accept the pod."""
         return None
 
-    @retired
+    @former_hook
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
         """Preempt nothing."""
         return Status.unschedulable()
@@ -33,12 +49,12 @@ class _FilterHooks:
 class OrderHooks(_FilterHooks):
     """The hooks of the queue policies."""
 
-    @retired
+    @former_hook
     def events_to_register(self) -> Sequence[EventToRegister]:
         """Register no events."""
         return ()
 
-    @retired
+    @former_hook
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """Do nothing."""
 
@@ -46,16 +62,16 @@ class OrderHooks(_FilterHooks):
 class AccountingHooks:
     """The hooks of policies that follow each owner's allocation."""
 
-    @retired
+    @former_hook
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Accept the pod."""
         return None
 
-    @retired
+    @former_hook
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """Do nothing."""
 
-    @retired
+    @former_hook
     def pod_gone(self, pod: PodView, now: int) -> None:
         """Do nothing."""
 
@@ -63,12 +79,12 @@ class AccountingHooks:
 class QuotaHooks(_FilterHooks, AccountingHooks):
     """The hooks of Kueue."""
 
-    @retired
+    @former_hook
     def events_to_register(self) -> Sequence[EventToRegister]:
         """Retry the pods that a subclass rejected when another pod ends."""
         return (EventToRegister(ClusterEvent(POD, Action.DELETE)),)
 
-    @retired
+    @former_hook
     def pre_enqueue(self, pod: PodView) -> Status | None:
         """Accept the pod."""
         return None

@@ -5,13 +5,12 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.protocols import has_method, retired
-from ksched.tables import NodeView, PodView
-from ksched_plugins.compat.pod_hooks import AccountingHooks, start_next_by_key
-from ksched_plugins.shares.owners import OwnerArgs, cluster_shares, owner_of
+from ksched.tables import NodeView
+from ksched.tables.arrays import FloatArray, Int64Array, IntArray
+from ksched_plugins.shares.owners import OwnerArgs, cluster_shares
 
 
-class DominantResourceFairness(AccountingHooks):
+class DominantResourceFairness:
     """Prefers the owner with the smallest dominant share, which is its largest share of any resource.
 
     Source: Ghodsi et al., Dominant Resource Fairness, NSDI 2011
@@ -25,24 +24,20 @@ class DominantResourceFairness(AccountingHooks):
 
     def __init__(self, args: OwnerArgs) -> None:
         self._args = args
-        self._shares: dict[str, float] = {}
         self.named_owners = [(args.column, name) for name in args.weights]
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         names, owner = jobs.groups(self._args.column)
         weights = np.array([self._args.weights.get(name, 1.0) for name in names])
-        per_pod = cluster_shares(jobs, nodes).T
+        per_pod = cluster_shares(jobs, nodes)
         while plan.waiting.any():
-            held = [np.bincount(owner, shares * plan.sizes, len(names)) for shares in per_pod]
-            dominant = (np.max(held, axis=0) / weights).round(12)
-            if has_method(self, "queue_sort_key"):
-                self._shares = dict(zip(names, dominant.tolist(), strict=True))
-                start_next_by_key(self, plan, jobs)
-                break
+            dominant = dominant_shares(per_pod, plan.sizes, owner, weights)
             if not plan.fill(np.lexsort((dominant[owner], -jobs.priority)), count=1):
                 break
 
-    @retired
-    def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:
-        """Sort by priority, the owner's dominant share in the latest plan, and submission time."""
-        return (-pod.priority, self._shares.get(owner_of(pod, self._args.by), 0.0), queued_at)
+
+def dominant_shares(per_pod: FloatArray, sizes: Int64Array, owner: IntArray, weights: FloatArray) -> FloatArray:
+    """Return each owner's weighted dominant share; ``per_pod`` is a pod's share of the cluster, [jobs, resources]."""
+    held = [np.bincount(owner, shares * sizes, len(weights)) for shares in per_pod.T]
+    dominant: FloatArray = np.max(held, axis=0) / weights
+    return dominant.round(12)

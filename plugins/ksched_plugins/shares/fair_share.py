@@ -9,14 +9,13 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import Cycle, JobPlan, JobTable, Status
-from ksched.framework.protocols import has_method, retired
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import NodeView, PodView
+from ksched.tables.arrays import FloatArray
 from ksched.units import SECOND
-from ksched_plugins.compat.pod_hooks import start_next_by_key
 from ksched_plugins.plugin_args import PluginArgs
-from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of, owner_of
+from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of
 
 _UNITS = {"cpu": 1000, "memory": 1 << 30, GPU_MILLI: 1000}
 
@@ -96,10 +95,9 @@ class FairShare:
         self._usage |= {name: _Usage() for name in names if name not in self._usage}
         self._now, self._factors = max(self._now, round(plan.now_s * SECOND)), {}
         self._cluster_cpu = float(nodes.allocatable(CPU).sum()) or math.inf
-        if has_method(self, "queue_sort_key"):
-            start_next_by_key(self, plan, jobs)
-            return
-        factors = np.array([self.factor(name) for name in names])[owner]
+        self._start_jobs(plan, jobs, np.array([self.factor(name) for name in names])[owner])
+
+    def _start_jobs(self, plan: JobPlan, jobs: JobTable, factors: FloatArray) -> None:
         points = self._points(factors, plan.now_s - jobs.submit_s, jobs.request(CPU) / self._cluster_cpu * jobs.pods)
         plan.fill(np.lexsort((-points, -jobs.priority)))
 
@@ -112,15 +110,6 @@ class FairShare:
             + args.priority_weight_age * age
             + args.priority_weight_job_size * size
         )
-
-    @retired
-    def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:
-        """Sort by pod priority, Slurm's priority and submission time."""
-        if (owner := owner_of(pod, self._args.by)) not in self._usage:
-            self._usage[owner], self._factors = _Usage(), {}
-        size = pod.requests.get(CPU, 0) / self._cluster_cpu * pod.gang_min
-        points = self._points(self.factor(owner), (self._now - queued_at) / SECOND, size)
-        return (-pod.priority, -float(points), queued_at)
 
     def factor(self, owner: str) -> float:
         """Return Slurm's fair-share factor: 1 for an owner that used nothing, 0.5 for one that used its share."""

@@ -12,7 +12,6 @@ from ksched.framework.workloads import Workloads
 from ksched.objects import Job, StatefulSet
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
 from ksched.tables import NodeTable, NodeView, PodView
-from ksched_plugins.compat.pod_hooks import QuotaHooks
 from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.flavors import on_node, pod_set_of
 from ksched_plugins.shares.kueue_manifests import KueueObjects
@@ -44,7 +43,7 @@ class _Job:
     """By uid, unless it has an owner."""
 
 
-class Kueue(QuotaHooks):
+class Kueue:
     """Workloads start when their queue has quota for all of their pods; idle quota is lent, and reclaimed.
 
     Source: Kueue (kubernetes-sigs/kueue): ClusterQueues, flavors, cohorts, preemption, fair sharing

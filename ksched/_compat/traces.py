@@ -1,4 +1,4 @@
-"""Trace functions of ksched 0.1.0 that ksched itself no longer uses; ``ksched._compat`` serves their old paths."""
+"""Trace functions of ksched 0.1.0 that ksched itself no longer uses."""
 
 from __future__ import annotations
 

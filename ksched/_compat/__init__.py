@@ -1,0 +1,130 @@
+"""Keep the modules, names and methods of earlier releases working, each with a DeprecationWarning.
+
+To move a module or a name, add a line to ``moved.json``. Paths are relative to ``ksched``, except those in
+``ksched_plugins``. A target is imported on first use.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Sequence
+from importlib import import_module
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from importlib.util import find_spec
+from pathlib import Path
+from types import CodeType, ModuleType
+from typing import Any
+
+from ksched._compat.deprecation import renamed_argument as renamed_argument
+from ksched._compat.deprecation import warn
+
+_MOVED = json.loads(Path(__file__).with_name("moved.json").read_bytes())
+MOVED_MODULES: dict[str, str] = _MOVED["modules"]
+"""Module or package that no longer exists -> its successor. Each module of a moved package needs its own line."""
+MOVED_NAMES: dict[str, dict[str, str]] = _MOVED["names"]
+"""Module, existing or moved -> new module -> the names that went there, with ``old=new`` for a renamed one."""
+_ADVICE: dict[str, str] = _MOVED["advice"]
+"""A target that exists only for compatibility -> what to use instead."""
+
+EXTENSIONS = {
+    "framework.framework": "_compat.framework",
+    "ksched_plugins.backfilling.backfill": "ksched_plugins.compat.backfill",
+    "ksched_plugins.kubernetes.default_preemption": "ksched_plugins.compat.default_preemption",
+    "ksched_plugins.queues.job_order": "ksched_plugins.compat.job_order",
+    "ksched_plugins.queues.least_attained_service": "ksched_plugins.compat.least_attained_service",
+    "ksched_plugins.shares.drf": "ksched_plugins.compat.drf",
+    "ksched_plugins.shares.fair_share": "ksched_plugins.compat.fair_share",
+    "ksched_plugins.shares.kueue": "ksched_plugins.compat.kueue",
+}
+"""Module -> the module that is imported right after it, and adds the former methods to its classes."""
+
+_PARENTS = {old.rpartition(".")[0] for old in MOVED_MODULES} - {""}
+
+
+def absolute(path: str) -> str:
+    """Return the full module name of a path in the tables."""
+    return path if path.startswith("ksched_plugins.") else f"ksched.{path}"
+
+
+def _warn_moved(old: str, module: str, name: str = "") -> None:
+    new = f"{module}.{name}" if name else module
+    warn(old, _ADVICE.get(new) or _ADVICE.get(module) or absolute(new))
+
+
+def _forward_missing_names(module: ModuleType) -> None:
+    """Give ``module`` a ``__getattr__`` that looks names up where they are now."""
+    path = module.__name__.removeprefix("ksched.")
+    moved = {
+        entry.partition("=")[0]: (target, entry.rpartition("=")[2])
+        for target, entries in MOVED_NAMES.get(path, {}).items()
+        for entry in entries.split()
+    }
+    own_lookup = vars(module).get("__getattr__")
+
+    def lookup(name: str) -> Any:
+        if name in moved:
+            target, new_name = moved[name]
+            _warn_moved(f"{module.__name__}.{name}", target, new_name)
+            return getattr(import_module(absolute(target)), new_name)
+        if f"{path}.{name}" in MOVED_MODULES:
+            return import_module(f"{module.__name__}.{name}")
+        if path in MOVED_MODULES and (name == "__all__" or not name.startswith("__")):
+            successor = import_module(absolute(MOVED_MODULES[path]))
+            if name == "__all__":
+                return [*getattr(successor, name, [n for n in vars(successor) if not n.startswith("_")]), *moved]
+            found = getattr(successor, name)
+            _warn_moved(module.__name__, MOVED_MODULES[path])  # the import itself warns only the first importer
+            return found
+        if own_lookup is not None:
+            return own_lookup(name)
+        raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
+
+    vars(module)["__getattr__"] = lookup
+
+
+class _ExistingModuleLoader(SourceFileLoader):
+    """Loads a module that has lost some of its names or methods."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        _forward_missing_names(module)
+        if extension := EXTENSIONS.get(module.__name__.removeprefix("ksched.")):
+            import_module(absolute(extension))
+
+
+class _MovedModuleImporter:
+    """Finds the modules in the tables, and loads those that no longer exist as proxies."""
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        old = name.removeprefix("ksched.")
+        if absolute(old) != name:
+            return None
+        is_parent = old in _PARENTS
+        if old in MOVED_MODULES:
+            return ModuleSpec(name, self, origin=name, is_package=is_parent)  # type: ignore[arg-type]
+        spec = PathFinder.find_spec(name, path) if is_parent or old in MOVED_NAMES or old in EXTENSIONS else None
+        if spec is not None and isinstance(spec.loader, SourceFileLoader):
+            spec.loader = _ExistingModuleLoader(name, spec.loader.path)
+        return spec
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Use the default module object."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        _warn_moved(module.__name__, MOVED_MODULES[module.__name__.removeprefix("ksched.")])
+        _forward_missing_names(module)
+
+    def get_code(self, name: str) -> CodeType:
+        """Return the successor's code, for ``python -m``."""
+        successor = MOVED_MODULES[name.removeprefix("ksched.")]
+        _warn_moved(name, successor)
+        spec: Any = find_spec(absolute(successor))
+        code: CodeType = spec.loader.get_code(spec.name)
+        return code
+
+
+def install() -> None:
+    """Register the importer, once."""
+    if not any(isinstance(finder, _MovedModuleImporter) for finder in sys.meta_path):
+        sys.meta_path.insert(0, _MovedModuleImporter())

@@ -1,0 +1,103 @@
+"""Methods and calling conventions that ``Framework`` and its preemption helper had in ksched 0.1.0."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from typing import Any
+
+from ksched._compat.deprecation import added_to, deprecated, renamed_argument, warn
+from ksched.framework.cycle import Cycle
+from ksched.framework.decide.evaluation import CallArgs, Evaluation
+from ksched.framework.decide.plain import PlainEvaluation, wants_score
+from ksched.framework.decide.pre_filter import PreFilterOutcome
+from ksched.framework.extenders import Extenders
+from ksched.framework.framework import Framework
+from ksched.framework.preempt.nominated_pass import nominated_everywhere
+from ksched.framework.preempt.preemption import DryRuns, RowMemory
+from ksched.framework.preempt.what_if import WhatIf
+from ksched.tables import NodeView, PodView
+from ksched.tables.arrays import Int32Array, IntArray
+
+_what_if, _nominated_verdicts = Framework.what_if, Framework.nominated_verdicts
+
+
+class Signatures:
+    """Provides the ``entry`` argument of 0.1.0's methods, which selected a cache and no longer affects them."""
+
+    def entry(self, pod: PodView) -> Hashable:
+        """Return an opaque token for the pod's spec."""
+        return pod.info
+
+
+@added_to(Framework)
+class _Framework(Framework):
+    asked = deprecated("Framework.asked", "Framework.plugins_for")(Framework.plugins_for)
+    rejected = deprecated("Framework.rejected", "Framework.preemption_helper")(Framework.preemption_helper)
+
+    @property
+    @deprecated("Framework.signatures", "Framework.evaluation")
+    def signatures(self) -> Signatures:
+        """The source of ``entry`` arguments."""
+        return Signatures()
+
+    @deprecated("Framework.wanted_scores", "Framework.evaluation(pod, cycle).score")
+    def wanted_scores(self, entry: object, ask: Callable[[Any], CallArgs], feasible: IntArray) -> list[tuple[Any, int]]:
+        """Return (plugin, weight) of the Score plugins that do not skip a pod; ``ask(plugin)`` gives (cycle, pod)."""
+        nodes = NodeView(self.table, feasible)
+        scores = [(self.plugins[each.plugin.name], each.weight) for each in self.profile.points["score"]]
+        return [(plugin, weight) for plugin, weight in scores if wants_score(plugin, ask(plugin), nodes)]
+
+    def what_if(
+        self,
+        evaluation: Evaluation | None = None,
+        cycle: Cycle | None = None,
+        pod: PodView | None = None,
+        outcome: PreFilterOutcome | None = None,
+        *,
+        entry: object = None,
+    ) -> WhatIf:
+        """Return the filters that do not skip the pod of ``evaluation``. The other arguments are deprecated."""
+        if evaluation is None or cycle is not None:
+            if cycle is None or pod is None or outcome is None:
+                raise TypeError("what_if needs an evaluation")
+            warn("Framework.what_if(entry, cycle, pod, outcome)", "what_if(evaluation)")
+            evaluation = PlainEvaluation(self.deciding, pod, cycle)
+            evaluation.pre_filter()  # filters read the state that it leaves
+            evaluation.outcome = outcome
+        return _what_if(self, evaluation)
+
+    def nominated_verdicts(
+        self,
+        evaluation: Evaluation | WhatIf | None = None,
+        rows: IntArray | None = None,
+        *,
+        what_if: WhatIf | None = None,
+        entry: object = None,
+    ) -> Int32Array:
+        """Return verdict ids of ``rows`` with the nominated pods in place. The last two arguments are deprecated."""
+        if isinstance(evaluation, WhatIf):
+            what_if, evaluation, rows = evaluation, None, None
+        if what_if is not None:
+            warn("Framework.nominated_verdicts(what_if, entry)", "nominated_verdicts(evaluation)")
+            found = nominated_everywhere(what_if, self.table, self.nominator)
+            return found if rows is None else found[rows]
+        if evaluation is None:
+            raise TypeError("nominated_verdicts needs an evaluation")
+        return _nominated_verdicts(self, evaluation, rows)
+
+
+@added_to(DryRuns)
+class _DryRuns(DryRuns):
+    lineups = deprecated("PreemptionHelper.lineups", "eviction_order")(DryRuns.eviction_order)
+    dry_run = renamed_argument("lineups", "order")(DryRuns.dry_run)
+
+    @property
+    @deprecated("PreemptionHelper.extenders", "has_extenders and ask_extenders")
+    def extenders(self) -> Extenders:
+        """The profile's extenders."""
+        return self._extenders
+
+    @deprecated("PreemptionHelper.remember", "shared_memory")
+    def remember(self, key: Hashable) -> RowMemory:
+        """Return ``shared_memory(key)``."""
+        return self.shared_memory(key)
