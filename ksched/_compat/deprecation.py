@@ -88,15 +88,16 @@ def renamed_argument(old: str, new: str) -> Callable[[_Function], _Function]:
 
 
 def added_to(target: type) -> Callable[[type], None]:
-    """Copy the members of the decorated class, and of its bases that ``target`` lacks, to ``target``.
+    """Copy the members of the decorated class to ``target``, and those of its bases that ``target`` lacks.
 
     The decorated class may derive from ``target`` for type checking. Its methods cannot use ``super()``.
     """
 
     def copy(members: type) -> None:
-        for base in reversed(members.__mro__):
-            for name, member in vars(base).items() if base not in target.__mro__ else ():
-                if name == "__init_subclass__" or not name.startswith("__"):
+        for base in members.__mro__:
+            for name, member in vars(base).items():
+                is_special = name.startswith("__") and name != "__init_subclass__"
+                if not is_special and (base is members or not hasattr(target, name)):
                     setattr(target, name, member)
 
     return copy
