@@ -24,12 +24,35 @@ plugins:
   - mkdocs-jupyter:
       include_source: true
       ignore_h1_titles: true
+  - mkdocstrings:
+      handlers:
+        python:
+          paths: [.]
+          options:
+            extensions: [docs/tools/docstring_markup.py]
+            docstring_options: {warn_missing_types: false, returns_multiple_items: false, returns_named_value: false}
+            docstring_section_style: list
+            filters: public
+            heading_level: 3
+            line_length: 80
+            members_order: source
+            merge_init_into_class: true
+            separate_signature: true
+            show_attribute_values: false
+            show_bases: false
+            show_if_no_docstring: true
+            show_labels: false
+            show_root_heading: true
+            show_signature_annotations: true
+            show_source: false
+            show_symbol_type_heading: true
+            signature_crossrefs: true
 
 markdown_extensions:
   - admonition
   - attr_list
   - tables
-  - toc: {permalink: true}
+  - toc: {permalink: true, toc_depth: 3}
   - pymdownx.highlight
   - pymdownx.superfences
 
@@ -89,11 +112,15 @@ nav:
   - Notebooks:
       - notebooks/step-a-run.ipynb
       - notebooks/draw-your-own-figure.ipynb
+  - Python reference:
+      - api/experiments.md
+      - api/traces.md
+      - api/reports.md
+      - api/testing.md
+      - api/plugin-contract.md
   - Reference:
       - reference/commands.md
-      - reference/python.md
       - reference/public-api.md
-      - reference/plugin-contract.md
       - reference/plugin-errors.md
       - reference/gallery.md
       - reference/plugins.md

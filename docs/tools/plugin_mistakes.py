@@ -13,7 +13,7 @@ from pydantic import BaseModel
 class Misspelt:
     """named: implements no extension point
 
-    Use the method names of [the contract](plugin-contract.md): `pre_filter`, not `prefilter` or `PreFilter`.
+    Use the method names of [the contract](../api/plugin-contract.md): `pre_filter`, not `prefilter` or `PreFilter`.
     """
 
     name = "Misspelt"

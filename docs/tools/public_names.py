@@ -21,10 +21,6 @@ PAGE = "public-api.md"
 _PACKAGE = r"ksched(?:_plugins)?"
 _IMPORT = re.compile(rf"^\s*from ({_PACKAGE}[\w.]*) import (\([^)]*\)|[\w, ]+)", re.MULTILINE)
 _DOTTED = re.compile(rf"(?<![\w./-]){_PACKAGE}(?:\.\w+)+(?::\w+)?")
-_CONTRACT_MODULES = (
-    *("framework", "framework.protocols", "framework.descheduling", "framework.pod_groups", "framework.queue_view"),
-    *("tables", "tables.node_view", "tables.pod_columns"),
-)
 
 
 def manual(root: Path) -> str:
@@ -46,7 +42,7 @@ def shipped_code(root: Path) -> list[str]:
 def public_names(root: Path) -> set[Name]:
     """Collect the public names of the tree at ``root``, whose code has to be the one that is imported."""
     text = manual(root)
-    named = {*_imported(text), *map(_resolve, set(_DOTTED.findall(text))), *_contract(root)}
+    named = {*_imported(text), *map(_resolve, set(_DOTTED.findall(text)))}
     packages = [found for module, name in named for found in _packages(module, name)]
     exported = {(package.__name__, name) for package in packages for name in getattr(package, "__all__", ())}
     imported = {name for source in shipped_code(root) for name in _imports(source)}
@@ -81,13 +77,6 @@ def _imports(source: str) -> Iterator[Name]:
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.ImportFrom) and node.module:
             yield from ((node.module, alias.name) for alias in node.names)
-
-
-def _contract(root: Path) -> Iterator[Name]:
-    """Locate the classes that the plugin contract documents by their short names."""
-    modules = [import_module(f"ksched.{module}") for module in _CONTRACT_MODULES]
-    for name in re.findall(r"^### `(\w+)`$", (root / "docs/reference/plugin-contract.md").read_text("utf-8"), re.M):
-        yield next(module.__name__ for module in modules if hasattr(module, name)), name
 
 
 def _resolve(dotted: str) -> Name:

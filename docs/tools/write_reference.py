@@ -1,17 +1,15 @@
-"""Generate docs/reference/ from the code: run it after changing a docstring, an option, a key or a column.
+"""Generate docs/reference/: commands, file keys, plugins and columns. mkdocstrings builds docs/api/.
 
 python docs/tools/write_reference.py
 """
 
 from __future__ import annotations
 
-import inspect
 import tomllib
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from api import documented
 from command_line import command_line
 from gallery import gallery
 from markup import markdown_table, plain_docstring
@@ -20,37 +18,17 @@ from plugin_errors import plugin_errors
 from public_names import by_module, public_names, released_names
 from pydantic import BaseModel
 
-import ksched
 from ksched.experiments.file import ExperimentKeys
 from ksched.experiments.policy import PolicyFragment
-from ksched.framework import (
-    Batch,
-    BestOnlyNormalizer,
-    CompletedJobs,
-    Cycle,
-    DefaultNormalizer,
-    JobPlan,
-    JobTable,
-    MinMaxNormalizer,
-    NodeRequest,
-    Status,
-    descheduling,
-    protocols,
-)
 from ksched.framework.configure.about import about
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find, points_of
-from ksched.framework.pod_groups import PlacementProgress, PodGroupAssignments, PodGroupInfo
-from ksched.framework.queue_view import QueuedPods, RunningPods
 from ksched.play.keys import PlayKeys, StepKeys
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics import registry as metrics
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
 from ksched.sim import delays
-from ksched.tables import NodeView, PodView
-from ksched.tables.node_view import DeviceView
-from ksched.tables.pod_columns import PodColumns
 from ksched.traces import schema
 from ksched.traces.edit import TraceEdits
 from ksched.traces.generator_config import GeneratorConfig
@@ -59,12 +37,12 @@ from ksched.traces.replicates import ReplicateOptions
 
 FOLDER = Path(__file__).resolve().parents[1] / "reference"
 COMMAND = "python docs/tools/write_reference.py"
+NOTE = f"<!-- Made from the code by {COMMAND}; edits are lost. -->"
 
 
 def pages() -> dict[str, str]:
     """Return the text of every page by file name."""
-    note = f"<!-- Made from the code by {COMMAND}; edits are lost. -->\n\n"
-    return {f"{name}.md": f"{note}{make().strip()}\n" for name, make in PAGES.items()}
+    return {f"{name}.md": f"{make().strip()}\n".replace("\n", f"\n\n{NOTE}\n", 1) for name, make in PAGES.items()}
 
 
 def write() -> None:
@@ -91,7 +69,7 @@ Everything else is internal, and may change or move without notice.
 
 - [Commands and their flags](commands.md), and the routes of [`ksched serve`](../guides/serve.md) and `ksched extender`
 - The keys of [experiment files](experiment-file.md), [scenario files](play-file.md) and the pages that they link to
-- The names and arguments of [plugins](plugins.md), and the [extension points](plugin-contract.md)
+- The names and arguments of [plugins](plugins.md), and the [extension points](../api/plugin-contract.md)
 - The columns of [job tables](job-tables.md), [traces](trace-format.md) and [results](result-tables.md), and the keys of
   [metrics](metrics.md)
 
@@ -99,7 +77,8 @@ Everything else is internal, and may change or move without notice.
 
 A name is public if the manual names it, a package that the manual names exports it, or a shipped plugin or experiment
 imports it. So are its parameters, and those members of a class that the manual or that code uses.
-[Python](python.md) documents the main ones. The table includes the import paths of earlier releases.
+The [Python reference](../api/experiments.md) documents the main ones.
+The table includes the import paths of earlier releases.
 """
 
 
@@ -274,66 +253,6 @@ def plugin_list() -> str:
     return "\n\n".join(filter(None, parts))
 
 
-def python_api() -> str:
-    from ksched import gym, report, testing
-    from ksched.framework import observation
-    from ksched.report import statistics
-
-    def all_of(package: Any, names: Iterable[str]) -> list[str]:
-        return [documented(getattr(package, name), f"{package.__name__}.{name}", level=3) for name in names]
-
-    return "\n\n".join(
-        [
-            "# Python",
-            "The Python API covers everything the command line does. Names are imported on first use.",
-            *(documented(getattr(ksched, name), f"ksched.{name}") for name in ksched.__all__ if name != "__version__"),
-            documented(ksched.objective.Outcome, "ksched.objective.Outcome"),
-            "## Testing a plugin",
-            *all_of(testing, [name for name in testing.__all__ if name not in ksched.__all__]),
-            "## Learning",
-            *all_of(gym, ("make", "SchedulingEnv", "Step")),
-            documented(observation.observe, "ksched.framework.observation.observe", level=3),
-            "## Reports",
-            *all_of(report, ("Comparison", "Results", "Run", "RunTables", "Metric", "metric", "write_report")),
-            "## Statistics",
-            *all_of(statistics, [name for name in statistics.__all__ if callable(getattr(statistics, name))]),
-        ]
-    )
-
-
-_OF_GROUPS = (PodGroupInfo, PlacementProgress, PodGroupAssignments)
-"""The inputs of pod group plugins."""
-
-
-def plugin_contract() -> str:
-    contract, strategies = (
-        [value for value in vars(module).values() if inspect.isclass(value)] for module in (protocols, descheduling)
-    )
-    return "\n\n".join(
-        [
-            "# Plugin contract",
-            plain_docstring(protocols.__doc__ or ""),
-            "## Plugin inputs",
-            *(documented(value, value.__name__, level=3) for value in (NodeView, DeviceView, PodView, Cycle, Status)),
-            *(
-                documented(value, value.__name__, level=3)
-                for value in (PodColumns, QueuedPods, RunningPods, Batch, JobTable, CompletedJobs, JobPlan, NodeRequest)
-            ),
-            *(documented(value, value.__name__, level=3) for value in _OF_GROUPS),
-            "## Extension points and attributes",
-            *(documented(v, v.__name__, level=3) for v in contract if v.__module__ == protocols.__name__),
-            "## Descheduler strategies",
-            plain_docstring(descheduling.__doc__ or ""),
-            *(documented(v, v.__name__, level=3) for v in strategies if v.__module__ == descheduling.__name__),
-            "## Score normalisation",
-            *(
-                documented(value, value.__name__, level=3)
-                for value in (DefaultNormalizer, MinMaxNormalizer, BestOnlyNormalizer)
-            ),
-        ]
-    )
-
-
 MODELS = (
     ExperimentKeys,
     PlayKeys,
@@ -350,9 +269,7 @@ MODELS = (
 
 PAGES: dict[str, Callable[[], str]] = {
     "commands": command_line,
-    "python": python_api,
     "public-api": public_api,
-    "plugin-contract": plugin_contract,
     "plugins": plugin_list,
     "gallery": lambda: gallery(shipped_plugins(), shipped_plugins(STRATEGIES)),
     "plugin-errors": plugin_errors,

@@ -113,6 +113,17 @@ def trace_generator(seed: int, name: str) -> np.random.Generator:
 
 
 def resampling_generator(key: str) -> np.random.Generator:
-    """Return a counter-based generator (Philox; Salmon et al. 2011) that depends only on ``key``."""
+    """Create a counter-based random generator (Philox; Salmon et al. 2011).
+
+    Args:
+        key: The name that seeds it.
+
+    Returns:
+        A generator whose numbers depend only on the key.
+
+    Examples:
+        >>> stats.generator("a").random() == stats.generator("a").random()
+        True
+    """
     digest = hashlib.sha256(key.encode()).digest()
     return np.random.Generator(np.random.Philox(key=int.from_bytes(digest[:16], "little")))

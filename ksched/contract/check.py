@@ -68,7 +68,24 @@ def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> lis
 
 
 def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> list[PluginCheck]:
-    """Return the clauses for ``plugin`` (a class, an entry-point name, ``module:Class`` or ``file.py:Class``)."""
+    """List the checks of :func:`check_plugin`, for example to parametrize a test with them.
+
+    Args:
+        plugin: A class, an entry-point name, ``module:Class`` or ``file.py:Class``.
+        args: The plugin's arguments.
+
+    Returns:
+        One check per clause of the contract. Calling it runs it.
+
+    Raises:
+        InputError: The plugin cannot be loaded.
+
+    Examples:
+        >>> check = ksched.testing.plugin_checks("FreeMemory")[0]
+        >>> check.name
+        'answers'
+        >>> check()
+    """
     if isinstance(plugin, str):
         found = find(plugin)
     else:
@@ -89,9 +106,20 @@ def _name(plugin: type) -> str:
 
 
 def check_plugin(plugin: type | str, args: Mapping[str, Any] | None = None) -> None:
-    """Check ``plugin`` against the contract; raise PluginContractError listing every violated clause.
+    """Check a plugin against the plugin contract, on small random clusters.
 
-    Takes a second or two. Untestable behaviour is the author's responsibility, e.g. reading the date once a day.
+    Behaviour that a short test cannot see, such as reading the date once a day, remains the author's responsibility.
+
+    Args:
+        plugin: A class, an entry-point name, ``module:Class`` or ``file.py:Class``.
+        args: The plugin's arguments.
+
+    Raises:
+        PluginContractError: The plugin violates the contract. The message lists every violated clause.
+        InputError: The plugin cannot be loaded.
+
+    Examples:
+        >>> ksched.check_plugin("FreeMemory")
     """
     raise_violations(plugin_checks(plugin, args))
 

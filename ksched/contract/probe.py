@@ -164,9 +164,26 @@ def ask(
     placed: Iterable[tuple[Pod, str]] = (),
     objects: Iterable[KubeObject] = (),
 ) -> Answer:
-    """Run a plugin instance for ``pod`` on ``nodes`` and return its results. ``placed`` lists (pod, node name) pairs.
+    """Run one plugin's PreFilter, Filter, PreScore and Score for a pod, without a scheduler.
 
-    ``objects`` are the other objects of the cluster: claims, volumes, services ...
+    Args:
+        plugin: A plugin instance.
+        pod: The pod to place.
+        nodes: The nodes of the cluster.
+        placed: Running pods, as (pod, node name) pairs.
+        objects: Other objects of the cluster, such as claims, volumes and services.
+
+    Returns:
+        The plugin's verdicts and raw scores by node name.
+
+    Raises:
+        PluginError: The plugin raised an exception or returned an invalid result.
+
+    Examples:
+        >>> from ksched.testing import ask, make_node, make_pod
+        >>> from ksched_plugins.examples.free_memory import FreeMemory
+        >>> ask(FreeMemory(), make_pod(), [make_node("a"), make_node("b")], [(make_pod("x", memory="8Gi"), "a")]).raw
+        {'a': 50, 'b': 100}
     """
     return Probe(plugin, Listers(objects)).answer(make_table(nodes, placed), PodView(pod))
 

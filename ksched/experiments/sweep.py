@@ -87,14 +87,15 @@ def run_experiment(
 ) -> Sweep:
     """Execute the unfinished runs of an experiment. Scripts need no ``if __name__ == "__main__":`` guard.
 
-    The experiment is a file or a mapping with the same keys.
-
     Args:
+        experiment: An experiment file, or a mapping with the same keys.
         output: The result directory (default: ``results/<name>``).
         only: Run selectors of the form ``axis=value``.
         data: The folder of public traces (default: $KSCHED_DATA).
         jobs: The number of worker processes (default: one per CPU, at most one per run; 1 runs in this process).
         executor: "processes" or "dask://HOST:PORT".
+        many: Whether to allow more runs than the default limit.
+        progress: Whether to print progress.
         profile_plugins: Whether to time every plugin (see :func:`ksched.timing`).
 
     Returns:
@@ -102,6 +103,13 @@ def run_experiment(
 
     Raises:
         InputError: The experiment or an argument is invalid.
+
+    Examples:
+        >>> axes = {"policy": {"default": {}, "pack": {"score": {"BestFit": 1}}}}
+        >>> experiment = {"name": "example", "axes": axes, "trace": {"generate": {"nodes": 6, "pods": 40}}}
+        >>> sweep = ksched.run_experiment(experiment, jobs=1, progress=False, profile_plugins=True)
+        >>> len(sweep.table("jobs", policy="pack"))
+        38
     """
     check_no_plugin_import()
     if isinstance(experiment, Mapping):

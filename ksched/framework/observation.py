@@ -36,12 +36,26 @@ QUEUE_COLUMNS = ("cpu", "memory", "gpu", "pods")
 
 
 def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Array]:
-    """Return the observation for placing ``pod``, as arrays of numbers between 0 and 1.
+    """Encode the state for placing a pod as arrays of numbers between 0 and 1.
 
-    ``nodes`` float32[n, 8]: free cpu, memory and GPU, the capacity of each, the free share of the least used GPU, and
-    the number of idle GPUs. ``pod`` float32[4]: requested cpu, memory and GPU, and the share of a single GPU. Amounts
-    are relative to the largest node capacity. ``queue`` float32[4]: the cpu, memory and GPU requested by other pending
-    pods, relative to cluster capacity, and their number.
+    Args:
+        cycle: The scheduling cycle.
+        pod: The pod to place.
+        nodes: The candidate nodes.
+
+    Returns:
+        ``nodes`` float32[n, 8]: free cpu, memory and GPU, the capacity of each, the free share of the least used GPU,
+        and the number of idle GPUs. ``pod`` float32[4]: requested cpu, memory and GPU, and the share of a single GPU.
+        These amounts are relative to the largest node capacity. ``queue`` float32[4]: the cpu, memory and GPU
+        requested by other pending pods, relative to cluster capacity, and their number.
+
+    Examples:
+        >>> from ksched.framework import Cycle
+        >>> from ksched.framework.observation import observe
+        >>> table = ksched.testing.make_table([ksched.testing.make_node("a", cpu=4)])
+        >>> pod = ksched.tables.PodView(ksched.testing.make_pod(cpu=1))
+        >>> observe(Cycle(table, pod, now=0, seed=0), pod, ksched.tables.NodeView(table))["pod"].tolist()
+        [0.25, 0.0, 0.0, 0.0]
     """
     return {"nodes": of_nodes(cycle, nodes), "pod": of_pod(cycle, pod), "queue": of_queue(cycle)}
 

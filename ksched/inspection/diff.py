@@ -107,13 +107,26 @@ def diff(
     experiment: Path | str | None = None,
     data: Path | str | None = None,
 ) -> RunDiff:
-    """Compare two recorded runs::
+    """Compare the decisions and pods of two stored runs.
 
-        ksched.diff({"policy": "default"}, {"policy": "free-memory"}, results="results/weights").pods
+    Args:
+        a: The folder of a run; or, with ``results``, a run ID or axis -> value. Unspecified axes take the first values
+            for which both runs are finished.
+        b: The other run, likewise.
+        results: The result directory of both runs.
+        count: How many differing decisions to explain, as by :func:`explain_run`.
+        experiment: The experiment file, if it was moved.
+        data: The folder of public traces, if it was moved.
 
-    ``a`` and ``b`` are folders of runs, or, of one result directory ``results``, run ids or axis -> value. Unspecified
-    axes take the first values for which both runs are finished. ``count`` decisions are explained, as by
-    :func:`explain_run`. Raises InputError if a run is missing or the two replayed different traces.
+    Returns:
+        The first differing decisions, and the pods whose outcomes differ.
+
+    Raises:
+        InputError: A run is missing, or the two replayed different traces.
+
+    Examples:
+        >>> ksched.diff({"policy": "default"}, {"policy": "pack"}, results="results/example").counts["on_another_node"]
+        22
     """
     first, second = _chosen(a, b, results)
     traces = [run.facts.get("trace", {}) for run in (first, second)]

@@ -107,9 +107,21 @@ def divergences(
 ) -> list[dict[str, Any]]:
     """Find each policy's first divergence from the baseline, per workload, on the first seed both finished.
 
-    ``baseline`` (axis -> value) is by default the experiment's own, and then the result is cached in
-    ``divergence.json`` until the runs change. The entries are described above. ``jobs`` is the number of processes
-    that analyse workloads; 1 runs in this one.
+    Args:
+        results: A result directory.
+        baseline: Axis -> value. By default the experiment's, and then the result is cached in ``divergence.json``.
+        jobs: The number of processes that analyse workloads; 1 runs in this one.
+
+    Returns:
+        One entry per policy and workload. ``help(ksched.inspection.divergence)`` lists the keys.
+
+    Raises:
+        InputError: The directory holds no results, or the baseline is unknown.
+
+    Examples:
+        >>> (entry,) = ksched.divergences("results/example")
+        >>> entry["decision"], entry["node"], entry["baseline_node"]
+        (0, 't4-0', 'a100-0')
     """
     directory = results if isinstance(results, ResultDirectory) else ResultDirectory(Path(results))
     pairs = list(_pairs(directory, baseline))

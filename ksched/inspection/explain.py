@@ -154,13 +154,34 @@ def explain_run(
     data: Path | str | None = None,
     **axes: Any,
 ) -> Explanation:
-    """Explain where a pod of a stored run was placed, in its last ``attempt`` or the given one.
+    """Explain where a pod of a stored run was placed.
 
-    ``pod`` may be the name of a job, which selects its pod that was placed last; ``notes`` list the others.
-    The run is selected as in :func:`open_run`, and ``fit_on`` is as in :func:`ksched.explain`. If re-simulation does
-    not reproduce the decision, the answer comes from the stored tables, which hold the points of the best nodes and
-    counts of rejections. The explanation's ``notes`` say so. Raises InputError for an unknown run, pod or node,
-    and if a run that stored no decisions cannot be reproduced.
+    If re-simulation does not reproduce the decision, the answer comes from the stored tables, which hold the points of
+    the best nodes and counts of rejections. The explanation's ``notes`` say so.
+
+    Args:
+        results: A result directory, or the folder of one run.
+        pod: A pod's name; or a job's, for its pod that was placed last (``notes`` list the others).
+        run: A run ID, or a prefix of one.
+        attempt: The scheduling attempt, from 1; by default the last.
+        fit_on: Nodes for which to list obstacles and remedies.
+        only: Run selectors of the form ``axis=value``.
+        experiment: The experiment file, if it was moved.
+        data: The folder of public traces, if it was moved.
+        **axes: Run selectors by axis. The seed defaults to the first.
+
+    Returns:
+        The decision, with every node's verdict and scores.
+
+    Raises:
+        InputError: The run, pod or node is unknown, or a run that stored no decisions cannot be reproduced.
+
+    Examples:
+        >>> ksched.explain_run("results/example", "inference-00", policy="pack").ranking()
+             node  total  BestFit
+        0    t4-0    100      100
+        1   a10-0     66       66
+        2  a100-0      0        0
     """
     found = find_run(results, run, only=only, axes=axes)
     key, others = find_pod(found, pod)

@@ -86,15 +86,33 @@ def life(
     data: Path | str | None = None,
     **axes: Any,
 ) -> Life:
-    """Build the timeline of one pod of a recorded run, from its creation to its end::
+    """Build the timeline of one pod of a stored run, from its creation to its end.
 
-        print(ksched.life("results/weights", "default/web-3", policy="free-memory"))
+    If re-simulation does not reproduce the run, the stored tables give a shorter timeline, and ``notes`` say so.
 
-    It shows writes at the api-server, moves in the scheduling queue with the event that caused them, every attempt of
-    the scheduler, and the kubelet's work. The run is chosen as by :func:`open_run`; ``pod`` without a namespace is in
-    "default". A job's name selects its pod that was placed last, and ``notes`` list the others. If re-simulation does
-    not reproduce the run, the stored tables give a shorter timeline, and ``notes`` say so. Raises InputError if there
-    is no such pod or job.
+    Args:
+        results: A result directory, or the folder of one run.
+        pod: A pod's name, by default in "default"; or a job's, for its pod that was placed last.
+        run: A run ID, or a prefix of one.
+        only: Run selectors of the form ``axis=value``.
+        experiment: The experiment file, if it was moved.
+        data: The folder of public traces, if it was moved.
+        **axes: Run selectors by axis. The seed defaults to the first.
+
+    Returns:
+        Writes at the api-server, moves in the scheduling queue with their causes, scheduling attempts and the
+        kubelet's work.
+
+    Raises:
+        InputError: There is no such run, pod or job.
+
+    Examples:
+        >>> print(ksched.life("results/example", "inference-00", policy="pack"))
+        default/inference-00-t8zl4 in policy=pack ...
+           0 s  api-server  created by Job inference-00
+           0 s  queue       active: new
+           0 s  scheduler   attempt 1: t4-0 with 100 points, 3 of 6 nodes feasible
+        ...
     """
     found = find_run(results, run, only=only, axes=axes)
     check_experiment_exists(experiment)

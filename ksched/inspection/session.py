@@ -38,9 +38,9 @@ if TYPE_CHECKING:
 
 
 class RunSession:
-    """A run that stands before one of its decisions.
+    """A run that is paused before one of its decisions.
 
-    Make one with :func:`open_run`, :func:`start_run` or :func:`start_trace`. ``spec`` is what the run is made of.
+    Create one with :func:`open_run`, :func:`start_run` or :func:`start_trace`. ``spec`` holds the run's inputs.
     """
 
     def __init__(
@@ -263,9 +263,25 @@ class RunSession:
     ) -> Explanation:
         """Evaluate another policy on the next pod in the current state, without side effects.
 
-        ``profile`` replaces the run's own (a KubeSchedulerConfiguration: file, mapping or loaded). On top of that
-        ``weights`` sets Score weights (0 takes a plugin out), ``plugin`` (a class or a reference) adds one and
-        ``args`` changes arguments. Plugins that stay as they are keep their state, others start without any.
+        Unchanged plugins keep their state; others start without any.
+
+        Args:
+            profile: A KubeSchedulerConfiguration (file, mapping or loaded) that replaces the run's own.
+            weights: Score weights to set on top of that; 0 removes a plugin.
+            plugin: A class or reference to add.
+            args: Plugin arguments to change.
+            fit_on: Nodes for which to list obstacles and remedies.
+
+        Returns:
+            The decision that this policy would make.
+
+        Raises:
+            InputError: The run is over, or the policy is invalid.
+
+        Examples:
+            >>> session = ksched.open_run("results/example", policy="default")
+            >>> session.explain().decision.node, session.what_if(weights={"BestFit": 100}).decision.node
+            ('a100-0', 't4-0')
         """
         changed = self._profile(profile)
         if plugin is not None:
@@ -317,15 +333,25 @@ def open_run(
     data: Path | str | None = None,
     **axes: Any,
 ) -> RunSession:
-    """Open a recorded run, paused before its first decision::
+    """Open a stored run, paused before its first decision. The run is re-simulated with its recorded settings.
 
-        session = ksched.open_run("results/weights", policy="free-memory", weight=5, seed=42)
-        session.run_to(pod="default/web-3").explain().ranking()
+    Args:
+        results: A result directory, or the folder of one run.
+        run: A run ID, or a prefix of one.
+        only: Run selectors of the form ``axis=value``.
+        experiment: The experiment file, if it was moved.
+        data: The folder of public traces, if it was moved.
+        **axes: Run selectors by axis. The seed defaults to the first.
 
-    ``results`` is a result directory or one run's folder in it; the run is chosen by id (or a prefix), by ``only``
-    (``axis=value``) or by axes given by name; the first seed is the default. ``experiment`` and ``data`` locate the
-    experiment file and the public traces if they were moved. The run is re-simulated with its recorded
-    settings. Raises InputError if its trace or a plugin is missing, and at a decision that differs from the record.
+    Returns:
+        The session. It raises InputError at a decision that differs from the record.
+
+    Raises:
+        InputError: The run, its trace or a plugin is missing.
+
+    Examples:
+        >>> ksched.open_run("results/example", policy="pack").run_to(decision=1).step().node
+        'cpu-0'
     """
     found = find_run(results, run, only=only, axes=axes)
     spec = spec_of(found, experiment=experiment, data=data)
@@ -337,7 +363,24 @@ def open_run(
 def start_run(
     experiment: Path | str, *, only: Iterable[str] = (), data: Path | str | None = None, **axes: Any
 ) -> RunSession:
-    """Begin a run of an experiment file without recording it; axes that are not given have their first value."""
+    """Start one run of an experiment file without storing it.
+
+    Args:
+        experiment: The experiment file.
+        only: Run selectors of the form ``axis=value``.
+        data: The folder of public traces (default: $KSCHED_DATA).
+        **axes: Run selectors by axis. Other axes have their first value.
+
+    Returns:
+        The session, paused before its first decision.
+
+    Raises:
+        InputError: The experiment is invalid, or an axis or value is unknown.
+
+    Examples:
+        >>> ksched.start_run("results/example/experiment.yaml", policy="pack").step().node
+        't4-0'
+    """
     loaded = load_experiment(experiment)
     chosen = {axis: str(value) for axis, value in axes.items()}
     chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
@@ -355,10 +398,27 @@ def start_trace(
     cluster: Mapping[str, Any] | None = None,
     data: Path | str | None = None,
 ) -> RunSession:
-    """Begin a run of a trace without an experiment file.
+    """Start a run of a trace without an experiment file. Paths are relative to the working directory.
 
-    ``trace``, ``nodes`` and ``policy`` take the same forms as in :func:`ksched.evaluate`. ``replay`` and ``cluster``
-    are as in an experiment file. Paths are relative to the working directory.
+    Args:
+        trace: A workload, as for :func:`ksched.evaluate`.
+        nodes: The node table, likewise.
+        policy: One policy, likewise; by default kube-scheduler's profile.
+        seed: The seed of all random draws.
+        replay: The keys of ``replay`` in an experiment file.
+        cluster: The keys of ``cluster`` in an experiment file.
+        data: The folder of public traces (default: $KSCHED_DATA).
+
+    Returns:
+        The session, paused before its first decision.
+
+    Raises:
+        InputError: An argument is invalid.
+
+    Examples:
+        >>> jobs = [{"submit": 0, "run": 100, "cpu": 4, "mem_gb": 1}]
+        >>> ksched.start_trace(jobs, nodes=[{"name": "a", "cpu": 4, "mem_gb": 16}]).step().node
+        'a'
     """
     return RunSession(
         spec_of_trace(trace, nodes=nodes, policy=policy, seed=seed, replay=replay, cluster=cluster, data=data)

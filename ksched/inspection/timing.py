@@ -15,14 +15,22 @@ _SUMS = ["calls", "seconds", "rows", "rows_needed", "rows_computed"]
 
 
 def timing(results: Path | str) -> pd.DataFrame:
-    """Return the plugin timings recorded by ``ksched run --profile-plugins``.
+    """Read the plugin timings recorded by ``ksched run --profile-plugins``.
 
-    There is one row per run, plugin and extension point, with the run's axes, ``run_id``, ``profile``, ``plugin``,
-    ``point``, ``calls``, wall-clock ``seconds`` (excluding nested plugins) and node ``rows`` evaluated. Cached plugins
-    (node-local Filter and Score) also have ``rows_needed``, ``rows_computed`` and the hit rate ``reused``.
+    Args:
+        results: A result directory, or the folder of one run.
+
+    Returns:
+        One row per run, plugin and extension point, with the run's axes, ``run_id``, ``profile``, ``plugin``,
+        ``point``, ``calls``, wall-clock ``seconds`` (excluding nested plugins) and node ``rows`` evaluated. Node-local
+        Filter and Score plugins also have ``rows_needed``, ``rows_computed`` and the cache hit rate ``reused``.
 
     Raises:
         InputError: No run was profiled.
+
+    Examples:
+        >>> "BestFit" in set(ksched.timing("results/example")["plugin"])
+        True
     """
     directory, only = open_directory(Path(results))
     frames = []

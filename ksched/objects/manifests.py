@@ -54,19 +54,32 @@ def read_manifests(
     brief: bool = False,
     also: Iterable[type[KubeObject]] = (),
 ) -> list[KubeObject]:
-    """Read the objects of a file, a directory of manifests (sorted by name) or a text.
-
-    A str is treated as text if it has a line break, starts with a brace or is a ``key: value`` line. ``where`` names a
-    text in messages. Objects are neither defaulted nor validated. ``brief`` drops fields that scheduling ignores
-    (environment, probes, container statuses, managed fields), which are most of a large export. ``also`` lists models
-    of unsimulated kinds to read as well.
+    """Read Kubernetes objects from YAML or JSON, without defaulting or validating them.
 
     Live objects (those with a UID) are read leniently: an unreadable one is skipped with a warning, and the later of
     two duplicates wins.
 
-    Raises InputError for unreadable or malformed text, misspelt kinds, wrong types and duplicate objects. Warns with
-    :class:`ManifestWarning` of skipped unsimulated kinds (ConfigMap, PyTorchJob, ...) and fractional bytes,
-    and with :class:`UnknownFieldWarning` of unknown fields.
+    Args:
+        source: A file, a directory of manifests (read in name order) or a text. A str is a text if it has a line break,
+            starts with a brace or is a ``key: value`` line.
+        where: The name of a text in messages.
+        brief: Whether to drop fields that scheduling ignores (environment, probes, container statuses, managed fields),
+            which are most of a large export.
+        also: Models of unsimulated kinds to read as well.
+
+    Returns:
+        The objects, in order.
+
+    Raises:
+        InputError: The text is unreadable or malformed, or has a misspelt kind, a wrong type or a duplicate object.
+
+    Warns:
+        ManifestWarning: An unsimulated kind, such as ConfigMap, was skipped, or a number of bytes is fractional.
+        UnknownFieldWarning: A field is unknown.
+
+    Examples:
+        >>> ksched.read_manifests("{apiVersion: v1, kind: Node, metadata: {name: a}}")[0].metadata.name
+        'a'
     """
     place = where or (None if _is_text(source) else os.fspath(source))
     with no_collections():

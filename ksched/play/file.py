@@ -98,7 +98,24 @@ class Play:
 
 
 def read_play(path: Path) -> Play:
-    """Read a file; InputError with file and line where something in it is wrong."""
+    """Read a scenario file.
+
+    Args:
+        path: The file.
+
+    Returns:
+        Its steps, and in ``cells`` each combination of its axes.
+
+    Raises:
+        InputError: The file is invalid. The message has the line.
+
+    Examples:
+        >>> from pathlib import Path
+        >>> from ksched.play.file import read_play
+        >>> _ = Path("empty.yaml").write_text("nodes: {a: {}, b: {}}")
+        >>> len(read_play(Path("empty.yaml")).cells)
+        1
+    """
     documents = read_documents(path, "scenario file")
     first = Document({}, str(path))
     if documents and not _is_manifest(documents[0]):

@@ -29,7 +29,28 @@ _REGISTRATION = 5 * SECOND
 
 
 def play(file: Play, cell: Cell) -> Record:
-    """Play the file once, with one value of each axis."""
+    r"""Run a scenario once.
+
+    Args:
+        file: The scenario, from :func:`read_play`.
+        cell: One of ``file.cells``, which has one value of each axis.
+
+    Returns:
+        The history of the cluster's nodes and pods.
+
+    Raises:
+        InputError: A step cannot be applied.
+
+    Examples:
+        >>> from pathlib import Path
+        >>> from ksched.play.file import read_play
+        >>> from ksched.play.player import play
+        >>> pod = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: c, image: nginx}]}}"
+        >>> _ = Path("web.yaml").write_text("nodes: {a: {}}\n---\n" + pod)
+        >>> file = read_play(Path("web.yaml"))
+        >>> [pod.node for pod in play(file, file.cells[0]).pods.values()]
+        ['a']
+    """
     try:
         return _play(file, cell)
     except InputError as error:

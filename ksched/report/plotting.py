@@ -19,7 +19,7 @@ _NAMES = {"completion": "jct_cdf", "pending": "wait_cdf", "allocated": "utilisat
 
 
 def plot(source: Comparison | Results | Path | str, name: str, *, workload: str | None = None) -> Figure:
-    """Draw one figure, which displays in Jupyter: ``plot("results/quickstart", "jct_cdf").save("jct.pdf")``.
+    """Draw one figure of a report.
 
     Args:
         source: A comparison, opened results or a result directory.
@@ -27,8 +27,15 @@ def plot(source: Comparison | Results | Path | str, name: str, *, workload: str 
             name of any other file in a report's ``figures`` folder.
         workload: Required if there are several, except for figures that span all workloads.
 
+    Returns:
+        The figure. It displays in Jupyter, and ``save("jct.pdf")`` writes it.
+
     Raises:
         InputError: The workload is unknown, or the results have no such figure. The message lists the choices.
+
+    Examples:
+        >>> ksched.report.plot("results/example", "jct_cdf").title
+        'CDF of JCT'
     """
     if not isinstance(source, Comparison):
         source = compare(source if isinstance(source, Results) else open_results(source))

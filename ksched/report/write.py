@@ -42,17 +42,30 @@ def write_report(
     figures: bool = True,
     figure_width: float = COLUMN_WIDTH,
 ) -> Path:
-    """Write DIR/report atomically and reproducibly, and return the path of its ``index.html``.
+    """Write the folder ``report`` of a result directory, atomically and reproducibly.
 
-    It also holds ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``tables/main.tex``, ``figures/*.svg`` and
-    ``.pdf``. CSV text that a spreadsheet would evaluate is escaped with an apostrophe.
+    It holds ``index.html``, ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``tables/main.tex``, and
+    ``figures/*.svg`` and ``.pdf``. CSV text that a spreadsheet would evaluate is escaped with an apostrophe.
 
     Args:
+        directory: The result directory.
+        baseline: As for :func:`compare`.
+        metrics: As for :func:`compare`.
         comparison: An existing comparison to reuse.
         divergence: First divergences from a baseline other than that of divergence.json.
         published: Published load curves to show beside ours.
         figures: Whether to write the figure files.
         figure_width: Their width in inches.
+
+    Returns:
+        The path of ``index.html``.
+
+    Raises:
+        InputError: The results cannot be read, an argument is invalid, or the folder cannot be written.
+
+    Examples:
+        >>> print(ksched.report.write_report("results/example", figures=False))
+        results/example/report/index.html
     """
     directory = Path(directory)
     check_width(figure_width)

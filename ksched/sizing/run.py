@@ -49,10 +49,7 @@ def capacity(
     progress: bool = True,
     **keys: Any,
 ) -> Capacity:
-    """Find the fewest nodes, or the highest load, at which each policy meets a target::
-
-        found = ksched.capacity({"default": {}, "mine": MyPolicy}, jobs, nodes=nodes, target="job_wait_p95<=10m")
-        found.answers["mine"].value
+    """Find the fewest nodes, or the highest load, at which each policy meets a target.
 
     A job that never starts, or is lost, misses the target. Unless ``replicates`` or ``seed`` is given, the spread is
     over windows of the trace, or draws of a generated one.
@@ -77,6 +74,13 @@ def capacity(
 
     Raises:
         InputError: An argument is invalid, or a run failed.
+
+    Examples:
+        >>> jobs = [{"submit": 0, "run": 100, "cpu": 4, "mem_gb": 1}] * 3
+        >>> nodes = [{"name": "n", "cpu": 4, "mem_gb": 16}]
+        >>> found = ksched.capacity({"default": {}}, jobs, nodes=nodes, target="job_wait_p95<=10s", progress=False)
+        >>> found.answers["default"].value
+        3
     """
     if vary not in ("nodes", "load"):
         raise InputError(f"cannot vary {vary!r}", where="vary", hint="write nodes or load")

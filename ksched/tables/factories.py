@@ -31,11 +31,30 @@ def make_node(
     images: Mapping[str, int] | None = None,
     resources: Mapping[str, Amount] | None = None,
 ) -> Node:
-    """Create a Node with these allocatable resources; None omits a resource.
+    """Create a Node. An amount of None omits the resource.
 
-    ``taints`` as kubectl writes them ("key=value:NoSchedule", "key:NoExecute"), ``images`` name -> bytes, ``gpus``
-    whole devices of ``gpu_model``, ``resources`` everything else allocatable. ``labels`` add to or override the
-    hostname, operating system and architecture that a kubelet sets.
+    Args:
+        name: Its name.
+        cpu: Allocatable CPU, as a number or a quantity.
+        memory: Allocatable memory.
+        pods: The most pods that it runs.
+        gpus: The number of GPUs.
+        gpu_model: Their model.
+        labels: Labels that add to or override the hostname, operating system and architecture.
+        taints: Taints in kubectl's syntax: "key=value:NoSchedule", "key:NoExecute".
+        unschedulable: Whether it is cordoned.
+        images: The size in bytes of each image on it.
+        resources: Other allocatable resources.
+
+    Returns:
+        The node.
+
+    Raises:
+        InputError: A quantity or taint is malformed.
+
+    Examples:
+        >>> ksched.testing.make_node("a", taints=["gpu:NoSchedule"]).spec.taints[0].effect
+        'NoSchedule'
     """
     amounts: dict[str, Amount | None] = {"cpu": cpu, "memory": memory, "pods": pods, **(resources or {})}
     all_labels = with_well_known_labels(labels or {}, name)
@@ -75,10 +94,36 @@ def make_pod(
     node_name: str | None = None,
     **spec: Any,
 ) -> Pod:
-    """Create a Pod whose first container requests these resources; None omits a request.
+    """Create a Pod. Requests belong to its first container, and None omits one.
 
-    ``tolerations`` as "key=value:Effect", "key:Effect" (operator Exists), either without ":Effect" for all effects, or
-    "*" for everything; ``affinity`` and any further ``spec`` field (camelCase) as in a manifest.
+    Args:
+        name: Its name.
+        namespace: Its namespace.
+        cpu: The CPU request, as a number or a quantity.
+        memory: The memory request.
+        gpu_milli: The GPU request, in thousandths of a GPU.
+        requests: Other requests.
+        labels: Its labels.
+        annotations: Its annotations.
+        tolerations: "key=value:Effect" or "key:Effect" (operator Exists). Omit ":Effect" for all effects; "*" tolerates
+            everything.
+        node_selector: Labels that its node must have.
+        affinity: As in a manifest; see :func:`node_affinity`.
+        host_ports: The host ports of its first container.
+        images: One image per container.
+        priority: Its priority.
+        node_name: The node that it is bound to.
+        **spec: Other fields of the spec, as in a manifest (camelCase).
+
+    Returns:
+        The pod.
+
+    Raises:
+        InputError: A field is malformed.
+
+    Examples:
+        >>> ksched.testing.make_pod("web", cpu="500m", schedulerName="mine").spec.scheduler_name
+        'mine'
     """
     asked = {"cpu": cpu, "memory": memory, GPU_MILLI: gpu_milli, **(requests or {})}
     containers: list[dict[str, Any]] = [{"name": f"c{i}", "image": image} for i, image in enumerate(images)]
@@ -107,7 +152,21 @@ def make_pod(
 
 
 def make_table(nodes: Iterable[Node], placed: Iterable[tuple[Pod, str]] = ()) -> NodeTable:
-    """Create a table of ``nodes`` with the ``placed`` pods on their named nodes."""
+    """Create a node table.
+
+    Args:
+        nodes: The nodes, one per row.
+        placed: Running pods, as (pod, node name) pairs.
+
+    Returns:
+        The table. Plugins read it through a :class:`NodeView`.
+
+    Examples:
+        >>> from ksched.testing import make_node, make_pod, make_table
+        >>> table = make_table([make_node("a"), make_node("b")], [(make_pod(cpu=1), "a")])
+        >>> ksched.tables.NodeView(table).free("cpu").tolist()
+        [3000, 4000]
+    """
     table = NodeTable()
     for node in nodes:
         table.add_node(node)
@@ -119,7 +178,20 @@ def make_table(nodes: Iterable[Node], placed: Iterable[tuple[Pod, str]] = ()) ->
 def node_affinity(
     *required: Mapping[str, Any], preferred: Iterable[tuple[int, Mapping[str, Any]]] = ()
 ) -> dict[str, Any]:
-    """Build an ``affinity`` of node selector terms: ``required`` ones are ORed, ``preferred`` are (weight, term)."""
+    """Build a pod's node affinity from node selector terms (see :func:`term`).
+
+    Args:
+        *required: Terms of which a node must match at least one.
+        preferred: (weight, term) pairs.
+
+    Returns:
+        The ``affinity`` of a pod spec, as in a manifest.
+
+    Examples:
+        >>> from ksched.testing import node_affinity, term
+        >>> list(node_affinity(term("disk In ssd"))["nodeAffinity"])
+        ['requiredDuringSchedulingIgnoredDuringExecution']
+    """
     rules: dict[str, Any] = {}
     if required:
         rules["requiredDuringSchedulingIgnoredDuringExecution"] = {
@@ -132,7 +204,19 @@ def node_affinity(
 
 
 def term(*expressions: str, fields: Iterable[str] = ()) -> dict[str, Any]:
-    """Build a node selector term from "key In a,b", "key NotIn a", "key Exists", "key Gt 3"."""
+    """Build a node selector term.
+
+    Args:
+        *expressions: Requirements on labels, such as "key In a,b", "key NotIn a", "key Exists" or "key Gt 3".
+        fields: Requirements on fields, in the same syntax.
+
+    Returns:
+        The term, as in a manifest.
+
+    Examples:
+        >>> ksched.testing.term("zone In a,b")
+        {'matchExpressions': [{'key': 'zone', 'operator': 'In', 'values': ['a', 'b']}]}
+    """
     out: dict[str, Any] = {}
     if expressions:
         out["matchExpressions"] = [_requirement(text) for text in expressions]

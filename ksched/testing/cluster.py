@@ -36,25 +36,25 @@ class NeverHappenedError(AssertionError):
 
 
 class Cluster(AssembledCluster):
-    """A modelled cluster with kube-scheduler, controllers and kubelets, in virtual time::
+    """A modelled cluster with kube-scheduler, controllers and kubelets, in virtual time.
 
-        from ksched.testing import Cluster, make_pod
+    ``decisions`` holds the scheduler's decisions, in order, and ``faults.records`` the injected faults.
+    :meth:`connect` routes a connection through a Service.
 
-        cluster = Cluster(nodes=3)
-        cluster.apply(make_pod("web-0", cpu=2))
-        pod = cluster.until("web-0 is Running")
-        assert pod.spec.node_name in ("n0", "n1", "n2")
+    Args:
+        nodes: A number of nodes n0, n1, ... with 4 CPUs and 16Gi, or manifests as for :meth:`apply`.
+        profile: A KubeSchedulerConfiguration: a file, a mapping or a loaded one.
+        plugins: Classes or references to enable on top of the profile.
+        options: The keys of ``cluster`` in an experiment file, such as latencies, or ``kubernetes``, the version.
+        seed: The seed of all random draws.
 
-        cluster.apply(make_pod("huge", cpu=64))
-        cluster.until("huge is Unschedulable")
-        assert cluster.decisions[-1].message().startswith("0/3 nodes are available: 3 Insufficient cpu.")
-
-    ``nodes`` is a number of nodes n0, n1, ... with 4 cpu and 16Gi, or manifests as :meth:`apply` takes them.
-    ``profile`` is a KubeSchedulerConfiguration: a file, a mapping or loaded; ``plugins``, classes or references, are
-    enabled on top of it. ``options`` are the keys of ``cluster`` in an experiment file, such as latencies, and
-    ``kubernetes``, the version ("1.36").
-    ``decisions`` holds the scheduler's decisions, in order, ``faults.records`` the injected faults. :meth:`connect`
-    routes a connection through a Service.
+    Examples:
+        >>> from ksched.testing import Cluster, make_pod
+        >>> cluster = Cluster(nodes=3)
+        >>> cluster.apply(make_pod("huge", cpu=64))
+        >>> pod = cluster.until("huge is Unschedulable")
+        >>> cluster.decisions[-1].message()
+        '0/3 nodes are available: 3 Insufficient cpu...'
     """
 
     def __init__(
@@ -79,19 +79,29 @@ class Cluster(AssembledCluster):
         self.faults = Faults(self, chosen.faults) if faults is None else faults.injector
 
     def apply(self, manifests: Manifests) -> None:
-        """Create objects, or replace those that exist, all but their status.
+        """Create objects, or replace all but the status of existing ones.
 
-        ``manifests`` is YAML text, a file, a folder, an object or several. InputError if the api-server refuses one.
+        Args:
+            manifests: YAML text, a file, a folder, an object or several.
+
+        Raises:
+            InputError: The api-server rejects an object.
         """
         self.store(_read(manifests))
 
     def until(self, condition: str | Callable[[Cluster], Any], within: str = "1h") -> Any:
-        """Advance virtual time until the condition holds at the end of an instant.
+        """Advance virtual time until a condition holds at the end of an instant.
 
-        A string condition has the form "NAME is STATE", for a pod, or "KIND NAME is STATE": "default/web-0 is Running",
-        "Job train is Complete", "web-0 is Deleted". A state is a phase, a condition that is true, or a condition's
-        reason, such as Unschedulable. Returns the object; for a function its result. Raises :class:`NeverHappenedError`
-        after ``within``.
+        Args:
+            condition: A function of the cluster, "NAME is STATE" for a pod, or "KIND NAME is STATE", as in "Job train
+                is Complete". A state is a phase, a true condition, a condition's reason (Unschedulable), or Deleted.
+            within: The limit in virtual time.
+
+        Returns:
+            The object, or the function's result.
+
+        Raises:
+            NeverHappenedError: The condition did not hold in time.
         """
         holds = self._parse_condition(condition) if isinstance(condition, str) else condition
         deadline = self.kernel.now + parse_duration(within)

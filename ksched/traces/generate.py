@@ -49,7 +49,23 @@ Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def generate(config: GeneratorConfig) -> Trace:
-    """Generate the trace of ``config``. Raise InputError when a shape fits no pool or the load cannot be met."""
+    """Generate a synthetic trace. The same configuration always gives the same trace.
+
+    Args:
+        config: The keys of ``generate`` in an experiment file.
+
+    Returns:
+        The trace.
+
+    Raises:
+        InputError: A pod shape fits no node pool, or the load cannot be reached.
+
+    Examples:
+        >>> from ksched.traces.generate import generate
+        >>> from ksched.traces.generator_config import GeneratorConfig
+        >>> generate(GeneratorConfig(pods=40, nodes=6)).pods.num_rows
+        40
+    """
     pools = _scaled(config)
     draws = _Draws(config.seed)
     templates = _templates(config, pools, draws)

@@ -29,11 +29,22 @@ class TraceSource:
 
 
 def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) -> Trace:
-    """The trace ``source`` names, its required tables read and checked.
+    """Load a trace and validate its required tables.
 
-    ``source`` is a directory in canonical format, the name of a trace in one of :func:`trace_folders`, or FORMAT:NAME
-    (``openb:default``, ``swf:KTH-SP2-1996-2.1-cln``; FORMAT alone where there is one), read from the public files under
-    ``data`` or ``$KSCHED_DATA``. InputError when there is no such trace or it is damaged.
+    Args:
+        source: A trace directory, a name from :func:`available_traces`, or FORMAT:NAME for a public trace, such as
+            ``swf:KTH-SP2-1996-2.1-cln``. FORMAT alone suffices if it has one trace.
+        data: The folder of public traces (default: $KSCHED_DATA).
+
+    Returns:
+        The trace.
+
+    Raises:
+        InputError: There is no such trace, or it is damaged.
+
+    Examples:
+        >>> ksched.load_trace("quickstart").nodes.num_rows
+        150
     """
     if isinstance(source, Trace):
         return source
@@ -103,7 +114,21 @@ def _beside(path: Path) -> str | None:
 
 
 def available_traces(data: Path | None = None) -> list[TraceSource]:
-    """All traces that can be loaded by name, in a fixed order; the first of two equal names counts."""
+    """List the traces that can be loaded by name. Of two with the same name, the first is kept.
+
+    Args:
+        data: The folder of public traces (default: $KSCHED_DATA, if set).
+
+    Returns:
+        The name, description and path of each trace, in a fixed order.
+
+    Raises:
+        InputError: A manifest is damaged, or the data folder does not exist.
+
+    Examples:
+        >>> "quickstart" in [source.name for source in ksched.traces.available_traces()]
+        True
+    """
     found: dict[str, TraceSource] = {}
     for folder in trace_folders():
         for path in sorted(folder.glob(f"*/{MANIFEST}")):

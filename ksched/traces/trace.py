@@ -192,10 +192,22 @@ def _read_columns(file: pq.ParquetFile) -> pa.Table:
 
 
 def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> Manifest:
-    """Writes the trace into ``directory`` and returns its manifest (with row counts and content hash).
+    """Write a trace to a directory. The same trace always gives the same bytes.
 
-    The same trace gives the same bytes. A directory that is not empty is refused unless ``force``; then the
-    trace's own files are replaced and others (a README) stay. InputError when it cannot be written.
+    Args:
+        trace: The trace.
+        directory: The directory, which is created if necessary.
+        force: Whether to replace a trace in a non-empty directory. Other files, such as a README, stay.
+
+    Returns:
+        The manifest, with row counts and the content hash.
+
+    Raises:
+        InputError: The directory is not empty or cannot be written.
+
+    Examples:
+        >>> ksched.traces.write_trace(ksched.load_trace("quickstart"), "copy").rows["pods"]
+        3000
     """
     directory = Path(directory)
     if directory.exists() and not directory.is_dir():

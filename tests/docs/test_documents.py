@@ -49,7 +49,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 FOR_DEVELOPERS = ("ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md")
-RUN = [path for path in DOCUMENTS if path.parent.name != "reference" and path.name not in FOR_DEVELOPERS]
+RUN = [path for path in DOCUMENTS if path.parent.name not in ("api", "reference") and path.name not in FOR_DEVELOPERS]
 COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls", "cp", "mkdir", "head", "sleep"}
 """What a console block may run; whatever else needs a reason not to be run."""
 WIDTH = "80"

@@ -20,6 +20,7 @@ from write_reference import COMMAND, FOLDER, MODELS, pages, shipped_plugins
 import ksched
 from ksched.cli.app import app
 from ksched.contract.clauses import CLAUSES
+from ksched.framework import descheduling, protocols
 from ksched.report import write_report
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics.registry import all_metrics
@@ -179,9 +180,15 @@ def test_every_command_stands_on_its_page(generated: dict[str, str]) -> None:
             assert f"## `ksched {full}`\n" in page
 
 
-def test_every_public_name_plugin_metric_and_trace_column_stands_on_its_page(generated: dict[str, str]) -> None:
-    for name in set(ksched.__all__) - {"__version__"}:
-        assert f"## `ksched.{name}`\n" in generated["python.md"]
+def test_every_extension_point_is_in_the_plugin_contract() -> None:
+    page = (ROOT / "docs/api/plugin-contract.md").read_text(encoding="utf-8")
+    for module in (protocols, descheduling):
+        for name, value in vars(module).items():
+            if isinstance(value, type) and value.__module__ == module.__name__ and not name.startswith("_"):
+                assert f"::: {module.__name__}.{value.__name__}\n" in page
+
+
+def test_every_plugin_metric_and_trace_column_stands_on_its_page(generated: dict[str, str]) -> None:
     for name in shipped_plugins():
         assert f"## {name}\n" in generated["plugins.md"]
     for name in all_metrics():

@@ -198,10 +198,23 @@ def load_configuration(
     base: Path | None = None,
     kubernetes: str | None = None,
 ) -> SchedulerConfiguration:
-    """Read and check a configuration from a file or parsed mapping, for a version of ``kubernetes`` ("1.36").
+    """Read and validate a KubeSchedulerConfiguration, including its plugins and their arguments.
 
-    Plugin files in it are relative to the file (or to ``base``). Plugins are found and their arguments validated here,
-    so that every mistake is reported before anything runs. Raises InputError.
+    Args:
+        source: A file or a parsed mapping.
+        where: The name of the source in error messages.
+        base: The folder that plugin files are relative to; by default that of the file.
+        kubernetes: The version whose defaults apply, such as "1.36"; by default the newest.
+
+    Returns:
+        The configuration, with the version's defaults filled in.
+
+    Raises:
+        InputError: The configuration is invalid, or a plugin cannot be loaded.
+
+    Examples:
+        >>> ksched.load_configuration({"podMaxBackoffSeconds": 20}).profiles[0].scheduler_name
+        'default-scheduler'
     """
     if isinstance(source, (str, Path)):
         path = Path(source)

@@ -92,8 +92,17 @@ def explain_objects(
         fit_on: Nodes for which to list obstacles and remedies.
         kubernetes: The version, such as "1.36"; by default that of the nodes' kubelets.
 
+    Returns:
+        The decision, with every node's verdict and scores.
+
     Raises:
         InputError: An object is invalid, or the pod, a node or the pod's profile does not exist.
+
+    Examples:
+        >>> from ksched.testing import make_node, make_pod
+        >>> objects = [make_node("small", cpu=1), make_node("large", cpu=8), make_pod("web", cpu=2)]
+        >>> ksched.explain(objects, "web").decision.node
+        'large'
     """
     given = Manifests(objects)
     settle(given)

@@ -76,31 +76,41 @@ _COMMON_NOTE = {
 
 @dataclass(frozen=True)
 class Comparison:
-    """The comparison of one experiment; made by :func:`compare`.
+    """The comparison of one experiment, as returned by :func:`compare`.
 
-    ``frame``: one row per (policy, workload, metric, part), without the baseline's own rows. ``value`` and
-    ``baseline`` are means over the pairs, ``diff`` the mean paired difference with its 95% interval ``lo``, ``hi``;
-    ``relative*`` the same in percent of the baseline's mean, with its own interval; ``effect`` Hedges' g of the
-    paired differences, ``rank_biserial`` its counterpart on ranks; ``p`` of the t test, ``p_wilcoxon`` and
-    ``p_permutation`` beside it; ``family`` "primary" for the metrics of ``primary``, else "secondary"; ``p_holm``
-    corrected over the primary metrics of that policy on that workload, NaN for others; ``verdict`` one of better, worse
-    (significant), higher, lower (significant, of a metric that is no merit), undecided, equal (in every pair),
-    untested (no independent replicates), exploratory (a secondary metric: its interval is shown, nothing is claimed),
-    incomparable (significant, but it favours the side that did less work; or the sides preempted under different
-    rules; ``comparable`` is then false).
-    ``pairs``: the pairs behind it, one row each. ``per_run``: policy, workload, seed, run_id, metric, part, value of
-    every run. ``overlap``: per pair, how many pods landed on another node than under the baseline, and how many were
-    scheduled or finished under one of the two only (``here`` the policy, ``there`` the baseline). ``censoring``: per
-    run, pods created, never scheduled (with their share of the demand, 0..1), unfinished.
-    ``failed_metrics``: metrics left out because they failed on some run, with the first failure. ``primary``: (metric,
-    part) of the family that is tested, ``declared`` by the experiment file or by default. ``cells``: (policy,
-    workload) -> its axes without the seed. ``refusals``: (policy, workload) that placed no pod -> why; only
-    the numbers of pods and jobs are compared with these. ``work``: (policy, workload) -> seed -> the work done.
-    ``profiles``: workload -> its size and load in each of the baseline's runs. ``replicate_kinds``: workload ->
-    "window" or "draw", if the seed selects the workload. ``variants``: the axes whose values make variants of policies.
+    ``frame`` has one row per policy, workload, metric and part, without rows for the baseline:
 
-    In the workloads ``continuous``, the pairs are windows of one replay per policy. ``frame``, ``mean`` and ``summary``
-    then have the value of all windows measured together, and ``per_replay`` has it in place of the rows of ``per_run``.
+    | columns | meaning |
+    |---|---|
+    | ``value``, ``baseline`` | means over the pairs |
+    | ``diff``, ``lo``, ``hi`` | the mean paired difference and its 95% confidence interval |
+    | ``relative*`` | the same in percent of the baseline's mean, with its own interval |
+    | ``effect``, ``rank_biserial`` | Hedges' g of the paired differences, and its counterpart on ranks |
+    | ``p``, ``p_wilcoxon``, ``p_permutation`` | p-values of the t test and of two alternatives |
+    | ``family``, ``p_holm`` | primary or secondary; p corrected over the policy's primary metrics on that workload |
+    | ``comparable`` | false if the verdict is incomparable |
+
+    A significant ``verdict`` is better or worse, or higher or lower for a descriptive metric. The others are
+    undecided, equal (in every pair), untested (no independent replicates), exploratory (a secondary metric) and
+    incomparable (significant, but the favoured side did less work or preempted under different rules).
+
+    Attributes:
+        pairs: The pairs behind ``frame``, one row each.
+        per_run: The policy, workload, seed, run_id, metric, part and value of every run.
+        overlap: Per pair, the pods on another node than under the baseline, and those scheduled or finished only under
+            the policy (``here``) or only under the baseline (``there``).
+        censoring: Per run, the pods created, never scheduled (with their share of the demand, 0..1) and unfinished.
+        failed_metrics: The first failure of each omitted metric.
+        primary: The (metric, part) that are tested.
+        declared: Whether the experiment chose them.
+        cells: The axes of each (policy, workload), without the seed.
+        refusals: Why a (policy, workload) placed no pod. Only its numbers of pods and jobs are compared.
+        work: The work done, by (policy, workload) and seed.
+        profiles: Each workload's size and load in each of the baseline's runs.
+        replicate_kinds: "window" or "draw" for each workload that the seed selects.
+        variants: The axes whose values make variants of policies.
+        continuous: The workloads whose pairs are windows of one replay per policy. ``frame``, ``mean``, ``summary`` and
+            ``per_replay`` then hold the value of all windows measured together.
     """
 
     results: Results
@@ -203,7 +213,17 @@ class Comparison:
         return found
 
     def row(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Any] | None:
-        """Return one row of ``frame``; None for the baseline itself and for what is not defined."""
+        """Look up one row of ``frame``.
+
+        Args:
+            policy: A name in ``policies``.
+            workload: A name in ``workloads``.
+            metric: The metric's name.
+            part: The part of a metric that has several, such as "cpu".
+
+        Returns:
+            The row by column name; None for the baseline and for an undefined metric.
+        """
         return self._rows.get((policy, workload, metric, part))
 
     def mean(self, policy: str, workload: str, metric: str, part: str = "") -> float:
@@ -242,15 +262,22 @@ def compare(
 ) -> Comparison:
     """Compare every policy with the baseline.
 
-    A metric that fails on a run is omitted and listed in ``failed_metrics``.
-
     Args:
+        results: Results from :func:`ksched.open_results`.
         baseline: A policy's name, or axis -> value name. Defaults to the experiment's, else its first policy.
         metrics: Metrics to add to the built-in, installed and declared ones.
         primary: Names of the metrics tested as one family. Defaults to the experiment's, else ``default_primary``.
 
+    Returns:
+        The comparison. A metric that fails on a run is omitted and listed in its ``failed_metrics``.
+
     Raises:
         InputError: An axis, value or primary metric is unknown, or a metric cannot be loaded.
+
+    Examples:
+        >>> comparison = ksched.compare(ksched.open_results("results/example"))
+        >>> round(comparison.row("pack", "generated", "imbalance_mean", "cpu")["diff"], 1)
+        1.2
     """
     reference = baseline_of(results, baseline)
     grid = Grid(results, reference)

@@ -18,10 +18,21 @@ _GIVE = "give the -o DIR of an earlier 'ksched run EXPERIMENT -o DIR'"
 
 
 def open_results(directory: Path | str) -> Results:
-    """Open a result directory.
+    """Open a result directory. Tables are read on demand.
 
-    Raises InputError when it is not a result directory, holds no finished run or runs of another experiment, was
-    written by another schema version, or a run's files are damaged.
+    Args:
+        directory: The result directory of an experiment.
+
+    Returns:
+        Its finished and failed runs.
+
+    Raises:
+        InputError: It holds no finished run, runs of another experiment or an unsupported schema version, or a run's
+            files are damaged.
+
+    Examples:
+        >>> ksched.open_results("results/example").axes["policy"]
+        ('default', 'pack')
     """
     directory = Path(directory)
     _check_directory(directory)

@@ -549,13 +549,27 @@ class Results:
         return pd.DataFrame(rows)
 
     def table(self, name: str, columns: Sequence[str] | None = None, **where: str) -> pd.DataFrame:
-        """Concatenate a table of all runs in one frame, the axes as leading columns, named as in :attr:`axis_columns`.
-        ``where`` keeps runs by axis value::
-
-        results.table("samples", ["t_us", "allocated_cpu"], policy="best-fit")
+        """Concatenate one table of all runs.
 
         A window of a replay has the rows of the jobs submitted in it or, in a table with ``t_us``, those of its time.
-        Runs without an optional table, such as ``job_events``, add no rows; it is an error if no run has it.
+        Runs without an optional table, such as ``job_events``, add no rows.
+
+        Args:
+            name: The table's name.
+            columns: The columns to read; by default all.
+            **where: Run selectors by axis.
+
+        Returns:
+            The rows, with the axes as leading columns, named as in :attr:`axis_columns`.
+
+        Raises:
+            InputError: An axis, value or column is unknown, or no run has the table.
+
+        Examples:
+            >>> ksched.open_results("results/example").table("pods", ["node"], policy="pack").head(2)
+              policy      trace seed   node
+            0   pack  generated   42   t4-0
+            1   pack  generated   42  cpu-0
         """
         for axis in where:
             if axis not in self.axes:

@@ -112,13 +112,27 @@ def results(
     status: str | None = None,
     metrics: Iterable[Metric | str] = (),
 ) -> pd.DataFrame:
-    """Return one row per run or window: its axes, then RUN_COLUMNS of ksched.result_directory.layout: run_id, status,
-    version of Kubernetes, numbers of pods and decisions, end in virtual seconds, wall-clock and CPU seconds, peak
-    memory of its process, ``error`` if it failed.
+    """List the runs of one or more result directories.
 
-    ``only`` and ``status`` filter as on the command line; ``metrics`` (names, or ``file.py:function``) adds a column
-    each, NaN for runs that are not finished; an axis called like one of them is the column ``axis_<name>``. Several
-    directories are stacked, with a first column ``experiment``.
+    Args:
+        *directories: Result directories. With several, the first column is ``experiment``.
+        only: Run selectors of the form ``axis=value``.
+        status: The only status to list, as on the command line.
+        metrics: Metrics, their names or ``file.py:function``. Each adds a column, NaN for unfinished runs. An axis of
+            the same name becomes ``axis_<name>``.
+
+    Returns:
+        One row per run or window: its axes, run_id, status, Kubernetes version, numbers of pods and decisions, end in
+        virtual seconds, wall-clock and CPU seconds, peak memory, and ``error`` if it failed.
+
+    Raises:
+        InputError: A directory holds no results, or a selector or metric is unknown.
+
+    Examples:
+        >>> ksched.results("results/example", metrics=["job_wait_mean"])[["policy", "job_wait_mean"]].round(1)
+            policy  job_wait_mean
+        0  default           41.2
+        1     pack           41.2
     """
     if not directories:
         raise InputError("give at least one result directory")

@@ -111,7 +111,30 @@ def metric(
     common: str | None = None,
     whole_jobs: bool = False,
 ) -> Callable[[Function], Metric]:
-    """Decorate a function as a :class:`Metric`, without registering it globally."""
+    """Declare a function of one run's tables as a :class:`Metric`, without registering it globally.
+
+    Args:
+        name: Its key in tables and experiment files.
+        title: Its name in reports.
+        unit: The unit of its values.
+        better: "higher", "lower", or "none" for a descriptive metric.
+        parts_default: The value of a part that the function does not return for a run.
+        common: A time column of ``pods``. Two policies are compared on the replicas that have it under both.
+        whole_jobs: Whether to compare only jobs whose every replica has that time.
+
+    Returns:
+        A decorator for a function that takes :class:`RunTables` and returns a number, or a number for each part.
+
+    Raises:
+        InputError: ``better`` is invalid.
+
+    Examples:
+        >>> @ksched.report.metric("used", title="Nodes used", unit="nodes", better="lower")
+        ... def used(run):
+        ...     return run.pods["node"].nunique()
+        >>> ksched.results("results/example", metrics=[used])["used"].tolist()
+        [6.0, 5.0]
+    """
 
     def decorate(function: Function) -> Metric:
         return Metric(name, title, unit, better, function, parts_default, common, whole_jobs)
@@ -120,7 +143,21 @@ def metric(
 
 
 def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
-    """Collect core, feature, installed (by entry point name) and ``extra`` metrics; names must be unique."""
+    """Collect the built-in and installed metrics.
+
+    Args:
+        extra: Metrics or functions to add.
+
+    Returns:
+        The metrics by name.
+
+    Raises:
+        InputError: Two metrics have the same name, or an installed one cannot be loaded.
+
+    Examples:
+        >>> ksched.report.all_metrics()["job_wait_mean"].unit
+        's'
+    """
     from ksched.report.metrics.outcomes import BUILT_IN
 
     found = {built_in.name: built_in for built_in in BUILT_IN}
@@ -148,8 +185,25 @@ def metrics_of(results: Results, more: Iterable[Metric | Function] = ()) -> dict
 
 
 def find_metric(reference: str, *, base: Path | None = None, where: str | None = None) -> Metric:
-    """Resolve the metric behind ``module:function`` or ``path/to/file.py:function``; files are relative to ``base``
-    (default: here). Raises InputError when there is none."""
+    """Load a metric by reference.
+
+    Args:
+        reference: ``module:function`` or ``path/to/file.py:function``.
+        base: The folder that a file is relative to; by default the working directory.
+        where: The origin of the reference, for error messages.
+
+    Returns:
+        The metric.
+
+    Raises:
+        InputError: The module, file or function does not exist.
+
+    Examples:
+        >>> with open("mine.py", "w") as file:
+        ...     print("def pods(run): return len(run.pods)", file=file)
+        >>> ksched.report.find_metric("mine.py:pods").name
+        'pods'
+    """
     target, colon, attribute = reference.rpartition(":")
     if not colon or not target:
         raise InputError(

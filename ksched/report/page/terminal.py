@@ -45,10 +45,24 @@ MOST_DIVERGENCES = 6
 def comparison_table(
     comparison: Comparison, *, width: int = 100, divergence: Sequence[Mapping[str, Any]] | None = None
 ) -> RenderableType:
-    """Summarize a comparison in ``width`` columns: finding, workload, job balance and the main metrics.
+    """Summarize a comparison for the terminal: finding, workload, job balance and the main metrics.
 
     A cell holds a policy's mean, its paired difference from the baseline with the 95% confidence interval and, for a
-    primary metric, the verdict after Holm correction. For ``divergence`` see ``write_report``.
+    primary metric, the verdict after Holm correction.
+
+    Args:
+        comparison: The comparison.
+        width: The width in columns.
+        divergence: As for :func:`write_report`.
+
+    Returns:
+        An object that Rich can print.
+
+    Examples:
+        >>> import rich
+        >>> rich.print(ksched.report.comparison_table(ksched.compare(ksched.open_results("results/example"))))
+        pack ...
+        Workload generated (synthetic): 38 jobs (40 pods) on 6 nodes, ...
     """
     parts: list[RenderableType] = [Text(summary.finding(comparison), style="bold")]
     parts += [Text(f"! {text}", style="yellow") for text in validity.warnings(comparison)]

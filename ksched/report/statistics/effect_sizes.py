@@ -19,10 +19,20 @@ from ksched.report.statistics.samples import midranks, pairs, sample
 
 
 def hedges_g(differences: npt.ArrayLike) -> float:
-    """Compute Cohen's d_z of paired differences (mean over standard deviation), corrected for small samples.
+    """Compute Cohen's d_z with Hedges' exact correction, which makes it unbiased for normal differences.
 
-    The correction is Hedges' exact factor gamma(df/2) / (sqrt(df/2) * gamma((df-1)/2)) with df = n - 1, which makes
-    it unbiased for normal differences. NaN below three pairs or without spread.
+    Args:
+        differences: One difference per pair.
+
+    Returns:
+        The corrected ratio of mean to standard deviation; NaN below three pairs or without spread.
+
+    Raises:
+        ValueError: The sample is not finite.
+
+    Examples:
+        >>> round(stats.hedges_g([1, 2, 3, 4]), 2)
+        1.4
     """
     from scipy.special import gammaln
 
@@ -36,10 +46,20 @@ def hedges_g(differences: npt.ArrayLike) -> float:
 
 
 def rank_biserial(differences: npt.ArrayLike) -> float:
-    """Compute the matched-pairs rank-biserial correlation in [-1, 1], the effect size that goes with Wilcoxon's test.
+    """Compute the matched-pairs rank-biserial correlation (Kerby 2014), the effect size of Wilcoxon's test.
 
-    (ranks of the increases - ranks of the decreases) / all ranks, zeros dropped (Kerby 2014): 1 if every pair went
-    up, 0 if ups and downs balance or nothing changed.
+    Args:
+        differences: One difference per pair. Zeros are dropped.
+
+    Returns:
+        (ranks of the increases - ranks of the decreases) / all ranks; 0 if nothing changed.
+
+    Raises:
+        ValueError: The sample is not finite.
+
+    Examples:
+        >>> stats.rank_biserial([-1, 2, 3, 4])
+        0.8
     """
     d = sample(differences, least=0)
     d = d[d != 0.0]
@@ -50,10 +70,21 @@ def rank_biserial(differences: npt.ArrayLike) -> float:
 
 
 def cliffs_delta(values: npt.ArrayLike, baseline: npt.ArrayLike) -> float:
-    """Compute P(value > baseline) - P(value < baseline) over all couples of the two samples, in [-1, 1].
+    """Compute Cliff's delta of two unpaired samples, such as the waits of all pods under two policies.
 
-    It does not use the pairing, and the samples may differ in length: for example waiting times of the pods under two
-    policies.
+    Args:
+        values: The first sample.
+        baseline: The second, of any length.
+
+    Returns:
+        P(value > baseline) - P(value < baseline), between -1 and 1.
+
+    Raises:
+        ValueError: A sample is empty or not finite.
+
+    Examples:
+        >>> stats.cliffs_delta([2, 4], [1, 3])
+        0.5
     """
     x, y = sample(values), np.sort(sample(baseline))
     below = int(np.searchsorted(y, x, side="left").sum())
@@ -64,12 +95,25 @@ def cliffs_delta(values: npt.ArrayLike, baseline: npt.ArrayLike) -> float:
 def relative_difference(
     values: npt.ArrayLike, baseline: npt.ArrayLike, *, confidence: float = CONFIDENCE
 ) -> tuple[float, float, float]:
-    """Compute (difference of the means in percent of the baseline's mean, low, high), pair by pair.
+    """Compute the difference of paired means in percent of the baseline's mean.
 
-    The interval is Fieller's: the baseline's mean is an estimate too, and dividing the interval of the difference by
-    it would pretend otherwise. Positive means higher, also where the baseline's mean is negative. Bounds are NaN
-    below two pairs, without spread, or where the interval of the baseline's mean includes zero; all are NaN if that
-    mean is zero. Pairs with a NaN are left out.
+    The interval is Fieller's, because the baseline's mean is an estimate too. Pairs with a NaN are dropped.
+
+    Args:
+        values: The policy's value in each pair.
+        baseline: The baseline's.
+        confidence: The confidence level.
+
+    Returns:
+        The difference and its bounds. Positive means higher, also for a negative baseline. Bounds are NaN below two
+        pairs, without spread, or if the interval of the baseline's mean includes zero; all are NaN if that mean is 0.
+
+    Raises:
+        ValueError: The lengths differ.
+
+    Examples:
+        >>> np.round(stats.relative_difference([90, 95, 85, 92], [100, 104, 98, 98]), 1)
+        array([ -9.5, -14.2,  -4.9])
     """
     x, y = pairs(values, baseline)
     base = float(np.mean(y)) if len(y) else 0.0

@@ -43,9 +43,25 @@ def mean_interval(
     resamples: int = RESAMPLES,
     method: Method = "auto",
 ) -> tuple[float, float, str]:
-    """Return (low, high, method) of the mean of at least two values that are not all equal.
+    """Compute a confidence interval of the mean.
 
-    ``auto`` is Student's t below 30 values and BCa from there on. ``key`` names the stream of the resamples.
+    Args:
+        values: At least two finite values that are not all equal.
+        key: The name that seeds the resampling.
+        confidence: The confidence level.
+        resamples: The number of bootstrap resamples.
+        method: "t", "studentised", "BCa", "skew-adjusted", or "auto" for t below 30 values and otherwise BCa.
+
+    Returns:
+        The lower bound, the upper bound and the method's name.
+
+    Raises:
+        ValueError: The sample or the method is invalid.
+
+    Examples:
+        >>> low, high, method = stats.mean_interval([1, 2, 3, 4])
+        >>> round(low, 2), round(high, 2), method
+        (0.45, 4.55, 't')
     """
     if method == "auto":
         method = "t" if np.size(values) < BOOTSTRAP_FROM else "BCa"
@@ -62,7 +78,22 @@ def mean_interval(
 
 
 def t_interval(values: npt.ArrayLike, *, confidence: float = CONFIDENCE) -> tuple[float, float]:
-    """Compute Student's interval of the mean. Exact for normal values, good for symmetric ones."""
+    """Compute Student's interval of the mean, which is exact for normal values and good for symmetric ones.
+
+    Args:
+        values: At least two finite values.
+        confidence: The confidence level.
+
+    Returns:
+        The lower and the upper bound.
+
+    Raises:
+        ValueError: The sample is invalid.
+
+    Examples:
+        >>> np.round(stats.t_interval([1, 2, 3, 4]), 2)
+        array([0.45, 4.55])
+    """
     d = sample(values, least=2)
     half = t_quantile(len(d) - 1, 0.5 + confidence / 2) * standard_error(d)
     mean = float(np.mean(d))
@@ -97,9 +128,22 @@ def studentised_interval(
 ) -> tuple[float, float]:
     """Compute the bootstrap-t interval of the mean (Davison and Hinkley 1997, section 5.2.1).
 
-    Each resample gives one t = (its mean - mean) / its standard error; their quantiles replace Student's. A resample
-    that drew one value only has no spread and counts as infinitely far out. Where such resamples reach into a tail
-    (fewer than four values, or nearly all values equal) the bound is infinite: the data are insufficient.
+    Args:
+        values: At least two finite values.
+        key: The name that seeds the resampling.
+        confidence: The confidence level.
+        resamples: The number of resamples.
+
+    Returns:
+        The lower and the upper bound. A resample without spread has an infinite t, so a bound is infinite with fewer
+        than four values or nearly all values equal.
+
+    Raises:
+        ValueError: The sample is invalid, or there are too few resamples for the level.
+
+    Examples:
+        >>> np.round(stats.studentised_interval([1, 2, 3, 4, 6, 14]), 1)
+        array([ 1.9, 17.8])
     """
     d = sample(values, least=2)
     tail = math.floor((1 - confidence) / 2 * (resamples + 1) + 1e-9)
@@ -135,9 +179,23 @@ def _t_statistics(rows: Floats, mean: float) -> Floats:
 def bca_interval(
     values: npt.ArrayLike, *, key: str = "", confidence: float = CONFIDENCE, resamples: int = RESAMPLES
 ) -> tuple[float, float]:
-    """Compute the bias-corrected accelerated bootstrap interval of the mean (Efron 1987), as scipy computes it.
+    """Compute the bias-corrected accelerated bootstrap interval of the mean (Efron 1987) with SciPy.
 
-    If nearly all values are equal the acceleration is not defined; plain percentiles are used.
+    Args:
+        values: At least two finite values. If nearly all are equal, plain percentiles are used.
+        key: The name that seeds the resampling.
+        confidence: The confidence level.
+        resamples: The number of resamples.
+
+    Returns:
+        The lower and the upper bound.
+
+    Raises:
+        ValueError: The sample is invalid.
+
+    Examples:
+        >>> np.round(stats.bca_interval(np.arange(30) / 3))
+        array([4., 6.])
     """
     from scipy import stats
 

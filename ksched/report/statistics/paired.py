@@ -52,9 +52,18 @@ class PairedDifference:
 
 
 def matched(values: Mapping[Key, float], baseline: Mapping[Key, float]) -> tuple[Floats, Floats]:
-    """Build the two samples of a paired design from {pair key: value}, for example {seed: value}.
+    """Build the two samples of a paired design, in the order of ``baseline``. Keys on one side only are dropped.
 
-    Keys on one side only are left out; the order is that of ``baseline``.
+    Args:
+        values: The policy's value by pair key, such as the seed.
+        baseline: The baseline's.
+
+    Returns:
+        Two equally long arrays.
+
+    Examples:
+        >>> stats.matched({1: 5.0, 2: 6.0}, {2: 7.0, 3: 8.0})
+        (array([6.]), array([7.]))
     """
     common = [key for key in baseline if key in values]
     x = np.array([values[key] for key in common], dtype=np.float64)
@@ -70,11 +79,26 @@ def paired_difference(
     resamples: int = RESAMPLES,
     interval: Method | Literal["widened"] = "auto",
 ) -> PairedDifference:
-    """Compare two equally long samples pair by pair. Pairs with a NaN on either side are left out.
+    """Compare two samples pair by pair. Pairs with a NaN are dropped.
 
-    ``key`` names the comparison; it alone seeds the random draws, so the same comparison always gives the same
-    interval. ``interval`` picks another interval than the default (t below 30 pairs, BCa from 30 on); reports use
-    "widened" for draws and windows. Raises ValueError when the lengths differ.
+    Args:
+        values: The policy's value in each pair.
+        baseline: The baseline's.
+        key: The name of the comparison. It alone seeds the resampling.
+        confidence: The confidence level.
+        resamples: The number of bootstrap resamples.
+        interval: A method of :func:`mean_interval`, or "widened", which reports use for draws and windows.
+
+    Returns:
+        The mean difference with its interval, effect sizes and p-values.
+
+    Raises:
+        ValueError: The lengths differ.
+
+    Examples:
+        >>> found = stats.paired_difference([90, 95, 85, 92], [100, 104, 98, 98])
+        >>> round(found.low, 1), round(found.high, 1), round(found.p, 3)
+        (-14.1, -4.9, 0.007)
     """
     x, y = pairs(values, baseline)
     n = len(x)

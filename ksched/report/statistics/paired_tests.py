@@ -27,7 +27,21 @@ _BATCH = 500_000
 
 
 def t_test_p(differences: npt.ArrayLike) -> float:
-    """Compute the two-sided p of the paired t test that the mean difference is zero; NaN without spread."""
+    """Test whether the mean paired difference is zero with the t test.
+
+    Args:
+        differences: One difference per pair.
+
+    Returns:
+        The two-sided p-value; NaN without spread.
+
+    Raises:
+        ValueError: The sample is empty or not finite.
+
+    Examples:
+        >>> round(stats.t_test_p([1, 2, 3, 4]), 3)
+        0.03
+    """
     from scipy import special
 
     d = sample(differences)
@@ -37,10 +51,23 @@ def t_test_p(differences: npt.ArrayLike) -> float:
 
 
 def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = SIGNINGS) -> float:
-    """Compute the two-sided p of the sign-flip test of the mean difference; 1 when every difference is zero.
+    """Test whether the mean paired difference is zero by flipping signs. Exact up to 13 nonzero differences.
 
-    Exact up to 13 nonzero differences. Beyond that ``signings`` random assignments are drawn from the stream named
-    ``key`` and p = (1 + as extreme) / (1 + drawn), which is valid and never zero (Phipson and Smyth 2010).
+    Args:
+        differences: One difference per pair.
+        key: The name that seeds the random signs.
+        signings: The number of random assignments of signs beyond 13 differences. Then p is (1 + as extreme) / (1 +
+            drawn), which is never zero (Phipson and Smyth 2010).
+
+    Returns:
+        The two-sided p-value; 1 if every difference is zero.
+
+    Raises:
+        ValueError: The sample is not finite.
+
+    Examples:
+        >>> stats.permutation_p([1, 2, 3, 4])
+        0.125
     """
     d = sample(differences, least=0)
     d = d[d != 0.0]  # the sign of zero changes no sum
@@ -62,7 +89,21 @@ def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = 
 
 
 def wilcoxon_p(differences: npt.ArrayLike) -> float:
-    """Compute the two-sided p of Wilcoxon's signed-rank test, zeros dropped; 1 when every difference is zero."""
+    """Run Wilcoxon's signed-rank test.
+
+    Args:
+        differences: One difference per pair. Zeros are dropped.
+
+    Returns:
+        The two-sided p-value; 1 if every difference is zero.
+
+    Raises:
+        ValueError: The sample is not finite.
+
+    Examples:
+        >>> stats.wilcoxon_p([-1, 2, 3, 4])
+        0.25
+    """
     d = sample(differences, least=0)
     d = d[d != 0.0]
     if len(d) == 0:
@@ -86,7 +127,18 @@ def _all_signs(n: int) -> npt.NDArray[np.int64]:
 
 
 def holm(p_values: npt.ArrayLike) -> Floats:
-    """Adjust one family's p-values (Holm, Scandinavian Journal of Statistics 6, 1979), keeping order and NaNs."""
+    """Adjust p-values for multiple testing (Holm, Scandinavian Journal of Statistics 6, 1979).
+
+    Args:
+        p_values: The p-values of one family. NaNs are not counted.
+
+    Returns:
+        The adjusted values, in the same order.
+
+    Examples:
+        >>> stats.holm([0.01, 0.04, 0.03])
+        array([0.03, 0.06, 0.06])
+    """
     p = np.asarray(p_values, dtype=np.float64)
     adjusted = np.full(p.shape, math.nan)
     tested = np.flatnonzero(np.isfinite(p))

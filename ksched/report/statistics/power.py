@@ -28,10 +28,23 @@ MANY = 100_000
 
 
 def power(difference: float, sd: float, n: int, *, alpha: float = ALPHA) -> float:
-    """Compute the probability that the two-sided paired t test at level ``alpha`` finds ``difference`` with n pairs.
+    """Compute the power of the two-sided paired t test.
 
-    ``sd`` is the standard deviation of the differences within pairs, in the same unit. ValueError unless it is above
-    zero and n at least 2.
+    Args:
+        difference: The true mean difference.
+        sd: The standard deviation of the paired differences, in the same unit.
+        n: The number of pairs.
+        alpha: The significance level.
+
+    Returns:
+        The probability of a significant result.
+
+    Raises:
+        ValueError: ``sd`` is not positive, or ``n`` is below 2.
+
+    Examples:
+        >>> round(stats.power(1, sd=1, n=10), 2)
+        0.8
     """
     from scipy import special
 
@@ -60,10 +73,23 @@ def _gauss_legendre() -> tuple[Floats, Floats]:
 
 
 def pairs_needed(difference: float, sd: float, *, target: float = POWER, alpha: float = ALPHA) -> int:
-    """Find the fewest pairs with which ``difference`` is found with probability ``target``.
+    """Find the sample size at which the paired t test reaches a given power.
 
-    From a hundred thousand pairs on it is the figure for a known spread, which is two or so too low. ValueError if the
-    difference is zero or there is no spread.
+    Args:
+        difference: The true mean difference.
+        sd: The standard deviation of the paired differences.
+        target: The power.
+        alpha: The significance level.
+
+    Returns:
+        The fewest pairs. From 100,000 on it is the normal approximation, which is about two too low.
+
+    Raises:
+        ValueError: The difference is zero, or ``sd`` is not positive.
+
+    Examples:
+        >>> stats.pairs_needed(1, sd=1)
+        10
     """
     from scipy import special
 
@@ -81,7 +107,24 @@ def pairs_needed(difference: float, sd: float, *, target: float = POWER, alpha: 
 
 
 def detectable_difference(sd: float, n: int, *, target: float = POWER, alpha: float = ALPHA) -> float:
-    """Compute the smallest difference that n pairs show with probability ``target``; same unit as ``sd``."""
+    """Compute the smallest difference that the paired t test detects with a given power.
+
+    Args:
+        sd: The standard deviation of the paired differences.
+        n: The number of pairs.
+        target: The power.
+        alpha: The significance level.
+
+    Returns:
+        The difference, in the unit of ``sd``.
+
+    Raises:
+        ValueError: ``n`` is below 2.
+
+    Examples:
+        >>> round(stats.detectable_difference(sd=5, n=10), 2)
+        4.98
+    """
     low, high = 0.0, 1.0
     while power(high, 1.0, n, alpha=alpha) < target:
         high *= 2
@@ -133,9 +176,24 @@ def power_note(
     target: float = POWER,
     alpha: float = ALPHA,
 ) -> PowerNote:
-    """Analyse the power of two paired samples, dropping pairs with a NaN.
+    """Analyse the power of a paired comparison from its observed spread. Pairs with a NaN are dropped.
 
-    For a family of m tests with Holm's correction pass ``alpha / m``: the level of the strictest step.
+    Args:
+        values: The policy's value in each pair.
+        baseline: The baseline's.
+        percent: The difference to detect, in percent of the baseline's mean.
+        target: The power.
+        alpha: The significance level; ``alpha / m`` for m tests with Holm's correction.
+
+    Returns:
+        The pairs needed, and the difference that the present pairs can detect.
+
+    Raises:
+        ValueError: The lengths differ, or ``percent`` is not positive.
+
+    Examples:
+        >>> stats.power_note([9, 18, 27, 39], [10, 20, 30, 40], percent=2).needed
+        31
     """
     if not percent > 0:
         raise ValueError(f"percent must be above zero, not {percent}")

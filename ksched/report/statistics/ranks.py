@@ -48,9 +48,23 @@ class RankComparison:
 def compare_ranks(
     values: npt.ArrayLike, policies: Sequence[str], *, better: Better, alpha: float = 0.05
 ) -> RankComparison:
-    """Rank ``policies``, the columns of ``values``, over workloads, its rows. Ties share the mean of their ranks.
+    """Rank policies over workloads, and test the ranks with the Friedman and Nemenyi tests.
 
-    ValueError unless the table is complete and finite, with two or more policies and one or more workloads.
+    Args:
+        values: A finite table with a row per workload and a column for each of two or more policies.
+        policies: The names of the columns.
+        better: "higher" or "lower".
+        alpha: The significance level.
+
+    Returns:
+        The average ranks, the tests, and the groups of policies that do not differ significantly.
+
+    Raises:
+        ValueError: The table is invalid or does not match the names.
+
+    Examples:
+        >>> stats.compare_ranks([[3, 1], [5, 2], [4, 3]], ["a", "b"], better="lower").policies
+        ('b', 'a')
     """
     table = _table(values)
     if table.shape[1] != len(policies):
@@ -65,8 +79,22 @@ def compare_ranks(
 
 
 def average_ranks(values: npt.ArrayLike, *, better: Better) -> Floats:
-    """Compute the average rank of each column over the rows, shape (policies,); 1 is the best, ties share the mean of
-    ranks."""
+    """Compute each policy's average rank over workloads. The best has rank 1, and ties share the mean of their ranks.
+
+    Args:
+        values: A table with a row per workload and a column per policy.
+        better: "higher" or "lower".
+
+    Returns:
+        One rank per policy.
+
+    Raises:
+        ValueError: The table or ``better`` is invalid.
+
+    Examples:
+        >>> stats.average_ranks([[1, 2, 3], [2, 1, 3]], better="lower")
+        array([1.5, 1.5, 3. ])
+    """
     from scipy import stats
 
     table = _table(values)
@@ -77,9 +105,20 @@ def average_ranks(values: npt.ArrayLike, *, better: Better) -> Floats:
 
 
 def friedman(values: npt.ArrayLike) -> tuple[float, float, float, float]:
-    """Return (chi square, p, F, p of F) of Friedman's test, corrected for ties, and of Iman and Davenport's refinement.
+    """Run Friedman's test, corrected for ties, and Iman and Davenport's refinement.
 
-    Rows are workloads, columns policies. All NaN below two workloads or when every row is tied throughout.
+    Args:
+        values: A table with a row per workload and a column per policy.
+
+    Returns:
+        (chi square, its p, F, its p). All are NaN below two workloads or if every row is tied throughout.
+
+    Raises:
+        ValueError: The table is invalid.
+
+    Examples:
+        >>> np.round(stats.friedman([[1, 2, 3], [2, 1, 3], [1, 2, 3]]), 2)
+        array([4.67, 0.1 , 7.  , 0.05])
     """
     from scipy import stats
 
@@ -100,10 +139,22 @@ def friedman(values: npt.ArrayLike) -> tuple[float, float, float, float]:
 
 
 def nemenyi_difference(policies: int, workloads: int, *, alpha: float = 0.05) -> float:
-    """Compute the critical difference q_alpha * sqrt(k (k + 1) / (6 n)) for k policies on n workloads.
+    """Compute the critical difference of average ranks, q_alpha * sqrt(k (k + 1) / (6 n)), as in Demsar (2006).
 
-    q_alpha is the studentised range's quantile over sqrt(2), as in table 5 of Demsar (2006). ValueError below two
-    policies or one workload.
+    Args:
+        policies: The number of policies, k.
+        workloads: The number of workloads, n.
+        alpha: The significance level.
+
+    Returns:
+        The distance beyond which two average ranks differ significantly.
+
+    Raises:
+        ValueError: There are fewer than two policies, or no workload.
+
+    Examples:
+        >>> round(stats.nemenyi_difference(4, 14), 2)
+        1.25
     """
     from scipy import stats
 

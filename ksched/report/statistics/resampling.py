@@ -56,11 +56,26 @@ def block_bootstrap(
     confidence: float = CONFIDENCE,
     resamples: int = RESAMPLES,
 ) -> Resampled:
-    """Compute the interval of a statistic of a time series, by drawing blocks of ``length`` successive rows.
+    """Compute a confidence interval for a statistic of a time series by resampling blocks of successive rows.
 
-    ``series`` has one row per time point, evenly spaced: shape (n,), or (n, k) for a statistic of k columns such as a
-    ratio. Without ``length`` the rule of ``block_length`` picks it (the longest over the columns). The statistic gets
-    an array shaped like ``series``. ValueError if fewer than three blocks fit.
+    Args:
+        series: Evenly spaced rows, of shape (n,), or (n, k) for a statistic of k columns such as a ratio.
+        statistic: A function of an array shaped like ``series``; by default the mean.
+        length: The block length; by default the longest :func:`block_length` of the columns.
+        kind: "circular" or "moving" blocks.
+        key: The name that seeds the resampling.
+        confidence: The confidence level.
+        resamples: The number of resamples.
+
+    Returns:
+        The estimate and its percentile interval.
+
+    Raises:
+        ValueError: Fewer than three blocks fit, or ``kind`` is unknown.
+
+    Examples:
+        >>> np.round(stats.block_bootstrap(np.arange(60) % 10, length=5)[:3], 1)
+        array([4.5, 3.7, 5.3])
     """
     rows = _rows(series)
     if length is None:
@@ -83,11 +98,25 @@ def job_bootstrap(
     confidence: float = CONFIDENCE,
     resamples: int = RESAMPLES,
 ) -> Resampled:
-    """Compute the interval of a statistic over pods, by drawing jobs with replacement, each with all its pods.
+    """Compute a confidence interval for a statistic over pods by resampling whole jobs.
 
-    ``values`` has one row per pod, shape (n,) or (n, k); ``jobs`` names the job of each row, None makes every row a
-    job of its own. To compare two policies pass the differences per pod, or both as two columns: a pod's values stay
-    together. ValueError below two jobs.
+    Args:
+        values: One row per pod, of shape (n,) or (n, k). To compare two policies, pass differences or two columns.
+        jobs: The job of each row; by default every row is a job.
+        statistic: A function of an array shaped like ``values``; by default the mean.
+        key: The name that seeds the resampling.
+        confidence: The confidence level.
+        resamples: The number of resamples.
+
+    Returns:
+        The estimate and its percentile interval.
+
+    Raises:
+        ValueError: There are fewer than two jobs, or the lengths differ.
+
+    Examples:
+        >>> stats.job_bootstrap([1, 1, 4, 6], jobs=["a", "a", "b", "c"])
+        Resampled(estimate=3.0, low=1.0, high=6.0, method='3 jobs')
     """
     rows = _rows(values)
     names = np.arange(len(rows)) if jobs is None else np.asarray(jobs)
@@ -101,10 +130,23 @@ def job_bootstrap(
 
 
 def block_length(series: npt.ArrayLike) -> int:
-    """Choose the length of circular blocks that suits the correlation of a series: 1 if there is none, at most n / 3.
+    """Choose the length of circular blocks from the autocorrelation of a series (Politis and White 2004).
 
-    It estimates (2 G**2 / D)**(1/3) * n**(1/3) with G = sum |k| R(k), D = 4/3 (sum R(k))**2, from a flat-top window
-    that ends at twice the lag behind which five autocorrelations in a row are insignificant (Politis and White 2004).
+    It estimates ``(2 G**2 / D)**(1/3) * n**(1/3)`` with ``G = sum |k| R(k)`` and ``D = 4/3 (sum R(k))**2``, from a
+    flat-top window that ends at twice the lag after which five successive autocorrelations are insignificant.
+
+    Args:
+        series: At least nine finite values.
+
+    Returns:
+        The length: 1 without correlation, and at most n / 3.
+
+    Raises:
+        ValueError: The series is invalid.
+
+    Examples:
+        >>> stats.block_length(np.arange(100))
+        16
     """
     x = sample(series, least=9)
     n = len(x)

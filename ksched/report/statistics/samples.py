@@ -46,8 +46,18 @@ def differences(x: Floats, y: Floats) -> Floats:
 
 
 def skewness(d: Floats) -> float:
-    """Compute Fisher and Pearson's coefficient, adjusted for the sample's size (Joanes and Gill, The Statistician 47,
-    1998); 0 below three values or without spread."""
+    """Compute the adjusted Fisher-Pearson skewness (Joanes and Gill, The Statistician 47, 1998).
+
+    Args:
+        d: The sample.
+
+    Returns:
+        The coefficient; 0 below three values or without spread.
+
+    Examples:
+        >>> round(stats.skewness(np.array([1, 2, 9])), 2)
+        1.63
+    """
     n = len(d)
     spread = float(np.std(d)) if n > 2 else 0.0
     if spread == 0.0:

@@ -49,13 +49,26 @@ class Precision:
 def enough(
     values: npt.ArrayLike, width: float, *, confidence: float = CONFIDENCE, least: int = LEAST, most: int | None = None
 ) -> Precision:
-    """Test whether the replicates so far give the mean an interval at most ``width`` wide, upper minus lower bound.
+    """Test whether the confidence interval of the mean is narrow enough to stop adding replicates.
 
-    ``values`` are one metric's replicates in the order of their seeds, or for a comparison the differences within
-    pairs; NaN (metric not defined) does not count. ``width`` has their unit: for one percent of a baseline pass 0.01 *
-    its mean. Never true before ``least`` replicates; true at ``most`` with any width. Also true, with a note, when the
-    first ``least`` replicates are all equal: the seed changes nothing, and more add no information. ValueError for a
-    width not above zero or ``least`` below 2.
+    Args:
+        values: One metric's replicates, or paired differences, in the order of their seeds. NaNs are not counted.
+        width: The largest acceptable distance between the bounds, in the unit of the values.
+        confidence: The confidence level.
+        least: The fewest replicates at which to stop.
+        most: The number of replicates at which to stop with any width.
+
+    Returns:
+        The precision, which is true if sampling may stop. That includes ``least`` or more replicates that are all
+        equal, since more add no information.
+
+    Raises:
+        ValueError: ``width`` is not positive, or ``least`` is below 2.
+
+    Examples:
+        >>> precision = stats.enough(range(10), width=2)
+        >>> bool(precision), precision.needed
+        (False, 38)
     """
     if not width > 0 or least < 2:
         raise ValueError(f"needs a width above zero and at least two replicates, not width={width}, least={least}")

@@ -102,7 +102,24 @@ class TraceEdits(Options):
 
 
 def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> Trace:
-    """Apply ``edits`` to ``trace`` and record each with its effect in the manifest."""
+    """Apply edits to a trace.
+
+    Args:
+        trace: The trace, which is not changed.
+        edits: The edits, with the keys of ``edit`` in an experiment file.
+        data: The folder of public traces that the edits name (default: $KSCHED_DATA).
+
+    Returns:
+        The edited trace. Its manifest lists each edit with its effect.
+
+    Raises:
+        InputError: An edit is invalid or leaves no job.
+
+    Examples:
+        >>> from ksched.traces.edit import TraceEdits, edit_trace
+        >>> edit_trace(ksched.load_trace("quickstart"), TraceEdits(nodes="20")).nodes.num_rows
+        20
+    """
     tables, manifest = trace.tables(), trace.manifest
     said: list[str] = []
     for name, make in _steps(edits, data):

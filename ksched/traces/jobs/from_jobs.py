@@ -66,8 +66,15 @@ def from_jobs(
         drop_faulty: Drop and count invalid rows, such as an end before the start.
         manifest: Further manifest fields: source, licence, citation, drops.
 
+    Returns:
+        The trace.
+
     Raises:
         InputError: A value is invalid or ambiguous. The message has its file, line and column.
+
+    Examples:
+        >>> ksched.traces.from_jobs([{"submit": 0, "run": 60, "cpu": 2, "mem_gb": 1}] * 3).pods.num_rows
+        3
     """
     if decimal not in (None, "point", "comma"):
         raise InputError(f"unknown decimal mark {decimal!r}", hint="use point or comma")
