@@ -111,6 +111,7 @@ def _play(file: Play, cell: Cell) -> Record:
     for warning in (
         *without_effect(options, record),
         *of_features,
+        *cluster.kubelets.warnings,
         *addon_warnings(cluster, applied),
         *never_ending(cluster),
         *unavailable_metrics(applied),

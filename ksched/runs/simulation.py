@@ -208,6 +208,7 @@ class Simulation:
             *self._driver.warnings(),
             *self.recorder.decisions.warnings(),
             *self.recorder.requests.warnings(),
+            *self.cluster.kubelets.warnings,
             *(text for feature in self.cluster.features for text in feature.warnings(self.cluster.kernel.now)),
             *(one.sentence(table) for one in unknown if one.kind in ("label", "usage") or one.name not in known),
         )

@@ -54,6 +54,8 @@ class Kubelets:
         self.by_node: dict[str, Kubelet] = {}
         self.on_start_up: list[Callable[[Pod, StartUp], object]] = []
         self.on_event: list[Callable[[Pod, str, str, str], object]] = []
+        self.warnings: dict[str, None] = {}
+        """Warnings about pod fields that a real kubelet would act on."""
         self._kernel = kernel
         self._streams = streams
         self._clock = clock
@@ -175,7 +177,7 @@ class Kubelets:
             node,
             self._runtime(host),
             self._kubelet_config,
-            Listeners(self.on_start_up, self.on_event),
+            Listeners(self.on_start_up, self.on_event, self.warnings),
             images_have_sizes=self._registry.catalog is not None,
             addresses=self._addresses,
         )

@@ -15,6 +15,7 @@ from ksched.cluster.kubelet.node.eviction import EvictionManager, disruption_tar
 from ksched.cluster.kubelet.node.image_manager import ImageManager
 from ksched.cluster.kubelet.node.preemption import is_critical, victims
 from ksched.cluster.kubelet.node.status import NodeStatusManager
+from ksched.cluster.kubelet.pods.ignored import ignored_fields
 from ksched.cluster.kubelet.pods.static_pods import StaticPods
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker, StartUp
@@ -22,16 +23,22 @@ from ksched.cluster.kubelet.runtime.cri import EXITED, ContainerRuntime, PodSand
 from ksched.cluster.kubelet.runtime.runc import KILLED
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.node import Node
-from ksched.objects.core.pod import Pod
+from ksched.objects.core.pod import Pod, PodSpec
 from ksched.objects.wellknown import FINISHED, MIRROR_POD, RUNNING
 from ksched.sim.kernel import SECOND, Kernel
 
+_NO_VICTIMS = (
+    "Unexpected error while attempting to recover from admission failure: preemption: error finding a set of pods to "
+    "preempt: no set of running pods found to reclaim resources"
+)
+
 
 class Listeners(NamedTuple):
-    """Callbacks ``start_up(pod, times)`` and ``event(pod, type, reason, message)``."""
+    """Callbacks ``start_up(pod, times)`` and ``event(pod, type, reason, message)``, and the set of ``warnings``."""
 
     start_up: list[Callable[[Pod, StartUp], object]]
     event: list[Callable[[Pod, str, str, str], object]]
+    warnings: dict[str, None]
 
 
 class Kubelet:
@@ -57,7 +64,7 @@ class Kubelet:
         self.clock = clock
         self.config = config
         self.runtime = runtime
-        self.on_start_up, self.on_event = listeners
+        self.on_start_up, self.on_event, self._warnings = listeners
         self.held: list[tuple[Callable[..., None], Sequence[Any]]] | None = None
         """Calls deferred during a stall; None if not stalled."""
         self.is_stopped = False
@@ -72,7 +79,7 @@ class Kubelet:
         runtime.on_usage = self.eviction.usage_changed
         self._workers: dict[str, PodWorker] = {}  # by uid
         self._preempted: list[PodWorker] = []
-        """Displaced pods that are still terminating. Admitted pods wait for them in ``_delayed``."""
+        """Displaced pods that have yet to stop, one after the other. Admitted pods wait for them in ``_delayed``."""
         self._delayed: list[PodWorker] = []
         self._informer = client.informer(
             Pod,
@@ -166,9 +173,12 @@ class Kubelet:
             if worker.reason is not None and is_critical(worker):
                 worker.reason = self._preempt_for(worker, needs)
         if worker.reason is not None:
+            self.record_event(pod, "Warning", *worker.reason)
             worker.is_refused = worker.is_terminating = worker.is_over = True
             self.statuses.report(worker)
             return
+        for warning in ignored_fields(pod.spec, self.capacity.node):
+            self._warnings[warning] = None
         worker.needs = needs
         self.capacity.take(needs)
         if pod.spec.active_deadline_seconds is not None:
@@ -188,15 +198,24 @@ class Kubelet:
             return refusal
         chosen = victims(worker, (one for one in self.workers if one.needs is not None), self.capacity.lacking(needs))
         if chosen is None:
-            return "UnexpectedAdmissionError", "preemption: no set of running pods found to reclaim resources"
-        message = "Preempted in order to admit critical pod"
-        condition = disruption_target(self, "Pod was preempted by Kubelet to accommodate a critical pod.")
+            return "UnexpectedAdmissionError", _NO_VICTIMS
+        is_idle = not self._preempted
         for victim in chosen:
             self.release(victim)
-            self._preempted.append(victim)
+        self._preempted += chosen
+        if is_idle:
+            self._continue_preemption()
+        return None
+
+    def _continue_preemption(self) -> None:
+        """Stop the next displaced pod or, if none is left, start the pods that waited."""
+        if self._preempted:
+            victim, message = self._preempted[0], "Preempted in order to admit critical pod"
+            condition = disruption_target(self, "Pod was preempted by Kubelet to accommodate a critical pod.")
             self.record_event(victim.pod, "Warning", "Preempting", message)
             victim.end_for("Preempting", message, victim.pod.spec.termination_grace_period_seconds or 0, condition)
-        return None
+        while self._delayed and not self._preempted:
+            self._delayed.pop(0).sync()
 
     @deferred_while_stalled
     def _updated(self, old: Pod, new: Pod) -> None:
@@ -216,7 +235,18 @@ class Kubelet:
         elif new.status.phase in FINISHED:  # a controller has ended the pod
             worker.terminate(new.spec.termination_grace_period_seconds or 0)
         else:
+            if new.spec is not old.spec and not worker.is_terminating:
+                self._spec_changed(worker, old.spec)
             self.statuses.restore_readiness(worker)
+
+    def _spec_changed(self, worker: PodWorker, old: PodSpec) -> None:
+        spec = worker.pod.spec
+        worker.update_images()
+        if spec.active_deadline_seconds not in (None, old.active_deadline_seconds):
+            if worker.deadline is not None:
+                worker.deadline.cancel()
+            self._limit(worker, spec.active_deadline_seconds or 0)
+        self._warnings.update(dict.fromkeys(ignored_fields(spec, self.capacity.node)))
 
     @deferred_while_stalled
     def _deleted(self, pod: Pod) -> None:
@@ -267,6 +297,7 @@ class Kubelet:
     @deferred_while_stalled
     def _deadline_passed(self, worker: PodWorker) -> None:
         message = "Pod was active on the node longer than the specified deadline"
+        self.record_event(worker.pod, "Normal", "DeadlineExceeded", message)
         worker.end_for("DeadlineExceeded", message, worker.pod.spec.termination_grace_period_seconds or 0)
 
     def release(self, worker: PodWorker) -> None:
@@ -275,9 +306,10 @@ class Kubelet:
             self.capacity.release(worker.needs)
             worker.needs = None
         elif worker in self._preempted:
+            was_stopping = worker is self._preempted[0]
             self._preempted.remove(worker)
-            while self._delayed and not self._preempted:
-                self._delayed.pop(0).sync()
+            if was_stopping:
+                self._continue_preemption()
 
     def _drop(self, worker: PodWorker) -> None:
         """Kill the pod's containers and cancel its timers."""

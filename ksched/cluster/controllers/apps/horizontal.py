@@ -21,10 +21,11 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import SCALE
 from ksched.objects.machinery.meta import Condition, condition_of
-from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.machinery.quantity import BINARY_SI, DECIMAL_SI, Quantity
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
-from ksched.objects.resources import CPU, is_sidecar, pod_requests
-from ksched.objects.wellknown import RUNNING
+from ksched.objects.resources import CPU, MEMORY, is_sidecar, pod_requests
+from ksched.objects.unmodelled import group_of
+from ksched.objects.wellknown import PENDING
 from ksched.sim.kernel import MINUTE, SECOND
 
 COMPONENT = "horizontal-pod-autoscaler"
@@ -44,6 +45,10 @@ class Proposal(NamedTuple):
     replicas: int
     metric: str
     current: Mapping[str, Any]
+
+
+_UNAVAILABLE = Proposal(-1, "", {"type": ""})
+"""Keeps the place of an unavailable metric in the status, which is read by position."""
 
 
 class Decision(NamedTuple):
@@ -70,10 +75,14 @@ class HorizontalPodAutoscalerController:
         self._client = context.client
         self._autoscalers = context.informer(HorizontalPodAutoscaler)
         self._histories: dict[Key, History] = {}
+        self._selectors: dict[Key, LabelSelectorMatcher] = {}
+        """The selector of each autoscaler's target at its last sync."""
         self.queue = WorkQueue(context.kernel, self.sync, context.config)
-        self._autoscalers.add_handler(
-            self._changed, lambda old, new: self._changed(new), lambda gone: self._histories.pop(_key(gone), None)
-        )
+        self._autoscalers.add_handler(self._changed, lambda old, new: self._changed(new), self._deleted)
+
+    def _deleted(self, autoscaler: HorizontalPodAutoscaler) -> None:
+        self._histories.pop(_key(autoscaler), None)
+        self._selectors.pop(_key(autoscaler), None)
 
     def _changed(self, autoscaler: HorizontalPodAutoscaler) -> None:
         self.queue.add_after(_key(autoscaler), PERIOD)
@@ -114,6 +123,7 @@ class HorizontalPodAutoscalerController:
             self._record(autoscaler, reason, message, WARNING)
             message = f"the HPA was unable to compute the replica count: {message}"
             builder.condition("ScalingActive", "False", reason, message)
+            builder.change(current_metrics=None)
             return builder.status, True
         if decision.replicas != current:
             refused = yield from self._rescale(autoscaler, target, decision, builder)
@@ -129,7 +139,7 @@ class HorizontalPodAutoscalerController:
         history = self._histories.setdefault(_key(autoscaler), History(self._kernel.now, current))
         fewest = 1 if spec.min_replicas is None else spec.min_replicas
         most = spec.max_replicas or 1
-        if current == 0 and fewest != 0:
+        if current == 0:
             message = "scaling is disabled since the replica count of the target is zero"
             builder.condition("ScalingActive", "False", "ScalingDisabled", message)
             return Decision(0)
@@ -167,12 +177,11 @@ class HorizontalPodAutoscalerController:
     def _target(self, autoscaler: HorizontalPodAutoscaler) -> Any:
         """Return (workload, None) or (None, error message)."""
         wanted = autoscaler.spec.scale_target_ref
-        kind = next((kind for kind in DECLARED.values() if kind.name == wanted.kind), None)
+        group = group_of(wanted.api_version)
+        kinds = (kind for kind in DECLARED.values() if group_of(kind.model.API_VERSION) == group)
+        kind = next((kind for kind in kinds if kind.name == wanted.kind), None)
         if kind is None:
-            return (
-                None,
-                f'no matches for kind "{wanted.kind}" in group "{(wanted.api_version or "").rpartition("/")[0]}"',
-            )
+            return None, f'no matches for kind "{wanted.kind}" in group "{group}"'
         if SCALE not in kind.subresources:
             return None, f"the server could not find the requested resource (get {Resource(kind).name})"
         found, error = yield call(self._client.get, kind.model, autoscaler.namespace, wanted.name or "")
@@ -181,14 +190,14 @@ class HorizontalPodAutoscalerController:
     # -- metrics ----------------------------------------------------------------------------------------------
 
     def _proposals(self, autoscaler: HorizontalPodAutoscaler, target: Any, current: int) -> list[Proposal]:
-        """Return a proposal per available metric. Raise NoMetricError if a missing one might change the result."""
-        selects = LabelSelectorMatcher(target.spec.selector).matches
+        """Return a proposal per metric. Raise NoMetricError if a missing one might change the result."""
+        selector = self._selectors[_key(autoscaler)] = LabelSelectorMatcher(target.spec.selector)
         pods = [
             pod
             for pod in self._context.informer(Pod).store.values()
-            if pod.namespace == autoscaler.namespace and selects(pod.metadata.labels) and is_active(pod)
+            if pod.namespace == autoscaler.namespace and selector.matches(pod.metadata.labels) and is_active(pod)
         ]
-        if rivals := [one.key for one in self._autoscalers.store.values() if _is_rival(one, autoscaler)]:
+        if rivals := [one.key for one in self._autoscalers.store.values() if self._is_rival(one, autoscaler, pods)]:
             names = " ".join(sorted([autoscaler.key, *rivals]))
             raise NoMetricError("AmbiguousSelector", f"pods are controlled by multiple HPAs: [{names}]")
         found, errors = [], []
@@ -197,9 +206,22 @@ class HorizontalPodAutoscalerController:
                 found.append(_proposal(autoscaler, metric, target, pods, current, self._usage, self._counts_unready))
             except NoMetricError as problem:
                 errors.append(problem)
+                found.append(_UNAVAILABLE)
         if errors and all(proposal.replicas < current for proposal in found):
             raise errors[0]
         return found
+
+    def _is_rival(self, other: HorizontalPodAutoscaler, own: HorizontalPodAutoscaler, pods: Sequence[Pod]) -> bool:
+        """Test whether another autoscaler has the same target or selects one of the ``pods``."""
+        if other.namespace != own.namespace or other.name == own.name:
+            return False
+        theirs, ours, selector = (
+            other.spec.scale_target_ref,
+            own.spec.scale_target_ref,
+            self._selectors.get(_key(other)),
+        )
+        is_same_target = (theirs.kind, theirs.name) == (ours.kind, ours.name)
+        return is_same_target or (selector is not None and any(selector.matches(pod.metadata.labels) for pod in pods))
 
     def _counts_unready(self, pod: Pod, resource: str) -> bool:
         """Test whether the usage of a running pod that is not ready counts. That of CPU may be a start-up's."""
@@ -244,8 +266,9 @@ def _proposal(
     name, container = source.name or "", source.container if metric.resource is None else None
     kind, noun = ("Resource", "resource") if container is None else ("ContainerResource", "container resource")
     failed = f"FailedGet{kind}Metric"
-    running = [pod for pod in pods if pod.status.phase == RUNNING and ready_since(pod) is None]
-    by_container = usage_of(target, pods, name, measure, [pod for pod in running if counts_unready(pod, name)])
+    started = [pod for pod in pods if pod.status.phase != PENDING]
+    running_unready = [pod for pod in started if ready_since(pod) is None and _has_running_container(pod)]
+    by_container = usage_of(target, pods, name, measure, running_unready)
     if by_container is None:
         raise NoMetricError(
             failed,
@@ -257,21 +280,26 @@ def _proposal(
         for uid, used in by_container.items()
         if container is None or container in used
     }
+    unmeasured = [pod.metadata.uid or "" for pod in started if pod.metadata.uid not in usage]
+    for pod in running_unready:
+        if not counts_unready(pod, name):
+            usage.pop(pod.metadata.uid or "", None)
     if not usage:
-        message = f"failed to get {name} utilization: did not receive metrics for any ready pods"
-        raise NoMetricError(failed, message)
-    unready = [pod.metadata.uid or "" for pod in pods if pod.metadata.uid not in usage]
-    unmeasured = {pod.metadata.uid or "" for pod in pods if ready_since(pod) is not None} - usage.keys()
+        problem = "did not receive metrics for targeted pods (pods might be unready)"
+        raise NoMetricError(failed, f"failed to get {name} utilization: {problem}")
+    unready = list({pod.metadata.uid or "" for pod in pods} - usage.keys() - set(unmeasured))
     tolerance = Tolerance.of(autoscaler.spec.behavior)
     average = sum(usage.values()) // len(usage)
-    seen: dict[str, Any] = {"averageValue": str(Quantity(average * _MILLI))}
+    seen: dict[str, Any] = {
+        "averageValue": str(Quantity(average * _MILLI, BINARY_SI if name == MEMORY else DECIMAL_SI))
+    }
     if source.target.average_value is not None:
         wanted = source.target.average_value.milli_value()
         assumed = dict.fromkeys(unmeasured, wanted)
         replicas = replicas_for(
             current, lambda used: sum(used.values()) // len(used) / wanted, usage, unready, tolerance, assumed
         )
-        description = f"{name} {noun}"
+        description = f"{name} resource"
     else:
         requests = {pod.metadata.uid or "": _request(pod, name, container, failed) for pod in pods}
         percent = source.target.average_utilization or 0
@@ -288,6 +316,10 @@ def _proposal(
         description = f"{name} {noun} utilization (percentage of request)"
     status = {"name": name, "current": seen} | ({} if container is None else {"container": container})
     return Proposal(replicas, description, {"type": kind, kind[0].lower() + kind[1:]: status})
+
+
+def _has_running_container(pod: Pod) -> bool:
+    return any(one.state is not None and one.state.running is not None for one in pod.status.container_statuses)
 
 
 def _request(pod: Pod, resource: str, only: str | None, reason: str) -> int:
@@ -325,12 +357,6 @@ def _unavailable(autoscaler: HorizontalPodAutoscaler, metric: MetricSpec) -> tup
         name = metric.pods.metric.name if metric.pods.metric is not None else ""
         return "FailedGetPodsMetric", f"unable to get metric {name}: {api}"
     return "InvalidMetricSourceType", f'unknown metric source type "{metric.type}"'
-
-
-def _is_rival(other: HorizontalPodAutoscaler, own: HorizontalPodAutoscaler) -> bool:
-    theirs, ours = other.spec.scale_target_ref, own.spec.scale_target_ref
-    is_same_target = (other.namespace, theirs.kind, theirs.name) == (own.namespace, ours.kind, ours.name)
-    return is_same_target and other.name != own.name
 
 
 def _key(autoscaler: HorizontalPodAutoscaler) -> Key:

@@ -17,6 +17,8 @@ TOLERANCE = 0.1
 """A smaller deviation from the target changes nothing."""
 STABILIZATION = 5 * MINUTE
 """Default stabilization window for scaling down."""
+_LONGEST_PERIOD = 30 * MINUTE
+"""The longest period that a scaling policy can have."""
 
 _UP_BY_DEFAULT = ScalingRules(
     stabilization_window_seconds=0,
@@ -71,19 +73,17 @@ def replicas_for(
 ) -> int:
     """Return the replica count that brings usage to its target; ``ratio_of`` divides usage by the target.
 
-    ``unready`` pods count as idle when scaling up and are ignored when scaling down. ``unmeasured`` gives the usage
-    to assume, when scaling down, for ready pods without metrics.
+    ``unready`` pods count as idle when scaling up and are ignored when scaling down. Pods without metrics count as
+    idle when scaling up, and with the usage in ``unmeasured`` when scaling down. Neither may reverse the direction.
     """
     ratio = ratio_of(usage)
-    if unmeasured and ratio < 1:
-        return min(replicas_for(current, ratio_of, {**usage, **unmeasured}, (), tolerance), current)
-    if not (unready and ratio > 1):
+    assumed = dict.fromkeys([*unready, *(unmeasured or ())], 0) if ratio > 1 else unmeasured
+    if not assumed or ratio == 1:
         return current if tolerance.covers(ratio) else ceil(ratio * len(usage))
-    with_unready = {**usage, **dict.fromkeys(unready, 0)}
-    new_ratio = ratio_of(with_unready)
-    if tolerance.covers(new_ratio) or new_ratio < 1:
+    new_ratio = ratio_of({**usage, **assumed})
+    if tolerance.covers(new_ratio) or (new_ratio > 1) != (ratio > 1):
         return current
-    return max(ceil(new_ratio * len(with_unready)), current)
+    return (max if ratio > 1 else min)(ceil(new_ratio * (len(usage) + len(assumed))), current)
 
 
 class History:
@@ -95,6 +95,7 @@ class History:
 
     def scaled(self, now: int, before: int, after: int) -> None:
         """Record a scale event."""
+        self._changes = [(time, count) for time, count in self._changes if time > now - _LONGEST_PERIOD]
         self._changes.append((now, after - before))
 
     def verdict(
@@ -162,8 +163,8 @@ def _limit(current: int, changes: Sequence[tuple[int, int]], rules: ScalingRules
         if policy.type == "Pods":
             limits.append(before + sign * (policy.value or 0))
         else:
-            share = before * (100 + sign * (policy.value or 0))
-            limits.append(-(-share // 100) if sign > 0 else max(share, 0) // 100)
+            share = before * (1 + sign * (policy.value or 0) / 100)  # in floating point, to round as upstream does
+            limits.append(ceil(share) if sign > 0 else int(share))
     widest = (max if sign > 0 else min) if rules.select_policy != "Min" else (min if sign > 0 else max)
     return widest(limits, default=current)
 
@@ -190,7 +191,8 @@ def usage_of(
 ) -> dict[str, dict[str, int]] | None:
     """Return the usage of the ready pods in milli-units, by pod UID and container, or None if there is no source.
 
-    A valid load annotation on the workload overrides the kubelet's measurements. Those also cover the ``unready`` pods.
+    A valid load annotation on the workload overrides the kubelet's measurements. The ``unready`` pods, which bear
+    none of the load, are included.
     """
     ready = {pod.metadata.uid or "": pod for pod in pods if is_active(pod) and ready_since(pod) is not None}
     try:
@@ -201,7 +203,8 @@ def usage_of(
             for pod in (*ready.values(), *unready)
             if (measured := {name: used[resource] for name, used in source(pod).items() if resource in used})
         } or None
-    return {uid: _split(load // len(ready), pod) for uid, pod in ready.items()}
+    idle = {pod.metadata.uid or "": _split(0, pod) for pod in unready}
+    return idle | {uid: _split(load // len(ready), pod) for uid, pod in ready.items()}
 
 
 def _split(total: int, pod: Pod) -> dict[str, int]:

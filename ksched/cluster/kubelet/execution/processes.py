@@ -99,7 +99,7 @@ class Processes:
     def start(self, pod: Pod, container: Container | None = None) -> Process:
         """Return the run time and exit code of a container start. Each call counts as one attempt."""
         init = pod.spec.init_containers
-        if init and container is not None and any(each is container for each in init):
+        if init and container is not None and any(each.name == container.name for each in init):
             return _ENDLESS if container.restart_policy == "Always" else _DONE
         workload = self._of(pod)
         if workload is None:

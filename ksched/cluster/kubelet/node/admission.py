@@ -16,9 +16,10 @@ from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.selectors import node_selector_matches
-from ksched.objects.resources import PODS, allocatable_amounts, is_native, pod_requests
+from ksched.objects.resources import CPU, MEMORY, PODS, allocatable_amounts, is_native, pod_requests
 
 _OUT_OF: Final = "OutOf"
+_CHECK_ORDER: Final = {PODS: 0, CPU: 1, MEMORY: 2, "ephemeral-storage": 3}
 _ANY_ADDRESS: Final = "0.0.0.0"
 _RULES: Final = {
     "NodeAffinity": "node(s) didn't match Pod's node affinity/selector",
@@ -58,8 +59,8 @@ class Capacity:
 
     def refusal(self, spec: PodSpec, needs: Needs, *, is_static: bool = False) -> Refusal | None:
         """Return the reason to reject a pod, or None."""
-        for shortage in self._shortages(needs):
-            return _out_of(*shortage)
+        if shortages := list(self._shortages(needs)):
+            return _out_of(*min(shortages, key=lambda shortage: _CHECK_ORDER.get(shortage[0], len(_CHECK_ORDER))))
         return self.broken_rule(spec, needs, is_static=is_static)
 
     def lacking(self, needs: Needs) -> dict[str, int]:
@@ -147,7 +148,11 @@ def needs_of(spec: PodSpec) -> Needs:
     known = _NEEDS.get(spec.containers)
     if known is not None:
         other, needs = known
-        if other.init_containers is spec.init_containers and other.overhead is spec.overhead:
+        if (
+            other.init_containers is spec.init_containers
+            and other.overhead is spec.overhead
+            and other.resources is spec.resources
+        ):
             return needs
     needs = Needs(dict(pod_requests(spec)), _host_ports(spec))
     _NEEDS.put(spec.containers, (spec, needs))

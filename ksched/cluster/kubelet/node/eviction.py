@@ -58,7 +58,7 @@ class EvictionManager:
         self.kubelet = kubelet
         self._seen: dict[str, int] = {}
         """Time of the last observation of each reported pressure."""
-        self._evicted: PodWorker | None = None
+        self._evicted: list[PodWorker] = []
         self._next_check: Timer | None = None
 
     def usage_changed(self) -> None:
@@ -91,10 +91,11 @@ class EvictionManager:
         self._next_check = None
         if self.kubelet.is_stopped:
             return
-        if self._evicted is not None and not self._evicted.is_over:
+        if not all(worker.is_over for worker in self._evicted):
             self._check_in(_CLEANUP)
             return
-        self._evicted = None
+        while self._evicted:
+            self._evicted.pop().remove_containers()
         now = self.kubelet.kernel.now
         found = self._shortages()
         for shortage in found:
@@ -103,9 +104,9 @@ class EvictionManager:
         self.kubelet.node_status.set_pressures(self._seen)
         for worker, message in list(self._over_storage_limits()):
             self._end(worker, message)
-        if found and self._evicted is None:
+        if found and not self._evicted:
             self._reclaim(found[0])
-        if self._evicted is not None:
+        if self._evicted:
             self._check_in(_CLEANUP)
         elif found:
             self._check_in(_INTERVAL)
@@ -131,13 +132,13 @@ class EvictionManager:
     def _over_storage_limits(self) -> Iterator[tuple[PodWorker, str]]:
         """Yield the pods that have written more than their ephemeral-storage limits allow, each with a message."""
         for worker in self.kubelet.workers:
-            if worker.is_terminating or not (written := _usage(worker, DISK_PRESSURE)) or is_critical(worker):
+            if worker.is_over or not (written := _usage(worker, DISK_PRESSURE)) or is_critical(worker):
                 continue
             total = pod_limits(worker.pod.spec).get(_STORAGE)
             if total is not None and written > total.value():
                 yield worker, f"Pod ephemeral local storage usage exceeds the total limit of containers {total}. "
                 continue
-            for run in worker.runs:
+            for run in worker.main:
                 limit = run.spec.resources.limits.get(_STORAGE)
                 if limit is not None and run.now is not None and 0 < limit.value() < run.now.disk:
                     yield worker, f'Container {run.spec.name} exceeded its local ephemeral storage limit "{limit}". '
@@ -172,7 +173,7 @@ class EvictionManager:
     def _end(self, worker: PodWorker, message: str, condition: Condition | None = None) -> None:
         if self.kubelet.on_event:
             self.kubelet.record_event(worker.pod, "Warning", "Evicted", message)
-        self._evicted = worker
+        self._evicted.append(worker)
         worker.end_for("Evicted", message, 1, condition)
 
 
@@ -188,13 +189,13 @@ def disruption_target(kubelet: KubeletContext, message: str) -> Condition:
 
 
 def ranked(workers: Iterable[PodWorker], pressure: str) -> list[PodWorker]:
-    """Sort running pods for eviction: those above their requests first, then by priority, then by excess."""
+    """Sort pods for eviction: those without a sandbox, then those above their requests, by priority and excess."""
 
-    def rank(worker: PodWorker) -> tuple[bool, int, int]:
+    def rank(worker: PodWorker) -> tuple[bool, bool, int, int]:
         over = _usage(worker, pressure) - needs_of(worker.pod.spec).requests.get(_RESOURCES[pressure], 0)
-        return over <= 0, worker.pod.spec.priority or 0, -over
+        return worker.sandbox is not None, over <= 0, worker.pod.spec.priority or 0, -over
 
-    return sorted((worker for worker in workers if any(run.is_running for run in worker.runs)), key=rank)
+    return sorted((worker for worker in workers if not worker.is_over), key=rank)
 
 
 def _usage(worker: PodWorker, pressure: str) -> int:

@@ -20,12 +20,11 @@ def is_critical(worker: PodWorker) -> bool:
 
 
 def victims(preemptor: PodWorker, others: Iterable[PodWorker], lacking: Mapping[str, int]) -> list[PodWorker] | None:
-    """Return pods that free the ``lacking`` amounts, or None if there are none.
+    """Return pods that free the ``lacking`` amounts, lowest QoS class first, or None if there are none.
 
     A pod of a higher QoS class is taken only if all pods of the lower classes together would not suffice.
     """
-    priority = preemptor.pod.spec.priority or 0
-    left = [one for one in others if not is_critical(one) or (one.pod.spec.priority or 0) < priority]
+    left = [one for one in others if not is_critical(one) or _outranks(preemptor, one)]
     if _without(lacking, left):
         return None
     chosen: list[PodWorker] = []
@@ -35,7 +34,13 @@ def victims(preemptor: PodWorker, others: Iterable[PodWorker], lacking: Mapping[
         while short := _without(lacking, [*chosen, *left]):
             chosen.append(min(reversed(own), key=lambda one: _rank(one, short)))
             own.remove(chosen[-1])
-    return chosen
+    return sorted(chosen, key=lambda one: -_CLASSES.index(qos_class(one.pod.spec)))
+
+
+def _outranks(preemptor: PodWorker, other: PodWorker) -> bool:
+    """Compare priorities. A static pod may have none, and is then not comparable."""
+    ours, theirs = preemptor.pod.spec.priority, other.pod.spec.priority
+    return ours is not None and theirs is not None and ours > theirs
 
 
 def _request(worker: PodWorker, resource: str) -> int:

@@ -23,7 +23,18 @@ SIDECAR: Final = 2
 class ContainerRun:
     """A container's latest attempt (``now``), previous attempt (``last``) and ``waiting`` reason and message."""
 
-    __slots__ = ("backoff", "backoff_since", "last", "now", "prober", "restarts", "role", "spec", "waiting")
+    __slots__ = (
+        "backoff",
+        "backoff_since",
+        "is_killed",
+        "last",
+        "now",
+        "prober",
+        "restarts",
+        "role",
+        "spec",
+        "waiting",
+    )
 
     def __init__(self, spec: Container, role: int) -> None:
         self.spec = spec
@@ -35,6 +46,8 @@ class ContainerRun:
         self.prober: Prober | None = None
         self.backoff = 0
         self.backoff_since = 0
+        self.is_killed = False
+        """The kubelet has stopped ``now`` in order to restart it, and has not tried to yet."""
 
     @property
     def is_running(self) -> bool:
@@ -45,6 +58,11 @@ class ContainerRun:
     def has_exited(self) -> bool:
         """Whether it was started and has ended."""
         return self.now is not None and self.now.state == EXITED
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the image has changed since the latest attempt was created."""
+        return self.now is not None and self.now.spec.image != self.spec.image
 
     @property
     def is_started(self) -> bool:
@@ -61,7 +79,7 @@ class ContainerRun:
     def should_restart(self, policy: str | None) -> bool:
         """Return whether the container restarts after terminating (ShouldContainerBeRestarted)."""
         assert self.now is not None
-        if self.role == SIDECAR:
+        if self.role == SIDECAR or self.is_killed:
             return True
         for rule in self.spec.restart_policy_rules:
             codes = rule.exit_codes or {}
@@ -72,18 +90,24 @@ class ContainerRun:
             return self.now.exit_code != 0 and policy != "Never"
         return policy != "Never"
 
-    def wait_ns(self, config: KubeletConfig, now: int) -> int:
-        """Return the remaining CrashLoopBackOff delay: 0 s, 10 s, 20 s ... 5 min from exit, reset by a long run."""
-        assert self.now is not None
-        finished = self.now.finished_ns
-        if self.backoff and finished - self.backoff_since >= config.backoff_reset:
-            self.backoff = 0
-        return max(finished + self.backoff - now, 0)
+    def claim_restart(self, config: KubeletConfig, now: int) -> int:
+        """Return the remaining CrashLoopBackOff delay (doBackOff). If it is 0, double the next: 10 s, 20 s ... 5 min.
 
-    def restarted(self, config: KubeletConfig, now: int) -> None:
-        """Record a restart and double the back-off."""
+        The delay counts from the exit, and a long run resets it. For a container that the kubelet has just killed,
+        upstream still sees the exit of the attempt before, if there was one.
+        """
+        assert self.now is not None
+        if self.now.finished_ns - self.backoff_since >= config.backoff_reset:
+            self.backoff = 0
+        is_killed, self.is_killed = self.is_killed, False
+        if is_killed and self.last is None:
+            return 0
+        is_due = is_killed and self.last is not None and self.last.finished_ns + self.backoff <= now
+        if not is_due and self.now.finished_ns + self.backoff > now:
+            return self.now.finished_ns + self.backoff - now
         self.backoff = min(max(2 * self.backoff, config.initial_backoff), config.max_backoff)
         self.backoff_since = now
+        return 0
 
 
 def go_duration(ns: int) -> str:
@@ -104,6 +128,8 @@ def next_actions(
     init: Sequence[ContainerRun], main: list[ContainerRun], policy: str | None, *, has_initialized: bool
 ) -> Actions:
     """Choose actions under the restart ``policy``. ``has_initialized``: main containers have started before."""
+    if init and all(run.has_exited and not run.should_restart(policy) for run in main):
+        return Actions([], [], is_over=True)
     start: list[ContainerRun] = []
     stop: list[ContainerRun] = []
     latest = max((number for number, run in enumerate(init) if run.now is not None), default=0) if init else 0
@@ -112,7 +138,7 @@ def next_actions(
         if run.role == SIDECAR:
             if run.now is None or run.now.state == EXITED:
                 start.append(run)
-            elif _has_failed(run):
+            elif _must_stop(run):
                 stop.append(run)
             if not has_passed and not run.is_started:
                 return Actions(start, stop)
@@ -128,11 +154,11 @@ def next_actions(
             keeps = True
         elif now.state != EXITED:
             keeps = True
-            if _has_failed(run):
+            if _must_stop(run):
                 stop.append(run)
     return Actions(start, stop, is_over=not keeps)
 
 
-def _has_failed(run: ContainerRun) -> bool:
-    """Return whether a failed probe requires killing the container."""
-    return run.prober is not None and run.prober.failed is not None
+def _must_stop(run: ContainerRun) -> bool:
+    """Return whether a failed probe or a new image requires killing the container."""
+    return run.is_running and (run.is_outdated or (run.prober is not None and run.prober.failed is not None))

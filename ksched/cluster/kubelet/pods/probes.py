@@ -90,10 +90,11 @@ class Prober:
             if probe is not None and (kind == "startup") is not self.started:
                 self._wait(kind, probe, Answers(self._first(kind, probe)), result)
 
-    def stop(self) -> None:
-        """Stop probing."""
-        for timer in self._timers.values():
-            timer.cancel()
+    def stop(self, *, keep: Probed | None = None) -> None:
+        """Stop all probes but ``keep``."""
+        for kind, timer in self._timers.items():
+            if kind != keep:
+                timer.cancel()
 
     def _first(self, kind: Probed, probe: Probe) -> int:
         """Return the time of the first probe, in ns since container start.

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
+from ksched.cluster.kubelet.execution.behavior import Probed
 from ksched.cluster.kubelet.node.admission import Needs
 from ksched.cluster.kubelet.node.image_manager import ImageManager, PullFailure
 from ksched.cluster.kubelet.pods.containers import INIT, MAIN, SIDECAR, ContainerRun, go_duration, next_actions
@@ -159,16 +160,28 @@ class PodWorker:
             self.round.begin()
 
     def _kill(self, run: ContainerRun) -> None:
-        """Stop a container after a failed probe. The next round decides whether to restart it."""
-        prober, grace = run.prober, self.pod.spec.termination_grace_period_seconds
-        assert prober is not None and prober.failed is not None
-        probe = getattr(run.spec, f"{prober.failed}_probe")
-        if self.kubelet.on_event:
-            following = "" if self.pod.spec.restart_policy == "Never" else ", will be restarted"
-            message = f"Container {run.spec.name} failed {prober.failed} probe{following}"
-            self.kubelet.record_event(self.pod, "Normal", "Killing", message)
-        own_grace = probe.termination_grace_period_seconds
-        Stopping(self.kubelet, [run], own_grace if own_grace is not None else grace or 0, self.end_round).signal_due()
+        """Stop a container whose image has changed or whose probe has failed. The next round restarts it."""
+        spec, failed = self.pod.spec, None if run.prober is None else run.prober.failed
+        grace = spec.termination_grace_period_seconds
+        if run.is_outdated:
+            cause, run.is_killed = "definition changed", True
+        else:
+            cause = f"failed {failed} probe"
+            run.is_killed = (run.spec.restart_policy or spec.restart_policy) != "Never"
+            own_grace = getattr(run.spec, f"{failed}_probe").termination_grace_period_seconds
+            grace = grace if own_grace is None else own_grace
+        following = ", will be restarted" if run.is_killed else ""
+        self.kubelet.record_event(self.pod, "Normal", "Killing", f"Container {run.spec.name} {cause}{following}")
+        self.sync_again = True
+        Stopping(self.kubelet, [run], grace or 0, self.end_round).signal_due()
+
+    def update_images(self) -> None:
+        """Apply the images of an updated pod. A new image resets the back-off."""
+        spec = self.pod.spec
+        for run, container in zip(self.runs, (*spec.init_containers, *spec.containers), strict=True):
+            if run.spec.image != container.image:
+                run.spec, run.backoff = container, 0
+                self.sync_in(0)
 
     @deferred_while_stalled
     def end_round(self) -> None:
@@ -218,7 +231,7 @@ class PodWorker:
         """Handle a changed probe result."""
         if prober.failed is not None and self.kubelet.on_event:
             self.kubelet.record_event(self.pod, "Warning", "Unhealthy", f"{prober.failed.capitalize()} probe failed")
-        if not self.busy:
+        if not self.busy or self.is_terminating:
             self.kubelet.statuses.report(self)
         if prober.failed is not None or self.init:
             self.sync()
@@ -226,7 +239,8 @@ class PodWorker:
     # -- the end ----------------------------------------------------------------------------------------------
 
     def terminate(self, grace_seconds: int) -> None:
-        """Stop the pod within the grace period. Further calls can only shorten the period."""
+        """Stop the pod within the grace period, at least a second. Further calls can only shorten the period."""
+        grace_seconds = max(grace_seconds, 1)
         if self.stopping is not None:
             self.stopping.shorten(grace_seconds)
         if self.is_terminating:
@@ -234,7 +248,7 @@ class PodWorker:
         self.is_terminating = True
         if self.round is not None:
             self.round.is_cancelled = True
-        self.cancel_timers()
+        self.cancel_timers(keep="readiness")
         running = []
         for run in self.runs:
             if run.is_running:
@@ -253,15 +267,15 @@ class PodWorker:
         self.reason, self.condition = (reason, message), condition
         self.terminate(grace_seconds)
 
-    def cancel_timers(self) -> None:
-        """Cancel the sync timer, the deadline and all probes."""
+    def cancel_timers(self, *, keep: Probed | None = None) -> None:
+        """Cancel the sync timer, the deadline and all probes but ``keep``."""
         if self.wake is not None:
             self.wake.cancel()
         if self.deadline is not None:
             self.deadline.cancel()
         for run in self.runs:
             if run.prober is not None:
-                run.prober.stop()
+                run.prober.stop(keep=keep)
 
     def remove_containers(self) -> None:
         """Remove all containers from the disk, killing those that run."""
@@ -320,12 +334,9 @@ class StartRound:
         kubelet = self.kubelet
         while self._to_start:
             run = self._to_start.pop(0)
-            if run.now is not None:
-                wait = run.wait_ns(kubelet.config, kubelet.kernel.now)
-                if wait:
-                    self._back_off(run, wait)
-                    continue
-                run.restarted(kubelet.config, kubelet.kernel.now)
+            if run.now is not None and (wait := run.claim_restart(kubelet.config, kubelet.kernel.now)):
+                self._back_off(run, wait)
+                continue
             self._run = run
             kubelet.images.ensure(self.worker.pod, run.spec, self._has_image)
             return

@@ -114,9 +114,9 @@ class Runc:
         since = self._kernel.now - container.started_ns
         now, change = container.use.at(since)
         limit: Quantity | None = container.spec.resources.limits.get("memory")
-        if limit is None and (of_pod := container.sandbox.pod.spec.resources) is not None:
+        if (limit is None or not limit.value()) and (of_pod := container.sandbox.pod.spec.resources) is not None:
             limit = of_pod.limits.get("memory")
-        if limit is not None and now.memory > limit.value():
+        if limit is not None and 0 < limit.value() < now.memory:  # a limit of zero is none
             _cancel(container)
             self._end(container, KILLED, "OOMKilled")
             return

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.cluster.controllers.apps.scaling import History
+from ksched.cluster.controllers.apps.scaling import History, Tolerance, replicas_for
 from ksched.objects import ManifestWarning
 from ksched.objects.apis.autoscaling import ScalingBehavior
 from ksched.sim import SECOND
@@ -22,14 +22,14 @@ def metric(name="cpu", only=None):
     return {"type": "ContainerResource", "containerResource": source | {"container": only}}
 
 
-def replicas(folder, usage, *metrics, autoscalers=1, span="20s", target="web", load=None, **spec):
+def replicas(folder, usage, *metrics, autoscalers=1, span="20s", target="web", group="apps", load=None, **spec):
     """The pods after the first decisions of an autoscaler, of which there were four."""
     metadata = {"labels": {"app": "web"}, "annotations": {"ksched.dev/containers": usage}}
     template = {"metadata": metadata, "spec": {"containers": [container("c")], **spec}}
     web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}
     web["spec"] = {"replicas": 4, "selector": {"matchLabels": {"app": "web"}}, "template": template}
     web["metadata"]["annotations"] = {} if load is None else {"ksched.dev/load-cpu": load}
-    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": target}
+    target = {"apiVersion": f"{group}/v1", "kind": "Deployment", "name": target}
     scaler = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler"}
     scaler["spec"] = {"scaleTargetRef": target, "maxReplicas": 20, "metrics": list(metrics)}
     scalers = [scaler | {"metadata": {"name": f"h{number}"}} for number in range(autoscalers)]
@@ -84,6 +84,7 @@ def test_two_autoscalers_of_one_workload_do_nothing(tmp_path):
     [
         ("{}", {}, "h0 cannot scale: .*Deployment web needs .* a usage"),
         ("{c: {cpu: 75m}}", {"target": "wbe"}, 'h0 cannot scale: .*"wbe" not found; check its scaleTargetRef'),
+        ("{c: {cpu: 75m}}", {"group": "extensions"}, 'no matches for kind "Deployment" in group "extensions"'),
         ("{c: {cpu: 50m}}", {"load": "two"}, "Deployment web: ksched.dev/load-cpu is ignored: 'two' is not a quantity"),
     ],
 )
@@ -97,3 +98,49 @@ def test_a_policy_counts_from_the_size_at_the_start_of_its_period():
     behavior, history = ScalingBehavior.model_validate({"scaleUp": {"policies": [policy]}}), History(0, 10)
     history.scaled(SECOND, 10, 4)
     assert history.verdict(2 * SECOND, 4, 20, (1, 20), behavior).replicas == 12
+
+
+@pytest.mark.parametrize(
+    ("direction", "percent", "before", "wanted", "limit"), [("Up", 10, 100, 200, 111), ("Down", 80, 10, 1, 1)]
+)
+def test_percent_policies_round_as_floating_point_does(direction, percent, before, wanted, limit):
+    rules = {"stabilizationWindowSeconds": 0, "policies": [{"type": "Percent", "value": percent, "periodSeconds": 60}]}
+    behavior = ScalingBehavior.model_validate({f"scale{direction}": rules})
+    assert History(0, before).verdict(SECOND, before, wanted, (1, 200), behavior).replicas == limit
+
+
+@pytest.mark.parametrize(("used", "expected"), [(0, 2), (40, 10), (150, 10)])
+def test_pods_without_metrics_never_reverse_or_overdo_a_change(used, expected):
+    def ratio(usage):
+        return sum(usage.values()) / len(usage) / 50
+
+    assert replicas_for(10, ratio, {"a": used, "b": used}, (), Tolerance(), {"crashing": 100}) == expected
+
+
+def deployment(name, labels, usage):
+    metadata = {"labels": labels, "annotations": {"ksched.dev/containers": usage}}
+    template = {"metadata": metadata, "spec": {"containers": [container("c")]}}
+    spec = {"replicas": 2, "selector": {"matchLabels": labels}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
+
+
+def autoscaler(name, **spec):
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
+    spec = {"scaleTargetRef": target, "maxReplicas": 20, "metrics": [metric()], **spec}
+    return {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": name}, "spec": spec}
+
+
+def test_autoscalers_whose_targets_share_pods_are_ambiguous(tmp_path):
+    usage = "{c: {cpu: 50m}}"
+    both = deployment("web", {"app": "web"}, usage), deployment("canary", {"app": "web", "track": "canary"}, usage)
+    with pytest.warns(ManifestWarning, match="controlled by multiple HPAs"):
+        played(tmp_path, {"for": "40s"}, *both, autoscaler("web"), autoscaler("canary"))
+
+
+def test_crashing_pods_count_as_fully_used_when_scaling_down(tmp_path):
+    """Two idle pods alone would be scaled to one. With two pods that crash, utilization is at its target."""
+    web = deployment("web", {"app": "web"}, "{c: {cpu: 1m}}")
+    crashing = deployment("crashing", {"app": "web", "track": "crashing"}, "{c: {run: 1s, exit: 1}}")
+    scaler = autoscaler("web", behavior={"scaleDown": {"stabilizationWindowSeconds": 0}})
+    record = played(tmp_path, {"for": "20s"}, web, crashing, scaler)
+    assert sum(pod.ended_ns is None for pod in record.pods.values()) == 4
