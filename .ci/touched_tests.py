@@ -19,7 +19,7 @@ MIRRORS = {"ksched": "tests/unit", "plugins/ksched_plugins": "tests/plugins"}
 ALSO_TESTED_IN = {
     "ksched/__init__.py": ["tests/unit/test_public.py"],
     "ksched/__main__.py": ["tests/e2e/test_plugins_cli.py"],
-    "ksched/_compat.py": ["tests/released"],
+    "ksched/_compat": ["tests/released"],
     "ksched/accounting": ["tests/unit/runs/jobs", "tests/unit/report/test_job_metrics.py"],
     "ksched/cluster/kubelet/execution": ["tests/unit/features/run_time", "tests/unit/features/usage"],
     "ksched/contract": ["tests/plugins/test_contract.py"],
