@@ -121,6 +121,7 @@ nav:
   - Reference:
       - reference/commands.md
       - reference/public-api.md
+      - releases.md
       - reference/plugin-errors.md
       - reference/gallery.md
       - reference/plugins.md

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import gc
 import importlib.util
-from importlib import metadata as _metadata
 from typing import TYPE_CHECKING, Any
 
 from ksched import _compat
+from ksched._version import __version__
 
 if TYPE_CHECKING:
     from ksched.contract.check import check_plugin as check_plugin
@@ -42,11 +42,6 @@ if TYPE_CHECKING:
     from ksched.tuning import tune as tune
 
 _compat.install()
-
-try:
-    __version__ = _metadata.version("ksched")
-except _metadata.PackageNotFoundError:  # a source tree that was never installed
-    __version__ = "0+source"
 
 _PUBLIC = {
     "Evaluation": "ksched.evaluation:Evaluation",

@@ -12,7 +12,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-import ksched
+from ksched._version import __version__
 from ksched.framework.configure.plugin_sources import run_digest
 from ksched.result_directory.layout import SCHEMA_VERSION
 
@@ -54,4 +54,4 @@ def run_id(identity: Mapping[str, Any]) -> str:
 
 def installed_ksched() -> dict[str, str]:
     """Return the ksched this process runs: version, and hash of the source that runs execute."""
-    return {"version": ksched.__version__, "source": run_digest()}
+    return {"version": __version__, "source": run_digest()}
