@@ -109,6 +109,7 @@ nav:
       - background/fragmentation.md
       - background/determinism.md
       - performance.md
+      - test-data.md
   - Notebooks:
       - notebooks/step-a-run.ipynb
       - notebooks/draw-your-own-figure.ipynb

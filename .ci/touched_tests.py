@@ -76,7 +76,7 @@ def _tests_of(path: Path) -> Iterator[str]:
     elif path.is_relative_to("tests") and path.suffix == ".py":
         yield (path if path.name.startswith("test_") else path.parent).as_posix()
         yield from _importers(path)
-    elif path.is_relative_to("docs") and path.suffix == ".md" and not path.is_relative_to("docs/reference"):
+    elif path.is_relative_to("docs") and path.suffix == ".md" and path.parent.name not in ("api", "reference"):
         yield f"tests/docs/test_documents.py::test_what_a_document_shows_happens[{path.as_posix()}]"
 
 
