@@ -1,4 +1,4 @@
-"""Tables of how far ksched agrees with recordings."""
+"""Print tables of agreement with recordings."""
 
 from __future__ import annotations
 

@@ -30,21 +30,21 @@ def conformance(
         Path | None, typer.Option("--out", metavar="RESULTS", help="Write ksched's results in the format of 'expect'.")
     ] = None,
     tag: Annotated[
-        list[str] | None, typer.Option("--tag", metavar="TAG", help="Only cases with this tag; may be repeated.")
+        list[str] | None, typer.Option("--tag", metavar="TAG", help="Select cases with this tag; repeatable.")
     ] = None,
     kubernetes: KubernetesOption = None,
-    jobs: Annotated[int, typer.Option("--jobs", "-j", min=0, help="Processes; 0: one per CPU.")] = 0,
-    first: Annotated[int, typer.Option("--show", min=0, help="Maximum number of disagreements to show.")] = _FIRST,
+    jobs: Annotated[int, typer.Option("--jobs", "-j", min=0, help="Worker processes; 0 for one per CPU.")] = 0,
+    first: Annotated[int, typer.Option("--show", min=0, help="Maximum number of mismatches to show.")] = _FIRST,
     record: Annotated[
         int,
         typer.Option("--record", min=0, metavar="N", help="With DIR: first record N more real runs of each policy."),
     ] = 0,
 ) -> None:
-    """Evaluate recorded decisions and compare. Exit code 1 on any disagreement, 2 if the file cannot be read.
+    """Compare ksched with recordings of Kubernetes. Exit with 1 on a mismatch, and 2 if the input is unreadable.
 
-    A case is one decision or a trajectory of many. A file may also hold sessions, requests to kube-apiserver with its
-    answers, or scenarios, what the controller manager wrote after a user's requests. What cannot be evaluated counts
-    as disagreement. Without --kubernetes the version is that of the recording.
+    A file holds scheduling decisions, kube-apiserver sessions (requests and responses), or controller scenarios
+    (requests and the resulting writes). A case that cannot be evaluated is a mismatch. --kubernetes defaults to the
+    recorded version.
 
     A folder holds a trace and its runs on a real control plane, which are compared with simulated runs. --record needs
     etcd and the Kubernetes servers on PATH, and an idle machine.
@@ -174,8 +174,8 @@ def _print_verdict(totals: Agreement, version: str, shown: int, out: Path | None
     if totals.errors:
         typer.echo(f"{totals.errors:,} cases could not be evaluated")
     if out is not None:
-        typer.echo(f"answers written to {out}")
-    typer.echo(f"decided as Kubernetes {version}")
+        typer.echo(f"results written to {out}")
+    typer.echo(f"simulated Kubernetes version {version}")
     typer.echo(
         f"{totals.agreeing:,} of {totals.cases:,} cases agree ({percent(totals.agreeing, totals.cases)} %), "
         f"{agreeing:,} of {values:,} values"

@@ -1,4 +1,4 @@
-"""``ksched conformance`` for the control plane: answers of kube-apiserver, writes of the controller manager."""
+"""``ksched conformance`` for the control plane: kube-apiserver's responses and the controllers' writes."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def compare_sessions(file: Path, tags: set[str], most: int) -> None:
         if deviations[name]:
             typer.echo(f"known deviation {name}: {deviations[name]} requests; {why}")
     agreeing, total = totals.agreeing["all", ""], totals.total["all", ""]
-    typer.echo(f"{agreeing:,} of {total:,} requests answered as recorded ({percent(agreeing, total)} %)")
+    typer.echo(f"{agreeing:,} of {total:,} responses match the recording ({percent(agreeing, total)} %)")
     if agreeing != total or not total:
         raise typer.Exit(1)
 
@@ -70,7 +70,7 @@ def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
         print_table(
             title,
             [(name, counted[name, True], counted[name, True] + counted[name, False]) for name in names],
-            "ends and histories",
+            "final states and histories",
         )
     typer.echo(f"{scenarios[True]} of {scenarios.total()} scenarios agree")
     if scenarios[False] or not scenarios:

@@ -68,7 +68,7 @@ def fit(
 
     with Console(stderr=True).status(f"fitting {trace}"):
         made = fitted(load_trace(trace, data=data), seed=seed)
-    table = Table("measure", "fitted part", "held out", "generated", "off", box=None)
+    table = Table("measure", "fitted part", "held out", "generated", "error", box=None)
     for column in table.columns[1:]:
         column.justify = "right"
     for one in made.differences:

@@ -1,4 +1,4 @@
-"""``ksched traces edit``: a part of a trace, or its jobs under another load."""
+"""``ksched traces edit``: cut, filter, sample or rescale a trace."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def edit(
     ] = None,
     sample: Annotated[str | None, typer.Option(metavar="10%", help="Keep this share of the jobs.")] = None,
     by: Annotated[str, typer.Option(metavar="job|user", help="Sample by job or by user.")] = "job",
-    seed: Annotated[int, typer.Option(help="Of the sample and the marks.")] = 0,
+    seed: Annotated[int, typer.Option(help="Random seed for --sample and the marks.")] = 0,
     load: Annotated[float, typer.Option(help="Multiply the arrival rate; run times are unchanged.")] = 1,
     nodes: Annotated[
         str | None, typer.Option(metavar="50|50%|LIST", help="A node count, a node table (CSV) or another trace.")
@@ -49,7 +49,7 @@ def edit(
     data: Annotated[
         Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces [env KSCHED_DATA].")
     ] = None,
-    force: Annotated[bool, typer.Option("--force", help="Replace the trace in a directory that is not empty.")] = False,
+    force: Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")] = False,
 ) -> None:
     """Cut, filter, sample or join a trace, or change its load, nodes or constraints. The manifest records the edits.
 

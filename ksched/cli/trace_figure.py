@@ -1,4 +1,4 @@
-"""A trace in six panels, as papers show them."""
+"""Draw a trace's workload statistics in six panels."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def workload(name: str, jobs: Jobs) -> Figure:
         _bars(hours, alt.X("x:O", title=of_day, axis=alt.Axis(values=[0, 6, 12, 18], labelAngle=0))),
         _bars(days, alt.X("x:N", title=day, sort=None, axis=alt.Axis(labelAngle=0))),
         _curve(_distribution(jobs.run[jobs.run > 0]), "run time (s)", "share of jobs"),
-        _curve(_distribution(jobs.size[jobs.size > 0]), f"size ({jobs.unit} a job)", "share of jobs"),
+        _curve(_distribution(jobs.size[jobs.size > 0]), f"size ({jobs.unit} per job)", "share of jobs"),
         _curve(_held(work), "largest jobs (share)", f"share of {jobs.unit} time"),
         _curve(_held(users), "busiest users (share)", "share of jobs"),
     ]

@@ -33,7 +33,7 @@ def import_trace(
     ] = None,
     unit: Annotated[list[str] | None, typer.Option(metavar="memory=GiB", help="Unit of a column; repeatable.")] = None,
     time_format: Annotated[
-        str | None, typer.Option(metavar="FORMAT", help="How dates are written, as '%d.%m.%Y %H:%M'.")
+        str | None, typer.Option(metavar="FORMAT", help="Date format, such as '%d.%m.%Y %H:%M'.")
     ] = None,
     timezone: Annotated[
         str | None, typer.Option(metavar="ZONE", help="Zone of times without an offset, such as Asia/Shanghai.")
@@ -41,20 +41,20 @@ def import_trace(
     decimal: Annotated[
         str | None, typer.Option(metavar="point|comma", help="Decimal mark; default: inferred per column.")
     ] = None,
-    gangs: Annotated[bool, typer.Option("--gangs", help="The pods of a job start together or not at all.")] = False,
+    gangs: Annotated[bool, typer.Option("--gangs", help="Gang-schedule the pods of each job.")] = False,
     total: Annotated[
         list[str] | None,
         typer.Option(metavar="gpu", help="A request that is the total over the pods of a row, or none; repeatable."),
     ] = None,
     preempt: Annotated[
         bool | None,
-        typer.Option("--preempt/--no-preempt", help="Whether higher priorities preempt; default: as the table shows."),
+        typer.Option("--preempt/--no-preempt", help="Whether higher priorities preempt; default: inferred."),
     ] = None,
     drop_faulty: Annotated[
         bool, typer.Option("--drop-faulty", help="Drop invalid rows, such as an end before the start.")
     ] = False,
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
-    force: Annotated[bool, typer.Option("--force", help="Replace the trace in a directory that is not empty.")] = False,
+    force: Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")] = False,
 ) -> None:
     """Import a table of jobs, or Slurm accounting data, as a trace.
 

@@ -1,4 +1,4 @@
-"""``ksched traces``: list, look at, check, import, convert and generate workload traces."""
+"""``ksched traces``: list, inspect, validate, import, convert and generate workload traces."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -14,16 +14,14 @@ from ksched.cli.trace_import import contents, import_trace, print_import_notes
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
-app = typer.Typer(help="Workload traces: look at, check, import, change and make them.", no_args_is_help=True)
+app = typer.Typer(help="Inspect, validate, import, edit and generate workload traces.", no_args_is_help=True)
 
-TraceName = Annotated[
-    str, typer.Argument(metavar="TRACE", help="A directory, the name of a shipped trace, or openb:LIST[@all].")
-]
+TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]
 Data = Annotated[
     Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces [env KSCHED_DATA].")
 ]
 Output = Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace.")]
-Force = Annotated[bool, typer.Option("--force", help="Replace the trace in a directory that is not empty.")]
+Force = Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")]
 
 app.command("import")(import_trace)
 app.command()(edit)
@@ -38,10 +36,10 @@ SEVERITY_STYLE = {"error": "bold red", "warning": "yellow", "info": "dim"}
 def list_traces(
     data: Data = None,
     formats: Annotated[
-        bool, typer.Option("--formats", help="Which public data sets can be read, of which files.")
+        bool, typer.Option("--formats", help="List the supported formats and the files they need.")
     ] = False,
 ) -> None:
-    """Traces that can be named: those that ship with ksched, and public ones found in the data folder."""
+    """List the built-in traces, and the public ones in the data folder."""
     from ksched.traces import available_traces
     from ksched.traces.sources import data_folder
 
@@ -61,7 +59,7 @@ def list_traces(
         console.print(line, no_wrap=True, overflow="ellipsis", soft_wrap=not console.is_terminal)
     if not any(":" in source.name for source in sources):
         where = "no public data set found" if data else "public data sets are read from --data DIR or $KSCHED_DATA"
-        console.print(Text(f"{where}; ksched traces list --formats tells which files", style="dim"))
+        console.print(Text(f"{where}; ksched traces list --formats shows the expected files", style="dim"))
 
 
 def _list_formats() -> None:
@@ -77,7 +75,7 @@ def _list_formats() -> None:
 
 @app.command()
 def info(trace: TraceName, data: Data = None) -> None:
-    """What a trace is and holds: provenance, rows, capacity, demand, span."""
+    """Show a trace's provenance, size, time span, capacity and demand."""
     from ksched.traces import load_trace
     from ksched.traces.load import RESOURCES, capacities, requests
 
@@ -101,7 +99,7 @@ def info(trace: TraceName, data: Data = None) -> None:
     for resource in RESOURCES:
         scale, unit = {"cpu": (1000, "cores"), "memory": (1 << 30, "GiB"), "gpu": (1000, "GPUs")}[resource]
         have, asked = capacity[resource] / scale, float(demand[resource].sum()) / scale
-        rows[resource] = f"capacity {have:,.0f} {unit}, all pods together ask for {asked:,.0f}"
+        rows[resource] = f"capacity {have:,.0f} {unit}, total requests {asked:,.0f}"
     for name, value in rows.items():
         if value is not None:
             table.add_row(name, str(value))
@@ -114,7 +112,7 @@ def check(
     data: Data = None,
     strict: Annotated[bool, typer.Option("--strict", help="Exit 1 when there are warnings or errors.")] = False,
 ) -> None:
-    """What does not add up in a trace: load against capacity, pods that fit nowhere, times, duplicates, tails."""
+    """Validate a trace: offered load, infeasible pods, times, units, duplicates and heavy tails."""
     from ksched.inspection.feasibility import schedulable
     from ksched.traces import load_trace
     from ksched.traces.check import check as find
@@ -142,9 +140,9 @@ def convert(
         typer.Option("--data", metavar="DIR", help="Folder with the raw files, or one file [env KSCHED_DATA]."),
     ] = None,
     pod_list: Annotated[
-        str | None, typer.Option("--list", help="Which trace, where the files hold several; of openb the pod list.")
+        str | None, typer.Option("--list", help="The trace to select if there are several; for openb, the pod list.")
     ] = None,
-    nodes: Annotated[str, typer.Option("--nodes", help="Which node list of openb: gpu or all.")] = "gpu",
+    nodes: Annotated[str, typer.Option("--nodes", help="The node list of openb: gpu or all.")] = "gpu",
     force: Force = False,
 ) -> None:
     """Convert the raw files of a public trace into ksched's format."""
@@ -165,16 +163,16 @@ def convert(
 def generate(
     output: Output,
     config: Annotated[Path | None, typer.Option(metavar="FILE", help="YAML with generator settings.")] = None,
-    seed: Annotated[int | None, typer.Option(help="Seed of all draws.")] = None,
+    seed: Annotated[int | None, typer.Option(help="Random seed.")] = None,
     pods: Annotated[int | None, typer.Option(help="Number of pods.")] = None,
-    nodes: Annotated[int | None, typer.Option(help="Number of nodes, shared out over the pools.")] = None,
+    nodes: Annotated[int | None, typer.Option(help="Number of nodes, divided among the pools.")] = None,
     load: Annotated[
-        float | None, typer.Option(help="Largest fraction of cpu, memory and GPUs demanded at once.")
+        float | None, typer.Option(help="Peak demand as a fraction of CPU, memory and GPU capacity.")
     ] = None,
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the directory's.")] = None,
     force: Force = False,
 ) -> None:
-    """Generate a trace: classes of work, users with repeated templates, bursts, heavy tails, pools of nodes."""
+    """Generate a synthetic trace with workload classes, recurring jobs, bursts, heavy tails and node pools."""
     from ksched.traces import write_trace
     from ksched.traces.generate import generate as make
     from ksched.traces.generator_config import read_settings

@@ -60,7 +60,7 @@ def read_cases(path: Path) -> Iterator[dict[str, Any]]:
                 except ValueError as error:
                     raise InputError(f"not a JSON object: {error}", where=f"{path}:{number}") from None
     except (OSError, EOFError, UnicodeDecodeError) as error:
-        raise InputError(f"cannot be read as gzip'ed JSON lines: {error}", where=str(path)) from None
+        raise InputError(f"cannot be read as gzipped JSON lines: {error}", where=str(path)) from None
 
 
 class CaseScheduler:

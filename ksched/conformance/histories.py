@@ -239,7 +239,7 @@ def _agreed(known: Sequence[Expected], run: Sequence[list[State]]) -> list[Expec
 def field_differences(awaited: State | None, came: State | None) -> list[str]:
     """Compare two states field by field, or as a whole if one is missing."""
     if awaited is None or came is None or GONE in (awaited, came):
-        return [f"awaited {_short(awaited)}, got {_short(came)}"]
+        return [f"expected {_short(awaited)}, got {_short(came)}"]
     return list(_differing(json.loads(awaited), json.loads(came), ""))
 
 

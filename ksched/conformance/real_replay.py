@@ -136,7 +136,9 @@ class _Replay:
             for timer in self._timers:
                 timer.cancel()
         if self._open:
-            raise InputError(f"{len(self._open)} pods never ended, such as {min(self._open)}", hint="do they fit?")
+            raise InputError(
+                f"{len(self._open)} pods never ended, such as {min(self._open)}", hint="check that they fit the nodes"
+            )
 
     async def _watch(self, version: str, timeout: asyncio.Timeout) -> str:
         async with aclosing(self._api.watch(_PODS, {"resourceVersion": version})) as events:

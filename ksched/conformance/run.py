@@ -173,7 +173,7 @@ def _compared(line: Mapping[str, Any], answer: dict[str, Any] | None, error: str
     name, tags = str(case.get("id")), tuple(case.get("tags", ()))
     expected = line.get("expect")
     if answer is not None and not isinstance(expected, Mapping):
-        error = "the case has no expect to compare with"
+        error = "the case has no key 'expect'"
     if answer is None or error:
         text = json.dumps(answer if answer is not None else {"id": case.get("id"), "error": error})
         return CaseResult(name, tags, text, _nothing_agrees(expected), (), error)
@@ -215,7 +215,7 @@ def _await(line: Mapping[str, Any], future: Future[CaseResult]) -> CaseResult:
     try:
         return future.result()
     except BrokenProcessPool as problem:
-        return _compared(line, None, f"the process that evaluated it died: {_one_line(problem)}")
+        return _compared(line, None, f"its worker process died: {_one_line(problem)}")
 
 
 def _one_line(problem: Exception) -> str:

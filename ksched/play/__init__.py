@@ -1,1 +1,1 @@
-"""Manifests played in a small modelled cluster, and a picture of where the pods were."""
+"""Run manifest scenarios in a small modelled cluster, and draw their timelines."""

@@ -1,4 +1,4 @@
-"""Enables the plugins that stand for what a scenario's custom resources need: Kueue, TopologyAware and Coscheduling."""
+"""Enable the plugins that a scenario's custom resources need: Kueue, TopologyAware and Coscheduling."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ READ_BY_KUEUE = frozenset((KUEUE_GROUP, kind) for kind in (*KUEUE_KINDS, "Topolo
 
 
 def kueue_plugins(path: Path) -> tuple[str, ...]:
-    """Name the plugins that read a scenario's objects of Kueue. Raise InputError for objects after its start."""
+    """List the plugins that read a scenario's Kueue objects. Raise InputError for objects applied after its start."""
     found, is_late = set(), False
     for document in read_documents(path, "scenario file"):
         if isinstance(document.data, Mapping) and "kind" not in document.data:
@@ -72,9 +72,9 @@ def _reading(profile: dict[str, Any], name: str, path: Path) -> dict[str, Any]:
 
 
 def as_gang(obj: KubeObject, number: int) -> KubeObject:
-    """Make a gang of a Job or pod group that asks for a topology, because Kueue places all its pods at once.
+    """Turn a Job or pod group with a topology request into a gang, because Kueue places all its pods at once.
 
-    ``number`` tells apart the Jobs whose names are yet to be generated.
+    ``number`` distinguishes Jobs whose names are not yet generated.
     """
     if isinstance(obj, Pod) and _asks_for_topology(meta := obj.metadata):
         name, size = meta.labels.get(POD_GROUP_NAME), meta.annotations.get(POD_GROUP_TOTAL, "")

@@ -1,4 +1,4 @@
-"""Files for ``ksched play``: a cluster, then manifests, as documents of one YAML file.
+"""A scenario for ``ksched play`` is one YAML file: a cluster, then manifests.
 
 ::
 
@@ -17,10 +17,10 @@
     at: 5m
     delete: [Pod database]
 
-Documents with a ``kind`` are manifests, applied as by ``kubectl apply``. One that has none may begin the file and say
-what the cluster is like; all its keys have defaults. Later ones say when what follows them is applied: ``at: 5m``, and
-what is deleted then. The keys that an experiment file has too mean the same here, ``axes`` included: each combination
-is played, and drawn below the others. Plain manifests are a file as well.
+Documents with a ``kind`` are manifests, applied as by ``kubectl apply``. An optional first document without one
+describes the cluster. Later ones set the time of the manifests that follow (``at: 5m``), and may delete objects. Keys
+shared with experiment files mean the same here; each combination of ``axes`` is run and drawn separately. A file of
+plain manifests is also a scenario.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ from ksched.tables.factories import make_node
 
 USUAL_NODES = 3
 _OTHERS = [kind.model for kind in UNSIMULATED]
-"""Kinds that no trace has, but a whole cluster serves: Services, autoscalers, quotas."""
+"""Kinds that scenarios support beyond those of traces: Services, autoscalers and quotas."""
 _KINDS = KINDS | {model.KIND: model for model in _OTHERS}
 
 
@@ -77,19 +77,19 @@ class Step:
 
 @dataclass(frozen=True)
 class Play:
-    """A file that was read and checked."""
+    """A parsed and validated scenario."""
 
     path: Path
     span_ns: int
     steps: tuple[Step, ...]
-    """In the order of time; the first makes the nodes that the cluster begins with."""
+    """In time order. The first creates the initial nodes."""
     cells: tuple[Cell, ...]
     """One for each combination of the axes."""
     descheduler: DeschedulerOptions | None = None
     """From a DeschedulerPolicy among the manifests."""
 
     readers: tuple[str, ...] = ()
-    """The plugins that read the objects of Kueue among the manifests."""
+    """The plugins that read the Kueue objects among the manifests."""
 
     def title(self, cell: Cell) -> str:
         """Label a cell with its values of the axes that vary."""

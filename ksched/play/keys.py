@@ -1,4 +1,4 @@
-"""The keys of the documents that are no manifests in a file for ``ksched play``."""
+"""The keys of a scenario's documents other than manifests."""
 
 from __future__ import annotations
 

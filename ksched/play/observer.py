@@ -1,4 +1,4 @@
-"""Writes down what the api-server says of nodes and pods, and which machines are off."""
+"""Record changes of nodes and pods at the api-server, and machine downtime."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from ksched.objects.wellknown import FINISHED, RUNNING, TEMPLATE_HASH_LABEL, ZON
 from ksched.play.record import NodeRecord, PodRecord, Record, Spells
 
 _OURS = ("kubernetes.io", "ksched.dev", "karpenter.sh")
-"""Domains of labels that every node has."""
+"""Domains of the labels that every node has."""
 
 
 class Observer:
-    """Keeps a record from the moment it is made."""
+    """Records a cluster's history from its creation on."""
 
     def __init__(self, cluster: Cluster, record: Record) -> None:
         self._kernel = cluster.kernel
         self._record = record
         self._ready: set[str] = set()
-        """Nodes that the control plane takes for ready."""
+        """Nodes that the control plane considers ready."""
         cluster.kubelets.on_machine.append(self._machine_changed)
         cluster.api.observe(Node, self._node_changed)
         cluster.api.observe(Pod, self._pod_changed)

@@ -1,4 +1,4 @@
-"""A picture of what was played: a band for each node, as tall as what it has, and in it the pods over time."""
+"""Draw a scenario's timeline: one band per node, scaled to its capacity, with its pods over time."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from ksched.play.record import NodeRecord, PodRecord, Record, Request
 from ksched.play.words import amount, clock, reason, width, wrapped
 from ksched.units import HOUR, MINUTE, SECOND
 
-# Where the pods of a node stand in its band, one above the other.
+# The vertical layout of a node's pods.
 T = TypeVar("T")
 
 
 @dataclass
 class Bar(Generic[T]):
-    """Something that lasts from ``start`` to ``end`` and is ``height`` tall; ``bottom`` is its distance from below."""
+    """A rectangle from ``start`` to ``end``, ``height`` tall, at the offset ``bottom``."""
 
     what: T
     start: float
@@ -31,7 +31,7 @@ class Bar(Generic[T]):
 def stacked(bars: Iterable[Bar[T]], limit: float) -> list[Bar[T]]:
     """Stack the bars, each in the lowest gap at its start.
 
-    Where none below ``limit`` is large enough, those that are there close ranks: a bar that moves is parted in two.
+    If no gap below ``limit`` is large enough, the present bars are compacted, and one that moves is split in two.
     """
     done: list[Bar[T]] = []
     for new in sorted(bars, key=lambda bar: bar.start):
@@ -74,7 +74,7 @@ COLOURS = ["#2b62c4", "#a8500c", "#17744f", "#9c2f74", "#6a45b8", "#7a5c00", "#b
 
 
 class Svg:
-    """A drawing that grows. ``cls`` is a class of the style sheet above."""
+    """An SVG under construction. ``cls`` is a class of the style sheet above."""
 
     def __init__(self) -> None:
         self._parts: list[str] = []
@@ -118,7 +118,7 @@ def _short(value: float) -> str:
 WIDTH = 700
 _EDGE, _GAP, _LINE = 12, 8, 16
 _TALL, _TALLEST = 72, 240
-"""Of the largest node's band: as a rule, and at most where its pods are small."""
+"""The default height of the largest node's band, and its maximum if pods are small."""
 _TICKS = [
     *(n * SECOND for n in (1, 2, 5, 10, 20)),
     *(n * MINUTE for n in (1, 2, 5, 10, 20)),
@@ -127,10 +127,7 @@ _TICKS = [
 
 
 def draw(records: Sequence[Record], resource: str | None = None) -> str:
-    """Draw the records as one SVG, below each other.
-
-    ``resource`` is what bands and pods are as tall as; by default that of which pods ask for the largest share.
-    """
+    """Draw the records as one SVG. Heights show ``resource``, by default the one with the largest requested share."""
     picture = _Picture(records, resource)
     for record in records:
         picture.add(record)
@@ -155,7 +152,7 @@ class _Picture:
         self._y = float(_EDGE)
 
     def add(self, record: Record) -> None:
-        """Draw what happened in one cluster below what there is."""
+        """Append one cluster's timeline."""
         if record.title:
             self._svg.text("title", _EDGE, self._y + 12, record.title)
             self._y += _LINE + 4

@@ -1,4 +1,4 @@
-"""Plays a file in a cluster of its own."""
+"""Run a scenario in a new cluster."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.units import SECOND
 
 _REGISTRATION = 5 * SECOND
-"""The longest wait for it: a node may be meant to be not ready."""
+"""The timeout for registration, since a node may be unready on purpose."""
 
 
 def play(file: Play, cell: Cell) -> Record:

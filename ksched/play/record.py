@@ -14,11 +14,11 @@ Spells = list[tuple[int, int | None]]
 
 @dataclass
 class PodRecord:
-    """One pod. Times are None where it did not come to that."""
+    """One pod. A time is None if its event did not happen."""
 
     key: str
     workload: str
-    """The Deployment, Job or other object it belongs to; its own name if there is none."""
+    """The name of its Deployment, Job or other owner; without one, its own."""
     requests: Mapping[str, int]
     created_ns: int
     node: str | None = None
@@ -36,15 +36,15 @@ class NodeRecord:
     name: str
     capacity: Mapping[str, int]
     remarks: tuple[str, ...]
-    """Labels and taints of its own."""
+    """Its custom labels and taints."""
     present: Spells = field(default_factory=list)
-    """When there was such a node."""
+    """When the node existed."""
     down: Spells = field(default_factory=list)
     """When its machine was off."""
 
 
 class Request(NamedTuple):
-    """A request to a Service, and the pod that answered it, if one did."""
+    """A request to a Service, and the pod that answered it, if any."""
 
     at_ns: int
     name: str

@@ -1,4 +1,4 @@
-"""Workload traces: the canonical format, readers of public formats and of one's own tables, checks, replay."""
+"""Workload traces: the canonical format, readers, job table import, validation and replay."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ __all__ = ["Trace", "available_traces", "from_jobs", "load_trace", "write_trace"
 
 
 def __getattr__(name: str) -> Any:
-    """``from_jobs`` is imported when it is used: no run needs it."""
+    """Import ``from_jobs`` lazily, since no run needs it."""
     if name == "from_jobs":
         from ksched.traces.jobs import from_jobs
 

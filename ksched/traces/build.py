@@ -1,4 +1,4 @@
-"""Arrow tables from columns of numpy, pandas, Arrow or plain lists, for readers and generators of traces."""
+"""Build Arrow tables from NumPy, pandas, Arrow or list columns, for trace readers and generators."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from ksched.traces.schema import Column, TableSchema
 
 US_PER_S = 1_000_000
 MAX_US = (2**63 - 1) // 1000
-"""Largest time a trace may hold: nanoseconds of it still fit an int64."""
+"""The largest time whose nanoseconds fit an int64."""
 _ROUNDED = ("us", "bytes", "thousandths of a device")
-"""Units so small that a fraction of one means nothing."""
+"""Units whose fractions are rounded away."""
 
 
 def table_of(schema: TableSchema, columns: Mapping[str, Any]) -> pa.Table:
-    """A table of the given columns, each with the schema's Arrow type (arrays, lists with None, pandas or Arrow).
+    """Build a table with the schema's Arrow types. NaN becomes null, and fractions of a byte or microsecond are
+    rounded.
 
-    NaN is no value, numbers become text where text is wanted, and fractions of a byte or a microsecond are rounded.
-    InputError names the column and row of anything else that does not fit.
+    Numbers in a text column become text. Any other mismatch raises InputError with its column and row.
     """
     names = [column.name for column in schema.columns]
     arrays = []
@@ -66,7 +66,7 @@ def _nested(values: Any, column: Column, table: str) -> pa.Array:
 
 
 def _as_given(values: Any) -> pa.Array:
-    """The values in the Arrow type nearest to their own; where they are of several, as text."""
+    """Convert values to their nearest Arrow type, or to text if their types are mixed."""
     try:
         array = pa.array(values, from_pandas=True)
     except (pa.ArrowInvalid, pa.ArrowTypeError):
@@ -81,7 +81,7 @@ def _as_given(values: Any) -> pa.Array:
 
 
 def _converted(array: pa.Array, wanted: pa.DataType, column: Column) -> pa.Array:
-    """ArrowInvalid, or ArrowNotImplementedError, where a value does not fit."""
+    """Cast an array. Raise ArrowInvalid or ArrowNotImplementedError if a value does not fit."""
     if (pa.types.is_timestamp(array.type) or pa.types.is_duration(array.type)) and column.unit == "us":
         kind = pa.timestamp("us", array.type.tz) if pa.types.is_timestamp(array.type) else pa.duration("us")
         return array.cast(kind, safe=False).cast(wanted)
@@ -101,7 +101,7 @@ def _converted(array: pa.Array, wanted: pa.DataType, column: Column) -> pa.Array
 
 
 def _first(array: pa.Array, convert: Callable[[pa.Array], object]) -> int:
-    """The first row that ``convert`` fails on, given that there is one."""
+    """Find the first row on which ``convert`` fails."""
     start, end = 0, len(array)
     while end - start > 1:
         middle = (start + end) // 2
@@ -115,12 +115,12 @@ def _first(array: pa.Array, convert: Callable[[pa.Array], object]) -> int:
 
 
 def masked(values: np.ndarray[Any, Any], present: np.ndarray[Any, Any]) -> pa.Array:
-    """``values`` as an Arrow array that is null where ``present`` is false."""
+    """Convert ``values`` to an Arrow array that is null where ``present`` is false."""
     return pa.array(values, mask=~present)
 
 
 def seconds_to_us(seconds: int, where: str) -> int:
-    """Whole seconds as microseconds; InputError when nanoseconds of it would overflow an int64."""
+    """Convert whole seconds to microseconds. Raise InputError if their nanoseconds would overflow an int64."""
     us = seconds * US_PER_S
     if not 0 <= us <= MAX_US:
         raise InputError(f"time {seconds} s is outside 0..{MAX_US // US_PER_S} s", where=where)

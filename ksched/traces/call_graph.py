@@ -1,12 +1,11 @@
-"""Who calls whom, from the call graphs of Alibaba's microservice traces (MSCallGraph_*.csv of 2021 and 2022).
+"""Read the call graphs of Alibaba's microservice traces (MSCallGraph_*.csv).
 
-Source: alibaba/clusterdata, cluster-trace-microservices-v2021 and -v2022. Facts about the tables:
+Source: alibaba/clusterdata, cluster-trace-microservices-v2021 and -v2022.
 
-- times are milliseconds. ``um`` calls ``dm``. A row is a call, but both sides record a remote one, under the same
-  ``rpcid`` (``rpc_id`` in 2022), and the called side writes its response time ``rt`` as a negative number;
-- the graphs of 2021 are a sample of 0.5 % of all;
-- calls of type ``mq`` go through a message queue, so neither connects to the other;
-- nothing tells how large requests and answers are.
+- Times are milliseconds, and ``um`` calls ``dm``. Both sides record a remote call under one ``rpcid`` (``rpc_id`` in
+  2022), the callee with a negative response time ``rt``.
+- The graphs of 2021 are a 0.5% sample. No file has request or response sizes.
+- Calls of type ``mq`` go through a message queue, so there is no connection between the two sides.
 """
 
 from __future__ import annotations
@@ -24,18 +23,20 @@ NAMES = ("traceid", "um", "rpctype", "dm")
 CALL_IDS = ("rpcid", "rpc_id")
 QUEUED = "mq"
 UNKNOWN = pa.array(["(?)", "UNKNOWN"])
-"""What the files of 2021 and 2022 call a microservice that was not recorded."""
+"""The placeholders for an unrecorded microservice in 2021 and 2022."""
 
 
 def read_call_graph(path: Path, *, sampled: float = 1.0) -> list[dict[str, Any]]:
-    """One entry per caller and called microservice: ``caller``, ``called``, ``rate`` (calls a second, of which the file
-    has the part ``sampled``) and ``work`` (ns the called one takes on average)."""
+    """Return each edge's ``caller``, ``called``, ``rate`` (calls per second) and ``work`` (the callee's mean time, ns).
+
+    ``sampled`` is the share of all calls that the file holds.
+    """
     if not path.is_file():
         raise InputError("there is no such file", where=str(path))
     read = read_csv(path, [*NAMES, "timestamp", "rt"])
     call_id = next((name for name in CALL_IDS if name in read), None)
     if call_id is None:
-        raise InputError(f"has no column {CALL_IDS[0]}, which tells calls apart", where=str(path))
+        raise InputError(f"has no column {CALL_IDS[0]}, which identifies a call", where=str(path))
     columns = {name: read.text(name) for name in (*NAMES, call_id)}
     columns |= {name: pa.array(read.numbers(name), from_pandas=True) for name in ("timestamp", "rt")}
     rows = pa.table(columns)

@@ -1,4 +1,4 @@
-"""Which workloads wait for others to end (``workloads.deps``), without what could never end."""
+"""Resolve dependencies between workloads (``workloads.deps``), dropping those that can never be met."""
 
 from __future__ import annotations
 
@@ -15,10 +15,9 @@ _NAMED = 5
 
 
 class Dependencies(NamedTuple):
-    """``after``: what each workload waits for, by workload_id; only those that wait.
+    """``after`` maps a workload_id to the workloads that it waits for.
 
-    Left out of it are ``loops``, sets of workloads that wait for each other, within each set, and ``missing``, pairs of
-    a workload and one it waits for that the trace does not have.
+    It omits the edges within ``loops`` (cycles), and the ``missing`` pairs, whose second workload does not exist.
     """
 
     after: dict[int, tuple[int, ...]]
@@ -28,7 +27,7 @@ class Dependencies(NamedTuple):
 
 @lru_cache(maxsize=1)
 def dependencies(trace: Trace) -> Dependencies:
-    """The dependencies between the workloads of ``trace``."""
+    """Resolve the dependencies of a trace."""
     lists = trace.workloads.column("deps")
     if lists.null_count == len(lists):
         return Dependencies({})
@@ -52,7 +51,7 @@ def dependencies(trace: Trace) -> Dependencies:
 
 
 def dependency_faults(trace: Trace) -> dict[str, tuple[int, str]]:
-    """What a replay takes for no dependency: code -> (how many workloads, a sentence)."""
+    """Describe the dependencies that a replay ignores, as code -> (number of workloads, message)."""
     found = dependencies(trace)
     names = dict(
         zip(column(trace.workloads, "workload_id").tolist(), trace.workloads.column("name").to_pylist(), strict=True)
@@ -65,18 +64,18 @@ def dependency_faults(trace: Trace) -> dict[str, tuple[int, str]]:
     if found.loops:
         members = [workload for loop in found.loops for workload in loop]
         loops = [listed([names[workload] or str(workload) for workload in loop]) for loop in found.loops]
-        text = f"{len(members)} workloads wait for each other in a loop ({'; '.join(loops[:_NAMED])})"
-        faults["dependency-loop"] = (len(members), f"{text}: replayed as if they did not")
+        text = f"{len(members)} workloads form a dependency cycle ({'; '.join(loops[:_NAMED])})"
+        faults["dependency-loop"] = (len(members), f"{text}: the replay ignores these dependencies")
     if found.missing:
         pairs = [f"{names[workload] or workload} for {dep}" for workload, dep in found.missing]
         count = len({workload for workload, _ in found.missing})
-        text = f"{count} workloads wait for one that the trace does not have ({listed(pairs)})"
-        faults["missing-dependency"] = (count, f"{text}: replayed as if they did not")
+        text = f"{count} workloads depend on a missing workload ({listed(pairs)})"
+        faults["missing-dependency"] = (count, f"{text}: the replay ignores these dependencies")
     return faults
 
 
 def _loops(edges: np.ndarray[tuple[int, int], np.dtype[np.intp]], count: int) -> list[int]:
-    """The strongly connected part that each of ``count`` workloads belongs to."""
+    """Label the strongly connected component of each of ``count`` workloads."""
     graph: TopologicalSorter[int] = TopologicalSorter()
     for waiting, awaited in edges.tolist():
         graph.add(waiting, awaited)

@@ -1,8 +1,7 @@
-"""The order in which the artifact of "Beware of Fragmentation" (Weng et al., USENIX ATC 2023) lets pods arrive.
+"""Reproduce the arrival order of the artifact of "Beware of Fragmentation" (Weng et al., USENIX ATC 2023).
 
-Its simulator (https://github.com/hkust-adsl/kubernetes-scheduler-simulator) draws everything from Go's one global
-generator: the order of pods, which of them are cloned or dropped to reach the demand, and a number for every node that
-is put before its name and so breaks ties. The same draws in the same order give the same pods on the same nodes.
+Its simulator (https://github.com/hkust-adsl/kubernetes-scheduler-simulator) draws the pod order, the clones, and a
+tie-breaking prefix for each node's name from Go's global generator. The same draws give the same placements.
 """
 
 from __future__ import annotations
@@ -13,14 +12,14 @@ from ksched.traces.go_random import GoRandom
 from ksched.traces.replay import InflateProblem, Order
 
 _DRAWN_BEFORE_NODES = 10
-"""Client-go's reflectors each draw the timeout of their first watch between the pods' order and the nodes'."""
+"""Draws between the pod order and the node order: each client-go reflector draws its first watch timeout."""
 
 
 def fgd_order(problem: InflateProblem, seed: int) -> Order:
     """Shuffle the pods, clone or drop random ones until their demand meets the target, and number the nodes.
 
-    Clones are drawn from the pods by name, with replacement, and come last in the order they were drawn; the first one
-    whose share of one device would exceed the target ends it, so a clone of several devices may overshoot.
+    Clones are drawn with replacement from the pods in name order, and are appended. Drawing stops at the first whose
+    per-device request would exceed the target, so a multi-GPU clone may overshoot.
     """
     draws = GoRandom(seed)
     draws.int63()  # the argument of a log call

@@ -1,9 +1,8 @@
-"""Settings of the generator from a trace, and how far what they generate is from the part that they have not seen.
+"""Fit generator settings to a trace, and validate them on a held-out part.
 
-Jobs are divided by kind (services, jobs with and without GPUs) and by run time, so that a class of work stands for
-a few percent of all jobs with the sizes that go with their run times. Arrivals get the day's wave, the flurries of
-users and the slower ups and downs that the trace shows. Weekdays, placement constraints other than GPU models, and
-dependencies are not fitted; every job that did not finish counts as killed.
+Jobs are classified by kind (services, jobs with and without GPUs) and run time, which preserves the correlation of
+size and run time. Arrivals get a daily cycle, user sessions and slow rate changes. Weekdays, dependencies and
+constraints other than GPU models are not fitted, and unfinished jobs count as killed.
 """
 
 from __future__ import annotations
@@ -29,30 +28,30 @@ from ksched.traces.times import SERVICE_KINDS
 from ksched.traces.trace import Trace, column, valid
 
 SEEN = 2 / 3
-"""The share of the jobs, the first, that settings are fitted to. The rest is what they are held against."""
+"""The share of the jobs used for fitting. The later ones are held out."""
 FEWEST = 30
 BANDS = (0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 1)
-"""Quantiles of the run time at which classes end."""
+"""The run time quantiles that separate classes."""
 MOST_ATOMS = 40
 MOST_TEMPLATES = 20_000
 FLURRY_S = 60
-"""Jobs of one user that come no later than this after each other are one session."""
+"""The longest gap between the jobs of one user session."""
 UNKNOWN_GIB = 1024
 LEAST = 0.001
 TRIES = 8
 CLOSE = 0.03
 HIGHEST = 10.0
-"""The highest load that the generator takes."""
+"""The highest load that the generator accepts."""
 OTHER_SEEDS = 2
 FEW_PODS = 1000
 MOST_PODS = 200_000
-"""Pods generated to find the load at which jobs come as fast as in the trace."""
+"""The number of pods generated to calibrate the load."""
 
 Array = np.ndarray[Any, np.dtype[Any]]
 
 
 class Difference(NamedTuple):
-    """One figure of the part that was fitted, of the part held out, and of the generated jobs."""
+    """One statistic of the fitted part, the held-out part and the generated jobs."""
 
     measure: str
     fitted: float
@@ -61,13 +60,13 @@ class Difference(NamedTuple):
 
     @property
     def off(self) -> float:
-        """By which part of itself the generated figure is off."""
+        """The relative error of the generated value."""
         return self.generated / self.held_out - 1 if self.held_out else float("nan")
 
 
 class Fit(NamedTuple):
-    """``settings`` of the generator; ``distances`` (Kolmogorov-Smirnov) are between distributions over jobs, each with
-    that between the two parts of the trace themselves, below which no settings can be expected to come."""
+    """The fitted ``settings``. Each of the Kolmogorov-Smirnov ``distances`` comes with that between the trace's two
+    parts."""
 
     settings: GeneratorConfig
     differences: list[Difference]
@@ -75,7 +74,7 @@ class Fit(NamedTuple):
 
 
 def fit(trace: Trace, *, seed: int = 0) -> Fit:
-    """Settings fitted to the first two thirds of the jobs of ``trace``, held against the others."""
+    """Fit settings to the first two thirds of the jobs, and compare them with the rest."""
     if trace.manifest.time_quality == "none":
         raise InputError("the trace has no times to fit", where=trace.where)
     every = jobs(trace)
@@ -83,7 +82,7 @@ def fit(trace: Trace, *, seed: int = 0) -> Fit:
     usable = _feasible(trace) & (every.run > 0)
     seen, rest = np.flatnonzero(usable[:cut]), np.flatnonzero(usable[cut:]) + cut
     if min(len(seen), len(rest)) < FEWEST:
-        raise InputError(f"a fit takes {3 * FEWEST} jobs with a run time that fit a node", where=trace.where)
+        raise InputError(f"a fit needs {3 * FEWEST} jobs with a run time that fit a node", where=trace.where)
     first, last = every.among(seen), every.among(rest)
     settings = _at_rate(_settings(trace, seen, first, seed), first)
     made = jobs(generate(settings))
@@ -101,20 +100,20 @@ def fit(trace: Trace, *, seed: int = 0) -> Fit:
 
 def _figures(of: Jobs) -> dict[str, float]:
     found = measures(of)
-    for name, window in (("dispersion of 10 min", 600), ("dispersion of a day", DAY_S)):
+    for name, window in (("dispersion index, 10 min", 600), ("dispersion index, 1 day", DAY_S)):
         found[name] = dispersion(of.submit, window)
     return {name: value for name, value in found.items() if name not in ("jobs", "span (h)", "users")}
 
 
 def _feasible(trace: Trace) -> Array:
-    """bool[workloads]: whether some node takes their first pod."""
+    """Mark the workloads whose first pod fits some node."""
     cluster = empty_cluster(trace)
     takes = np.asarray(cluster.takes.any(axis=1))
     return takes[cluster.shapes.code[_first_pods(trace)]]
 
 
 def _first_pods(trace: Trace) -> Array:
-    """int64[workloads]: the row of each one's first pod; that of another where it has none."""
+    """Return the row of each workload's first pod; an arbitrary row if it has none."""
     row = row_of_workload(trace.tables())
     first = np.zeros(trace.workloads.num_rows, dtype=np.int64)
     first[row[::-1]] = np.arange(len(row))[::-1]
@@ -122,7 +121,7 @@ def _first_pods(trace: Trace) -> Array:
 
 
 def _at_rate(settings: GeneratorConfig, seen: Jobs) -> GeneratorConfig:
-    """The settings with the load at which jobs come as fast as those seen."""
+    """Set the load so that the arrival rate matches that of ``seen``."""
     wanted = _rate(seen)
     ((resource, load),) = settings.load.items()
     trial = settings.model_copy(update={"pods": min(settings.pods, MOST_PODS)})
@@ -131,13 +130,13 @@ def _at_rate(settings: GeneratorConfig, seen: Jobs) -> GeneratorConfig:
         load = min(load, HIGHEST)
         try:
             rate = _rate(jobs(generate(trial.model_copy(update={"load": {resource: load}}))))
-        except InputError:  # one job alone is more than that
+        except InputError:  # a single job exceeds that load
             load *= 2
             continue
         tried.append((abs(math.log(rate / wanted)), load))
         if tried[-1][0] < CLOSE:
             break
-        load *= math.sqrt(wanted / rate)  # of few pods the rate grows faster than the load
+        load *= math.sqrt(wanted / rate)  # with few pods the rate grows faster than the load
     load = min(tried)[1] if tried else HIGHEST
     for other in range(1, OTHER_SEEDS + 1) if trial.pods <= FEW_PODS else ():
         load = _reachable(trial.model_copy(update={"seed": settings.seed + other}), resource, load)
@@ -145,7 +144,7 @@ def _at_rate(settings: GeneratorConfig, seen: Jobs) -> GeneratorConfig:
 
 
 def _reachable(settings: GeneratorConfig, resource: str, load: float) -> float:
-    """The load, raised until no flurry of one user is more than that: of few pods another seed draws a larger one."""
+    """Raise the load until no single session exceeds it, since another seed may draw a larger one."""
     while load < HIGHEST:
         try:
             generate(settings.model_copy(update={"load": {resource: load}}))
@@ -173,7 +172,7 @@ def _settings(trace: Trace, rows: Array, seen: Jobs, seed: int) -> GeneratorConf
         if capacity[resource] and curves[resource].peak:
             peaks[resource] = curves[resource].peak / capacity[resource]
     if not peaks:
-        raise InputError("no pod asks for anything that a node has", where=trace.where)
+        raise InputError("no pod requests a resource that a node has", where=trace.where)
     scarce = max(peaks, key=lambda resource: peaks[resource])
     users = pd.Series(seen.user).dropna().value_counts().to_numpy()
     burst, gap = _flurries(seen)
@@ -261,7 +260,7 @@ def _classes(trace: Trace, rows: Array, seen: Jobs) -> list[WorkClass]:
 
 
 def _shapes(rows: Array) -> tuple[Shape, ...]:
-    """The joint requests of a class; of more than :data:`MOST_ATOMS` those in the middle of as many equal parts."""
+    """List the joint requests of a class, reduced to :data:`MOST_ATOMS` quantiles if there are more."""
     atoms, counts = np.unique(rows, axis=0, return_counts=True)
     if len(atoms) > MOST_ATOMS:
         ordered = rows[np.lexsort(rows.T[::-1])]
@@ -290,7 +289,7 @@ def _short(value: float) -> float:
 
 
 def _zipf(users: Array) -> float:
-    """The exponent with which the busiest of as many users submits as large a share."""
+    """Fit the Zipf exponent to the share of the busiest user."""
     if len(users) < 2:
         return 0.0
     ranks = np.arange(1, len(users) + 1.0)
@@ -299,7 +298,7 @@ def _zipf(users: Array) -> float:
 
 
 def _flurries(seen: Jobs) -> tuple[float, float]:
-    """(jobs a session, seconds between them)."""
+    """Estimate the jobs per session, and the seconds between them."""
     owner = pd.factorize(pd.Series(seen.user))[0]
     order = np.lexsort((seen.submit, owner))
     gaps = np.diff(seen.submit[order])
@@ -310,7 +309,7 @@ def _flurries(seen: Jobs) -> tuple[float, float]:
 
 
 def _waves(seen: Jobs, burst: float) -> dict[str, float]:
-    """The day's wave, as the first harmonic of the hours, and the size and length of the slower changes."""
+    """Estimate the daily cycle (the first harmonic), and the size and duration of slower rate changes."""
     clock = (seen.clock or 0) + float(seen.submit.min())
     waves = {"start_hour": _short(clock % DAY_S / HOUR_S)}
     swing = 0.0

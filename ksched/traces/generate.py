@@ -1,12 +1,11 @@
-"""A seeded workload generator: sessions of users, repeated templates, bursts on a daily wave, heavy tails.
+"""Generate seeded workloads with user sessions, recurring templates, bursts, a daily cycle and heavy tails.
 
-A session picks a class, a user (Zipf) and one of the user's templates (shape, replicas, constraints, typical run
-time), and submits one or several workloads of it. Run times are a lognormal body with a truncated Pareto tail,
-correlated with size. Load is set by the arrival rate alone: the span is the shortest that keeps the peak of what is
-demanded at once at the configured share of capacity; run times are never stretched.
+A session picks a class, a user (Zipf) and one of that user's templates, and submits one or more workloads. Run times
+are lognormal with a truncated Pareto tail, correlated with size. Only the arrival rate sets the load: the span is the
+shortest that keeps peak demand at the configured share of capacity.
 
-Every draw is an inverse transform of uniform doubles from a stream of its own name, and times are rounded, so that
-the same configuration gives the same trace with any release of numpy, on any processor.
+Draws are inverse transforms of uniform doubles from named streams, and times are rounded, so a configuration gives the
+same trace with any NumPy version and processor.
 """
 
 from __future__ import annotations
@@ -88,7 +87,7 @@ def generate(config: GeneratorConfig) -> Trace:
 
 
 class _Draws:
-    """Uniform doubles by stream name; asking for more of one stream changes no other, nor its own first ones."""
+    """Uniform doubles by stream name. Drawing more from one stream changes no earlier draw or other stream."""
 
     def __init__(self, seed: int) -> None:
         self._seed = seed
@@ -101,7 +100,7 @@ class _Draws:
 
 
 def _choose(weights: list[float] | Array, uniform: Array) -> Array:
-    """Index of the weight each uniform number falls on."""
+    """Map uniform numbers to indexes with these weights."""
     steps = np.cumsum(np.asarray(weights, dtype=np.float64))
     return np.minimum(np.searchsorted(steps / steps[-1], uniform, side="right"), len(steps) - 1)
 
@@ -175,7 +174,7 @@ class _Template:
 
 
 def _templates(config: GeneratorConfig, pools: tuple[Pool, ...], draws: _Draws) -> list[list[list[_Template]]]:
-    """Templates by class, user and number."""
+    """Draw the templates, by class, user and number."""
     result = []
     for work_class in config.classes:
         fits = [_fitting(shape, work_class, pools) for shape in work_class.shapes]
@@ -224,7 +223,7 @@ def _fitting(shape: Shape, work_class: WorkClass, pools: tuple[Pool, ...]) -> li
 
 
 def _size_scores(shapes: tuple[Shape, ...]) -> list[float]:
-    """Normal score of each shape's size among its class, weighted."""
+    """Compute the weighted normal score of each shape's size within its class."""
     order = sorted(range(len(shapes)), key=lambda i: (shapes[i].gpus * shapes[i].gpu_milli, shapes[i].cpu, i))
     total = sum(s.weight for s in shapes)
     scores, below = [0.0] * len(shapes), 0.0
@@ -237,7 +236,7 @@ def _size_scores(shapes: tuple[Shape, ...]) -> list[float]:
 def _constraints(
     config: GeneratorConfig, work_class: WorkClass, fits: list[Pool], u: list[float]
 ) -> tuple[tuple[str, ...], tuple[tuple[str, str], ...]]:
-    """(allowed GPU models, required labels) of a template; only such as some pool can meet."""
+    """Draw a template's allowed GPU models and required labels, such that some pool satisfies them."""
     models: tuple[str, ...] = ()
     devices: dict[str, int] = {}
     for pool in fits:
@@ -275,7 +274,7 @@ class _LogicalPods:
     end: Array
 
     def amounts(self) -> dict[str, Array]:
-        """Demand of each workload as a whole, int64[n], in millicores, bytes and thousandths of GPUs."""
+        """Return each workload's total demand, int64[n], in millicores, bytes and thousandths of GPUs."""
         shapes = [t.shape for t in self.templates]
         each = {
             "cpu": [round(s.cpu * 1000) for s in shapes],
@@ -311,7 +310,7 @@ def _workloads(
 
 
 def _geometric(mean: Array, uniform: Array) -> Array:
-    """Geometric on 1, 2, ... with the given means."""
+    """Draw from geometric distributions on 1, 2, ... with the given means."""
     stay = 1.0 - 1.0 / mean
     with np.errstate(divide="ignore"):
         extra = np.where(stay > 0, np.log1p(-uniform) / np.log(np.where(stay > 0, stay, 0.5)), 0.0)
@@ -319,7 +318,7 @@ def _geometric(mean: Array, uniform: Array) -> Array:
 
 
 def _runs(config: GeneratorConfig, templates: list[_Template], template: Array, draws: _Draws) -> tuple[Array, Array]:
-    """(run time us int64[n], EndState[n]) per workload."""
+    """Draw each workload's run time (us) and end state."""
     noise = draws.normal("run/noise", len(template))
     early, fate = draws.uniform("run/early", len(template)), draws.uniform("run/fate", len(template))
     classes = list(config.classes)
@@ -342,7 +341,7 @@ def _runs(config: GeneratorConfig, templates: list[_Template], template: Array, 
 
 
 def _quantile(c: WorkClass, u: Array) -> Array:
-    """Run time in seconds at quantile ``u``: lognormal up to ``tail_quantile``, Pareto beyond, below ``longest_s``."""
+    """Return the run time (s) at quantile ``u``: lognormal up to ``tail_quantile``, then Pareto up to ``longest_s``."""
     mu, q = math.log(c.median_s), c.tail_quantile
     join = math.exp(mu + c.sigma * float(ndtri(q)))
     if c.longest_s <= join:
@@ -359,7 +358,7 @@ def _quantile(c: WorkClass, u: Array) -> Array:
 
 
 def _arrivals(config: GeneratorConfig, pools: tuple[Pool, ...], work: _LogicalPods, draws: _Draws) -> tuple[Array, int]:
-    """(submission us int64[n], span s): the shortest span in whole seconds that keeps the load at its target."""
+    """Return the submission times (us), and the shortest span in whole seconds that keeps the load at its target."""
     sessions = int(work.session.max()) + 1
     position = draws.uniform("arrival/position", sessions)
     capacity = _capacity(pools)
@@ -388,7 +387,7 @@ def _check_reachable(work: _LogicalPods, amounts: dict[str, Array], targets: dic
         if amount[largest] > targets[resource]:
             share = amount[largest] / targets[resource]
             name = work.templates[work.template[largest]].work_class.name
-            text = f"one workload of class {name} alone asks for {share:.2f} times the target for {resource}"
+            text = f"one workload of class {name} alone requests {share:.2f} times the target for {resource}"
             raise InputError(
                 text, where=f"load.{resource}", hint="raise the load, add nodes, or make workloads smaller"
             )
@@ -407,7 +406,7 @@ def _shortest(excess: Callable[[int], float]) -> int:
 
 
 def _at_start(work: _LogicalPods, amounts: dict[str, Array], targets: dict[str, float]) -> Array:
-    """bool[sessions]: which are there from the start, so many of a class as hold its share of the load target."""
+    """Mark the initial sessions, which hold each class's initial share of the load target."""
     sessions = int(work.session.max()) + 1
     early = np.zeros(sessions, dtype=bool)
     share = np.array([t.work_class.at_start for t in work.templates])[work.template]
@@ -423,7 +422,7 @@ def _at_start(work: _LogicalPods, amounts: dict[str, Array], targets: dict[str, 
 
 
 def _warp(config: GeneratorConfig, position: Array, span_s: int, draws: _Draws) -> Array:
-    """Seconds in 0..span at which the given shares of all arrivals have come."""
+    """Map cumulative shares of the arrivals to seconds in 0..span."""
     windows = math.ceil(span_s / WINDOW_S)
     edges = np.minimum(np.arange(windows + 1) * WINDOW_S, span_s).astype(np.float64)
     hours = config.start_hour + (edges[:-1] + edges[1:]) / 7200
@@ -524,7 +523,7 @@ def _template_table(config: GeneratorConfig) -> tuple[dict[str, int], pa.Table]:
 
 
 def _estimates(run_us: Array, uniform: Array) -> Array:
-    """Users' estimates: a fifth exact, the others 5 % to 100 % used, rounded up to usual round values."""
+    """Draw users' estimates: a fifth are exact, and the others up to 20 times too long, rounded up to usual values."""
     used = np.where(uniform < 0.2, 1.0, 0.05 + 0.95 * (uniform - 0.2) / 0.8)
     wanted = run_us / US_PER_S / used
     at = np.searchsorted(ESTIMATES_S, wanted)

@@ -1,7 +1,7 @@
-"""Generator settings and their defaults: a mixed cluster of 150 nodes and four classes of work.
+"""Generator settings. The default is a mixed cluster of 150 nodes with four workload classes.
 
-Defaults follow published shapes: lognormal bodies with sigma 1.5 to 2.9 and Pareto tails with alpha 0.7 to 1.5,
-Zipf users, a third of the GPU pods bound to models, fractional GPU shares around .2, .3, .47, .65 and .81.
+Defaults follow published distributions: lognormal bodies with sigma 1.5 to 2.9, Pareto tails with alpha 0.7 to 1.5,
+Zipf users, a third of the GPU pods bound to models, and GPU shares around .2, .3, .47, .65 and .81.
 """
 
 from collections.abc import Mapping
@@ -31,9 +31,9 @@ class Taint(Options):
 class Pool(Options):
     """Identical nodes.
 
-    ``name``: begins the nodes' names. ``count``: how many; relative when the configuration names a total.
-    ``memory_gib``: memory of a node in GiB. ``gpus`` and ``gpu_model``: devices of a node; both or none.
-    ``gpu_memory_gib``: memory of each. ``labels``: further labels.
+    ``name``: the prefix of their names. ``count``: their number, or their proportion if ``nodes`` is set.
+    ``memory_gib``: memory per node. ``gpus`` and ``gpu_model``: the GPUs of a node; set both or neither.
+    ``gpu_memory_gib``: memory per GPU. ``labels``: further labels.
     """
 
     name: str = Field(pattern=r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?$")
@@ -54,10 +54,10 @@ class Pool(Options):
 
 
 class Shape(Options):
-    """One joint atom of a pod's requests.
+    """One combination of requests.
 
-    ``cpu``: cores. ``memory_gib``: GiB. ``gpus``: devices. ``gpu_milli``: of each device; below 1000 it is a share of
-    one GPU. ``weight``: how often it is drawn, relative to the other shapes.
+    ``cpu``: cores. ``memory_gib``: GiB. ``gpus``: devices. ``gpu_milli``: thousandths of each device.
+    ``weight``: its frequency, relative to the other shapes.
     """
 
     cpu: Positive
@@ -74,7 +74,7 @@ class Shape(Options):
 
 
 class Replicas(Options):
-    """A number of ``pods`` a workload may have, drawn with this ``weight`` relative to the others."""
+    """A possible number of ``pods`` per workload, with its relative ``weight``."""
 
     pods: int = Field(ge=1, le=limits.REPLICAS.maximum)
     weight: Positive = 1.0
@@ -175,8 +175,8 @@ DEFAULT_CLASSES = (
 class GeneratorConfig(Options):
     """A generated trace; equal configurations give equal traces.
 
-    ``name``: of the trace. ``seed``: of all that is drawn. ``pods``: how many. ``zones``: failure zones nodes are
-    spread over. ``peak_hour``: hour of day with the highest rate. ``users``: how many submit.
+    ``name``: the trace's name. ``seed``: the random seed. ``pods``: the number of pods. ``zones``: the zones that nodes
+    are spread over. ``peak_hour``: the hour of day with the highest rate. ``users``: the number of users.
     """
 
     name: str = "generated"
@@ -222,10 +222,7 @@ class GeneratorConfig(Options):
 
 
 def read_settings(path: Path | None, options: Mapping[str, Any], *, name: str) -> GeneratorConfig:
-    """Read the optional settings file and override it with ``options``.
-
-    ``name`` is the trace's where neither says it. InputError names file, line and value of what is wrong.
-    """
+    """Read the optional settings file and override it with ``options``. ``name`` is the default trace name."""
     document = Document(None) if path is None else read_document(path, "generator settings")
     data = {} if document.data is None else document.data
     if not isinstance(data, dict):

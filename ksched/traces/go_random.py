@@ -1,12 +1,8 @@
-"""The generator of Go's package math/rand, bit for bit, for orders that were drawn by a Go program.
+"""Reproduce Go's math/rand bit for bit (rng.go, gen_cooked.go and rand.go; unchanged for explicit seeds).
 
-It is Mitchell and Reeds' additive lagged Fibonacci generator s[k] = s[k-607] + s[k-273] mod 2^64. Its register is
-seeded by a Lehmer generator (48271 mod 2^31-1), mixed with the register the same recurrence reaches after 7.8e12 steps
-from seed 1. Go's source lists those 607 numbers; here they are computed: taking N steps at once is arithmetic with
-x^N mod (x^607 - x^334 - 1).
-
-Source of the rules: math/rand/rng.go, gen_cooked.go and rand.go of Go 1.0 to 1.19 (an explicit seed still gives the
-same numbers in later releases).
+It is the additive lagged Fibonacci generator s[k] = s[k-607] + s[k-273] mod 2^64. A Lehmer generator (48271 mod
+2^31-1) seeds the register, mixed with the state after 7.8e12 steps from seed 1. Go lists those 607 numbers; here they
+are computed from x^N mod (x^607 - x^334 - 1).
 """
 
 from __future__ import annotations
@@ -24,14 +20,14 @@ _MASK63 = (1 << 63) - 1
 _MASK64 = (1 << 64) - 1
 _LEHMER_MODULUS = 2**31 - 1
 _ZERO_SEED = 89482311
-"""What stands for seed 0, on which a Lehmer generator would get stuck."""
+"""Replaces seed 0, a fixed point of the Lehmer generator."""
 _WARM_UP = 20
 
 Register = np.ndarray[Any, np.dtype[np.uint64]]
 
 
 class GoRandom:
-    """``rand.New(rand.NewSource(seed))``: the methods that programs order things with."""
+    """The ordering methods of ``rand.New(rand.NewSource(seed))``."""
 
     def __init__(self, seed: int) -> None:
         words = _lehmer_words(seed, (40, 20, 0))
@@ -39,7 +35,7 @@ class GoRandom:
         self._tap, self._feed = 0, LENGTH - TAP
 
     def int63(self) -> int:
-        """A whole number in [0, 2^63)."""
+        """Draw an integer in [0, 2^63)."""
         register = self._register
         self._tap = tap = self._tap - 1 if self._tap > 0 else LENGTH - 1
         self._feed = feed = self._feed - 1 if self._feed > 0 else LENGTH - 1
@@ -47,7 +43,7 @@ class GoRandom:
         return word & _MASK63
 
     def intn(self, n: int) -> int:
-        """A whole number in [0, n), for n up to 2^31 - 1."""
+        """Draw an integer in [0, n), for n up to 2^31 - 1."""
         if not 0 < n < 2**31:
             raise ValueError(f"intn({n}): the bound must be from 1 to 2^31 - 1")
         if n & (n - 1) == 0:
@@ -59,7 +55,7 @@ class GoRandom:
         return value % n
 
     def shuffled(self, n: int) -> list[int]:
-        """Where each of n items comes from after ``rand.Shuffle``."""
+        """Return the original position of each of n items after ``rand.Shuffle``."""
         order = list(range(n))
         for i in range(n - 1, 0, -1):
             j = self._below(i + 1)
@@ -67,7 +63,7 @@ class GoRandom:
         return order
 
     def perm(self, n: int) -> list[int]:
-        """``rand.Perm``: a permutation of range(n)."""
+        """Return ``rand.Perm(n)``."""
         order = [0] * n
         for i in range(n):
             j = self.intn(i + 1)
@@ -76,7 +72,7 @@ class GoRandom:
         return order
 
     def _below(self, n: int) -> int:
-        """The number in [0, n) that Shuffle draws: Lemire's multiplication instead of a remainder."""
+        """Draw from [0, n) as Shuffle does, with Lemire's multiplication instead of a remainder."""
         product = (self.int63() >> 31) * n
         if product % 2**32 < n:
             while product % 2**32 < 2**32 % n:
@@ -85,7 +81,7 @@ class GoRandom:
 
 
 def _lehmer_words(seed: int, shifts: tuple[int, int, int]) -> list[int]:
-    """607 words, each three successive numbers of the Lehmer generator, shifted and combined by exclusive or."""
+    """Build 607 words, each the exclusive or of three shifted Lehmer numbers."""
     state = seed % _LEHMER_MODULUS or _ZERO_SEED
 
     def numbers() -> Any:
@@ -101,7 +97,7 @@ def _lehmer_words(seed: int, shifts: tuple[int, int, int]) -> list[int]:
 
 @cache
 def _cooked() -> tuple[int, ...]:
-    """The register after 7.8e12 steps from seed 1."""
+    """Compute the register after 7.8e12 steps from seed 1."""
     register = np.array(_lehmer_words(1, (20, 10, 0)), dtype=np.uint64)
     # In order of age: the step number k overwrites position (333 - k) mod 607.
     position = (LENGTH - TAP - 1 - np.arange(LENGTH)) % LENGTH
@@ -118,7 +114,7 @@ def _cooked() -> tuple[int, ...]:
 
 
 def _power_of_x(exponent: int) -> Register:
-    """Coefficients of x^exponent mod (x^607 - x^334 - 1) over the integers mod 2^64, by repeated squaring."""
+    """Compute x^exponent mod (x^607 - x^334 - 1) over the integers mod 2^64, by repeated squaring."""
     power = np.zeros(LENGTH, dtype=np.uint64)
     power[0] = 1
     for bit in bin(exponent)[2:]:
@@ -128,7 +124,7 @@ def _power_of_x(exponent: int) -> Register:
 
 
 def _reduced(polynomial: Register) -> Register:
-    """The remainder: from the top, x^k becomes x^(k-607) + x^(k-273)."""
+    """Reduce a polynomial from the top: x^k becomes x^(k-607) + x^(k-273)."""
     for end in range(len(polynomial), LENGTH, -TAP):
         block = np.arange(max(end - TAP, LENGTH), end)
         polynomial[block - LENGTH] += polynomial[block]

@@ -1,7 +1,7 @@
-"""GPUs of a trace as devices to be claimed: what a driver for dynamic resource allocation and its users would create.
+"""Express a trace's GPUs through dynamic resource allocation.
 
-Every GPU is a device of its node with its model and memory. A pod gets a ResourceClaim from a template; a share of a
-GPU is a share of the device's capacity, the models a pod allows are a selector.
+Each GPU is a device with a model and memory. A pod's claim template asks for a share of its capacity or for whole
+devices, and selects the allowed models.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from ksched.objects.gpu import CLAIMABLE_GPUS_LABEL, CLAIMED_GPU_MILLI, GPU_MILL
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 
 DRIVER = "gpu.ksched.dev"
-"""Of the devices; their class has the same name."""
+"""The name of the driver and of its device class."""
 GPU_CLAIM = "gpu"
-"""What a pod calls its claim."""
+"""The name of the claim within a pod."""
 _MILLI = "milli"
-"""The capacity of a device that shares are taken of."""
+"""The device capacity that shares consume."""
 
 
 @lru_cache(maxsize=1024)
 def gpu_template(count: int, milli: int, models: tuple[str, ...]) -> ResourceClaimTemplate:
-    """The template of claims for ``count`` GPUs, ``milli`` thousandths of each, of one of ``models`` (of any if empty).
+    """Build the claim template for ``count`` GPUs, ``milli`` thousandths each, of one of ``models`` (empty: any).
 
-    Its name says the thousandths of all together, which :func:`ksched.objects.gpu.gpu_request` reads.
+    Its name holds the total thousandths, which :func:`ksched.objects.gpu.gpu_request` reads.
     """
     request: dict[str, Any] = {"deviceClassName": DRIVER, "count": count}
     if milli < MILLI_PER_GPU:
@@ -45,7 +45,7 @@ def gpu_template(count: int, milli: int, models: tuple[str, ...]) -> ResourceCla
 
 
 def claimable(nodes: Iterable[Node], templates: Sequence[ResourceClaimTemplate]) -> list[KubeObject]:
-    """``nodes`` whose GPUs are claimed and no resource of them, and all that claims need."""
+    """Return ``nodes`` with their GPUs as devices instead of resources, and the other objects that claims need."""
     objects: list[KubeObject] = [DeviceClass.model_validate({"metadata": {"name": DRIVER}}), *templates]
     for node in nodes:
         objects += claimable_node(node, templates)
@@ -53,10 +53,7 @@ def claimable(nodes: Iterable[Node], templates: Sequence[ResourceClaimTemplate])
 
 
 def claimable_node(node: Node, templates: Sequence[ResourceClaimTemplate]) -> tuple[KubeObject, ...]:
-    """The node without its GPUs, and the slice that publishes them if it has any.
-
-    Where a template asks for a share of a GPU, several claims may hold one.
-    """
+    """Return the node without its GPU resource, and its ResourceSlice. GPUs are shareable if a template needs that."""
     gpus = node_devices(node)
     if not gpus.count:
         return (node,)
@@ -72,7 +69,7 @@ def _without_resource(node: Node, gpus: NodeDevices) -> Node:
 
 
 def _slice(node: str, gpus: NodeDevices, *, shared: bool) -> ResourceSlice:
-    """What the node's driver publishes."""
+    """Build the node's ResourceSlice."""
     capacity: dict[str, Any] = {}
     if gpus.memory_b:
         # A claim that asks for no memory takes none: shares are counted in thousandths alone.

@@ -1,7 +1,6 @@
-"""Offered load: how much of the cluster the pods of a trace would hold if every one started at once.
+"""Compute the offered load: the resources held if every pod started on submission.
 
-It depends on the trace alone, on no policy: a pod holds its request from t_submit for its run time, or until its
-t_end when the run time is unknown (services, pods that never ran).
+A pod holds its request for its run time or, if that is unknown, until its t_end.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ class Curve:
 
     @property
     def peak(self) -> int:
-        """The highest level, 0 without steps."""
+        """The highest level; 0 without steps."""
         return int(self.level.max(initial=0))
 
     @property
@@ -36,7 +35,7 @@ class Curve:
         return int(self.times[self.level.argmax()]) if len(self.level) else 0
 
     def mean(self) -> float:
-        """The level's mean over time, from the first step to the last."""
+        """Return the time average from the first step to the last."""
         if len(self.times) < 2:
             return 0.0
         widths = np.diff(self.times)
@@ -44,7 +43,7 @@ class Curve:
 
 
 class Intervals:
-    """Stretches of time [start, end); what ends at an instant is released before what begins then is held."""
+    """Half-open time intervals [start, end)."""
 
     def __init__(self, starts: Array, ends: Array) -> None:
         times = np.concatenate([starts, ends])
@@ -56,17 +55,17 @@ class Intervals:
         self.times = times[last]
 
     def held(self, amounts: Array) -> Curve:
-        """The total amount held over time, ``amounts`` being what each stretch holds."""
+        """Return the total held over time, given each interval's amount."""
         return Curve(self.times, np.cumsum(np.concatenate([amounts, -amounts])[self._order])[self._last])
 
 
 def concurrency(starts: Array, ends: Array, amounts: Array) -> Curve:
-    """The total amount held over time by intervals [start, end)."""
+    """Return the total held over time by the intervals [start, end)."""
     return Intervals(starts, ends).held(amounts)
 
 
 def capacities(trace: Trace) -> dict[str, int]:
-    """What nodes have when the first pod comes: cpu in millicores, memory in bytes, gpu in thousandths of a device."""
+    """Return the capacity at the first submission, in millicores, bytes and thousandths of a GPU."""
     nodes = trace.nodes
     count = column(nodes, "count").astype(np.int64) * there_at_start(trace)
     return {
@@ -77,7 +76,7 @@ def capacities(trace: Trace) -> dict[str, int]:
 
 
 def requests(trace: Trace) -> dict[str, Array]:
-    """Requests per row of ``pods``, int64[n] in the units of :func:`capacities`."""
+    """Return the requests per row of ``pods``, int64[n], in the units of :func:`capacities`."""
     pods = trace.pods
     return {
         "cpu": np.ceil(column(pods, "cpu_milli")).astype(np.int64),
@@ -87,10 +86,7 @@ def requests(trace: Trace) -> dict[str, Array]:
 
 
 def missing_requests(trace: Trace) -> dict[str, tuple[int, str]]:
-    """Pods without a value for cpu or memory, which a replay takes for 0: column -> (how many, a sentence).
-
-    What neither pods nor nodes have a value for is no part of the trace, and nothing is missing.
-    """
+    """Find pods without cpu or memory, as column -> (count, message). Skip a resource that the nodes lack too."""
     pods = trace.pods
     missing = {name: int((~valid(pods, name)).sum()) for name in ("cpu_milli", "memory_b")}
     return {
@@ -101,7 +97,7 @@ def missing_requests(trace: Trace) -> dict[str, tuple[int, str]]:
 
 
 def lifetimes(trace: Trace) -> tuple[Array, Array, Array]:
-    """(start us, end us, known bool) per row of ``pods``; end is start where neither run time nor end is known."""
+    """Return (start us, end us, known) per row of ``pods``. The end equals the start where it is unknown."""
     pods = trace.pods
     start = column(pods, "t_submit")
     run, end = column(pods, "run_us"), column(pods, "t_end")
@@ -111,7 +107,7 @@ def lifetimes(trace: Trace) -> tuple[Array, Array, Array]:
 
 
 def offered_load(trace: Trace, among: Array | None = None) -> dict[str, Curve]:
-    """The curve of each of :data:`RESOURCES`, and ``pods`` (running at once); ``among`` bool[rows] leaves some out."""
+    """Return the curves of :data:`RESOURCES` and of running ``pods``, optionally for a mask of rows."""
     start, end, known = lifetimes(trace)
     if among is not None:
         known &= among

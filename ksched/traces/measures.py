@@ -1,4 +1,4 @@
-"""What people publish about a trace: when jobs come, how large they are, how long they run, how unequal they are."""
+"""Workload statistics: arrivals, job sizes, run times and their skew."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ Array = np.ndarray[Any, np.dtype[Any]]
 
 @dataclass(frozen=True)
 class Jobs:
-    """The jobs of a trace by submission, one entry each: times and run times in seconds, NaN where unknown.
+    """A trace's jobs in submission order, with times in seconds and NaN for unknown values.
 
-    ``size`` is in GPUs where any job has some (``unit``), else in cores; ``work`` is size times run time. ``clock`` is
-    the local time at the trace's zero in seconds since a Monday, None where the trace does not say.
+    ``size`` is in ``unit``: GPUs if any job has some, else cores. ``clock`` is the local time at the trace's zero, in
+    seconds since a Monday; None if unknown.
     """
 
     submit: Array
@@ -38,25 +38,25 @@ class Jobs:
 
     @property
     def work(self) -> Array:
-        """Size times run time, 0 where that is unknown."""
+        """Size times run time; 0 if that is unknown."""
         return np.asarray(np.nan_to_num(self.size * self.run))
 
     def among(self, rows: Array) -> Jobs:
-        """Some of them."""
+        """Select a subset of jobs."""
         parts = {name: getattr(self, name)[rows] for name in ("submit", "run", "size", "pods", "user", "state")}
         return replace(self, **parts)
 
     def hours(self) -> Array:
-        """Jobs in each hour of the day, float64[24], relative to the mean; hours of the trace where it has no dates."""
+        """Count arrivals by hour of the day (of the trace, if it has no dates), relative to the mean."""
         return _relative(((self.submit + (self.clock or 0)) % DAY_S // HOUR_S).astype(int), 24)
 
     def weekdays(self) -> Array:
-        """Jobs on each day of the week, float64[7], relative to the mean of the days."""
+        """Count arrivals by day of the week, relative to the mean."""
         return _relative(((self.submit + (self.clock or 0)) // DAY_S % 7).astype(int), 7)
 
 
 def jobs(trace: Trace) -> Jobs:
-    """The jobs of ``trace``; services and others whose run time is unknown last until they were deleted."""
+    """Extract a trace's jobs. Those without a run time last until their deletion."""
     table = job_table(trace.tables())
     unit = "GPUs" if table["gpus"].any() else "cores"
     return Jobs(
@@ -66,7 +66,7 @@ def jobs(trace: Trace) -> Jobs:
 
 
 def measures(of: Jobs) -> dict[str, float]:
-    """Figures by name: rates, quantiles, shares; NaN where the trace does not tell."""
+    """Compute rates, quantiles and shares by name; NaN where the trace lacks the data."""
     gaps = np.diff(of.submit)
     span = max(float(of.submit[-1] - of.submit[0]), 1.0) if len(of.submit) else 1.0
     run = of.run[of.run > 0]
@@ -74,10 +74,10 @@ def measures(of: Jobs) -> dict[str, float]:
     found = {
         "jobs": float(len(of.submit)),
         "span (h)": span / HOUR_S,
-        "jobs an hour": len(of.submit) / span * HOUR_S,
-        "variation of gaps": float(gaps.std() / gaps.mean()) if gaps.any() else float("nan"),
-        "dispersion of an hour": dispersion(of.submit, HOUR_S),
-        "pods a job": float(of.pods.mean()),
+        "jobs per hour": len(of.submit) / span * HOUR_S,
+        "interarrival CV": float(gaps.std() / gaps.mean()) if gaps.any() else float("nan"),
+        "dispersion index, 1 h": dispersion(of.submit, HOUR_S),
+        "pods per job": float(of.pods.mean()),
     }
     for name, values in (("run time (s)", run), (f"size ({of.unit})", of.size[of.size > 0])):
         for label, share in (("median", 0.5), ("90 %", 0.9), ("99 %", 0.99)):
@@ -90,14 +90,14 @@ def measures(of: Jobs) -> dict[str, float]:
 
 
 def top_share(work: Array, top: float = TOP) -> float:
-    """Which share of all work the largest ``top`` of the jobs do."""
+    """Return the share of all work done by the largest ``top`` fraction of the jobs."""
     if not work.any():
         return float("nan")
     return float(np.sort(work)[::-1][: max(round(len(work) * top), 1)].sum() / work.sum())
 
 
 def dispersion(submit: Array, window_s: float) -> float:
-    """Variance over mean of the jobs in each window; 1 is a Poisson process."""
+    """Return the variance-to-mean ratio of arrivals per window, which is 1 for a Poisson process."""
     counts = np.bincount(((submit - submit.min()) // window_s).astype(int)) if len(submit) else np.zeros(1)
     return float(counts[:-1].var() / counts[:-1].mean()) if len(counts) > 2 and counts[:-1].any() else float("nan")
 

@@ -1,7 +1,4 @@
-"""Build a trace's initial Nodes and their later changes.
-
-``t_add`` and ``t_remove`` bound a node's lifetime; the table ``node_events`` has the changes in between.
-"""
+"""Build a trace's initial Nodes, and their later changes from ``t_add``, ``t_remove`` and ``node_events``."""
 
 from __future__ import annotations
 
@@ -26,9 +23,9 @@ from ksched.traces.trace import Trace, column, valid
 DEFAULT_MAX_PODS = 110
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 EVICTION_US = 300 * 1_000_000
-"""Pods tolerate so long that their node is not ready (admission plugin DefaultTolerationSeconds)."""
+"""The time for which pods tolerate an unready node (DefaultTolerationSeconds)."""
 _INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
-"""Columns of ``nodes`` that say nothing of what kind of node it is."""
+"""Columns of ``nodes`` that do not affect a node's kind."""
 _RECORDINGS = ("ksched.traces.formats.kubectl", "ksched.traces.formats.audit_log")
 """The importers that read real Node objects."""
 _AMOUNTS = ("cpu_milli", "memory_b", "gpu_count")
@@ -43,10 +40,9 @@ _READY_AGAIN = (NodeEventKind.READY, NodeEventKind.ADD, NodeEventKind.REMOVE)
 
 
 class NodeChange(NamedTuple):
-    """What happens to one node at ``time_ns`` of virtual time.
+    """A change of one node at ``time_ns``. ``objects`` are the Node and its published objects, in their latest state.
 
-    ``leave``: with all pods on it. ``evict``: its pods go, as it was not ready for too long. ``objects`` are the Node
-    and what it publishes, as they are from then on, or last were.
+    ``leave`` removes the node with its pods. ``evict`` removes only the pods, after the node was unready for too long.
     """
 
     time_ns: int
@@ -57,10 +53,8 @@ class NodeChange(NamedTuple):
 def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Array | None = None) -> list[Node]:
     """Build the initial nodes in table order; a row with ``count`` above 1 becomes NAME-0, NAME-1 ...
 
-    ``max_pods`` is the number of pod slots where the trace does not say. GPUs appear as
-    ``alibabacloud.com/gpu-milli`` (1000 a device), their model as a label. ``ranks`` has a number for every node,
-    nodes by name, and puts it before the name (``0042-NAME``), so that names sort by it. Nodes of a kind share all but
-    their metadata.
+    ``max_pods`` is the default number of pod slots. GPUs become ``alibabacloud.com/gpu-milli`` and a model label.
+    ``ranks``, in name order, become name prefixes (``0042-NAME``). Nodes of one kind share all but their metadata.
     """
     kinds: dict[str, Node] = {}
     names: list[str] = []
@@ -183,7 +177,7 @@ def _histories(trace: Trace) -> dict[int, list[Row]]:
         row_of = {node: row for row, node in enumerate(nodes.column("node_id").to_pylist())}
         for number, event in enumerate(table.to_pylist()):
             if event["node_id"] not in row_of:
-                text = f"column node_id, row {number + 1}: {event['node_id']} is in no row of nodes"
+                text = f"column node_id, row {number + 1}: {event['node_id']} is not in table nodes"
                 raise InputError(text, where=f"{trace.where}: node_events")
             found.setdefault(row_of[event["node_id"]], []).append(event)
     joins, leaves = column(nodes, "t_add"), column(nodes, "t_remove")

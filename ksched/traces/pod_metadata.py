@@ -1,7 +1,6 @@
-"""Convert a workload's columns to labels and annotations of its pods.
+"""Convert a workload's columns to pod labels, if selectors may match them, or else to annotations.
 
-A policy reads them as attributes of :class:`~ksched.tables.PodView`. What selectors may match is a label, the rest are
-annotations. Nothing here tells how long a pod really runs.
+Policies read them through :class:`~ksched.tables.PodView`. They never reveal a pod's true run time.
 """
 
 from __future__ import annotations
@@ -41,10 +40,10 @@ _NO_LABEL_TEXT = re.compile(r"[^A-Za-z0-9_.-]+")
 
 
 class PodMetadata:
-    """Labels and annotations by row of ``workloads``.
+    """Labels and annotations by row of ``workloads``. Workloads with equal labels share one dict.
 
-    Workloads that agree in all labels share one dict. A deadline needs a replay by the trace's times, and a gang one
-    in which its pods are there together. ``siblings`` int64[workloads] is how many pods a replay creates of each.
+    Deadlines need a timestamp replay, and gangs one in which their pods coexist. ``siblings`` int64[workloads] is the
+    number of pods that a replay creates for each.
     """
 
     def __init__(self, trace: Trace, mode: ReplayMode, siblings: Rows) -> None:

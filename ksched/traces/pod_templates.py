@@ -1,4 +1,4 @@
-"""Changes to the pods of a workload, whether it is a bare pod or has a template for them."""
+"""Change the pods of a workload, whether it is a bare pod or has a pod template."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _WORKLOADS = (Job, Deployment)
 
 
 def with_pods(obj: Any, change: Callable[[Any], Mapping[str, Any]]) -> Any:
-    """The object with other pods: ``change`` gives the new fields of a Pod or of a template for pods."""
+    """Return a copy of the object in which ``change`` gives the new fields of its Pod or pod template."""
     if type(obj) in (PodRows, Pod, PodTemplateSpec):
         return obj.replaced(**change(obj))
     if type(obj) in _WORKLOADS:
@@ -29,10 +29,7 @@ def pods_of(obj: Any) -> Any:
 
 # Gives the workloads of a trace their images, which traces do not name.
 def with_images(replay: Replay, image_of: Callable[[str], str]) -> Replay:
-    """The same arrivals; the containers of each workload have the image that ``image_of`` says.
-
-    Pods of one template and image share their spec, as pods of one template did before.
-    """
+    """Give each workload's containers the image from ``image_of``. Pods of one template and image share a spec."""
     specs: dict[tuple[int, str], tuple[PodSpec, PodSpec]] = {}
 
     def with_image(spec: PodSpec, image: str) -> PodSpec:

@@ -1,4 +1,4 @@
-"""What a replay of a trace cannot do as the trace says: to be read before its results."""
+"""Warnings about differences between a trace and its replay."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from ksched.traces.times import cut_off
 from ksched.traces.trace import Trace, column, valid
 
 KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
-"""Part of the record of an edit of the nodes."""
+"""A marker in the record of a node edit."""
 
 
 def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
-    """What a replay in this mode does not act on, with the number of rows that say it."""
+    """List the data that a replay in this mode ignores, with row counts."""
     pods, workloads, rows = trace.pods, trace.workloads, trace.manifest.rows
     found = {
         "earlier attempts": int((column(pods, "attempt") > 0).sum()),
@@ -36,10 +36,10 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
 
 
 def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
-    """A sentence for each thing that makes a replay in this mode another than the trace describes."""
+    """Return one warning for each way in which a replay in this mode differs from the trace."""
     told = [f"the edit {edit}" for edit in trace.manifest.edits if KINDS_REMOVED in edit]
     if not there_at_start(trace).any():
-        text = "no node is there when the first pod comes"
+        text = "no node exists when the first pod arrives"
         joining = [change for change in node_changes(trace) if change.action == "join"] if mode == "timestamp" else []
         if joining:
             text += f"; the first joins {joining[0].time_ns / 1e9:,.0f} s later"
@@ -49,6 +49,6 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
         count = int(cut_off(trace)[0].sum())
         if count:
             text = f"{count:,} of {trace.pods.num_rows:,} pods have neither a run time nor an end"
-            told.append(f"{text}: they run as long as the trace saw them, and count as censored")
+            told.append(f"{text}: they run until the trace ends, and count as censored")
     listed = ", ".join(f"{name}: {nouns.count(count, 'row', ',')}" for name, count in left_out(trace, mode).items())
-    return [*told, *([f"the replay leaves out what the trace says of {listed}"] if listed else [])]
+    return [*told, *([f"the replay ignores {listed}"] if listed else [])]

@@ -1,9 +1,4 @@
-"""Traces as arrivals of Kubernetes objects, in time order.
-
-Modes: ``timestamp`` submits everything when the trace says and lets it end after its run time; ``inflate`` ignores
-times, shuffles the pods and adds or drops some until their demand is a given multiple of capacity (the protocol of
-Weng et al., ATC 2023); ``snapshot`` submits everything at once.
-"""
+"""Convert a trace to time-ordered arrivals of Kubernetes objects, in mode timestamp, inflate or snapshot."""
 
 from __future__ import annotations
 
@@ -35,7 +30,7 @@ from ksched.traces.trace import Trace, column, valid
 _ENDLESS = (None,)
 """``run_ns`` of an arrival of one pod that never ends."""
 _NO_BACKOFF_LIMIT = 2**31 - 1
-"""A trace does not say when its user would give up; by default a Job fails with its seventh interrupted pod."""
+"""Traces have no retry limit, whereas by default a Job fails with its seventh interrupted pod."""
 _CHUNK = 256
 """Approximate number of pods whose arrivals are built at a time."""
 _TEMPLATE = PodTemplateSpec.model_construct(
@@ -100,12 +95,14 @@ def _blank_pod() -> Pod:
 class Arrival:
     """Objects to create at one time.
 
-    ``time_ns`` is virtual time; in mode inflate it is only the arrival's number, since each follows the decision on
-    the one before. ``run_ns`` has one entry per pod, by index within the workload: how long it runs once started,
-    None until deleted. ``delete_ns`` is when the objects are to be deleted, None never. ``workload`` is the value of
-    the pods' annotation ksched.dev/workload. ``censored``: the trace does not say how long the pods run, only that they
-    were there for ``run_ns``. ``workload_id`` is the trace's own number, ``after`` those of the workloads that have to
-    end first. ``groups`` are what the pods are scheduled by, to be created before them.
+    Attributes:
+        time_ns: The virtual time. In mode inflate it is the arrival's number, since each follows the last decision.
+        run_ns: Each pod's run time, by index within the workload; None to run until deleted.
+        delete_ns: When to delete the objects; None for never.
+        workload: The pods' annotation ksched.dev/workload.
+        censored: Whether ``run_ns`` is only a lower bound.
+        workload_id: The workload's ID in the trace. ``after`` has those of the workloads that must end first.
+        groups: Pod groups, to be created before the pods.
     """
 
     time_ns: int
@@ -137,11 +134,10 @@ class Arrival:
 
 @dataclass(frozen=True, slots=True)
 class InflateProblem:
-    """What an order function for mode inflate decides on.
+    """The input of an order function for mode inflate. Amounts are int64 millicores, bytes or thousandths of GPUs.
 
-    ``names`` of all pods, ascending; per pod ``demand`` (of the resource, over all devices) and ``unit`` (per device;
-    the same as demand but for GPUs); ``target`` is the demand to reach. Amounts are int64 in millicores, bytes or
-    thousandths of GPUs. ``nodes`` is how many nodes there are.
+    ``names`` are the pods, ascending. ``demand`` is each pod's total request, and ``unit`` its request per GPU (for
+    other resources, ``demand``). ``target`` is the demand to reach, and ``nodes`` the number of nodes.
     """
 
     names: list[str]
@@ -152,9 +148,9 @@ class InflateProblem:
 
 
 class Order(NamedTuple):
-    """``pods`` int64[m]: positions in ``problem.names`` in order of arrival; a repeated one is a clone.
+    """An arrival order. ``pods`` are positions in ``problem.names``, and a repeated one is a clone.
 
-    ``node_ranks`` int64[problem.nodes] is the place each node gets, nodes by name; None leaves their names alone.
+    ``node_ranks`` is each node's rank, in name order; None keeps the names.
     """
 
     pods: Array
@@ -166,16 +162,11 @@ OrderFunction = Callable[[InflateProblem, int], Order]
 
 
 class Replay:
-    """Arrivals of a trace: ``len()`` is their number.
+    """The arrivals of a trace, which create ``pods`` pods. Except in mode inflate, each pass builds them in chunks.
 
-    ``awaited`` has, for each workload that others wait for, how many pods it has. ``think_ns`` has, by workload, the
-    least time from the end of those that it waits for to its submission.
-
-    In modes where pods end, each pass makes its objects in chunks, to save memory; inflate, where all pods stay, makes
-    them once.
-
-    ``pods`` is the number of pods they create. ``node_ranks`` is what to hand to :func:`cluster_nodes`. ``last_ns()``
-    is when the last pod would end if none had to wait, in mode timestamp.
+    ``awaited`` has the pod count of each workload that others depend on, and ``think_ns`` each workload's least delay
+    after its dependencies end. ``node_ranks`` is for :func:`cluster_nodes`. In mode timestamp, ``last_ns()`` is when
+    the last pod would end if none waited.
     """
 
     def __init__(
@@ -205,7 +196,7 @@ class Replay:
         return iter(self._make())
 
     def changed(self, change: Callable[[Arrival], Arrival]) -> Replay:
-        """The same arrivals, each as ``change`` makes it."""
+        """Return a replay with ``change`` applied to each arrival."""
         made = copy(self)
         made._make = lambda: map(change, self._make())
         return made
@@ -214,16 +205,15 @@ class Replay:
 def timestamp(
     trace: Trace, *, expand: Expand = "workloads", claims: bool = False, job_templates: bool = False, rows: bool = False
 ) -> Replay:
-    """Everything at the trace's own times, counted from its first submission.
+    """Submit everything at its recorded time, counted from the first submission.
 
-    Jobs become Jobs that are removed when finished, services Deployments that are deleted at their end; with
-    ``expand="pods"`` all become bare Pods. With ``claims`` pods claim their GPUs. With ``job_templates`` a Job
-    arrives as its pod template alone. With ``rows`` Jobs and bare pods arrive as :class:`PodRows`.
+    Jobs become Jobs, services become Deployments, and with ``expand="pods"`` both become bare Pods. ``claims`` requests
+    GPUs by claim. With ``job_templates`` a Job arrives as its pod template, and with ``rows`` Jobs and bare pods
+    arrive as :class:`PodRows`.
 
-    Attempts of a logical pod are one pod, submitted with the first and otherwise like the last. It runs as long as the
-    longest of them: what was evicted or failed is no further work, but shows how long the pod runs if it is left alone.
-    A pod whose run time is unknown is deleted at its t_end; if that is unknown too, it runs as long as the trace saw it
-    (:func:`ksched.traces.times.cut_off`).
+    The attempts of a logical pod become one pod, with the submission of the first, the run time of the longest and
+    otherwise the fields of the last. A pod without a run time is deleted at its t_end or, without that, runs for as
+    long as the trace observed it (:func:`ksched.traces.times.cut_off`).
     """
     if trace.manifest.time_quality == "none":
         raise InputError(
@@ -250,7 +240,7 @@ def timestamp(
 
 
 def snapshot(trace: Trace, *, claims: bool = False) -> Replay:
-    """All pods at time 0 in order of submission, as bare Pods that never end; with ``claims`` they claim their GPUs."""
+    """Submit all pods at time 0 in submission order, as bare Pods that never end."""
     work = _LogicalPods(trace, "snapshot", claims)
 
     def arrivals() -> Iterator[Arrival]:
@@ -270,9 +260,9 @@ def inflate(
     order: OrderFunction | None = None,
     claims: bool = False,
 ) -> Replay:
-    """All pods as bare Pods in an order drawn by ``seed``, with clones added or pods dropped until their demand for
-    ``resource`` (cpu, memory, gpu) is ``ratio`` times the capacity of all nodes. Nothing ever leaves. With ``claims``
-    pods claim their GPUs.
+    """Submit bare Pods that never end in a seeded order, as in Weng et al., ATC 2023.
+
+    Pods are cloned or dropped until their demand for ``resource`` is ``ratio`` times the capacity.
     """
     if resource not in RESOURCES:
         raise InputError(f"resource: {resource!r} is none of {', '.join(RESOURCES)}")
@@ -312,9 +302,7 @@ def inflate(
 
 
 def shuffle_then_sample(problem: InflateProblem, seed: int) -> Order:
-    """The default order: a random permutation; then clones drawn with replacement until demand reaches the target,
-    or, when it is above the target to begin with, random pods dropped until it no longer is.
-    """
+    """Shuffle the pods, then draw clones with replacement, or drop random pods, until demand meets the target."""
     n = len(problem.names)
     shuffle, tune = spawned_generator(seed, 0), spawned_generator(seed, 1)
     # Sorting uniform doubles rather than Generator.permutation: its draws may change with numpy's releases.
@@ -339,7 +327,7 @@ def shuffle_then_sample(problem: InflateProblem, seed: int) -> Order:
 
 
 class _LogicalPods:
-    """Logical pods of a trace as numpy columns, and their objects on demand. ``rows`` are rows of ``pods``."""
+    """A trace's logical pods as NumPy columns, with objects built on demand. ``rows`` are rows of ``pods``."""
 
     def __init__(self, trace: Trace, mode: ReplayMode, claims: bool) -> None:
         self.trace = trace
@@ -364,7 +352,7 @@ class _LogicalPods:
         self._lasting: dict[int, tuple[str, Pod]] = {}
 
     def workload_name(self, workload: int) -> str:
-        """The workload's Kubernetes name; ``workload`` is its row."""
+        """Return the Kubernetes name of the workload in this row."""
         if self._listed is not None:
             return self._listed[workload]
         return object_name(self._names[workload].as_py(), int(self.workload_id[workload]))
@@ -374,7 +362,7 @@ class _LogicalPods:
         return list(map(object_name, self._names.take(workloads).to_pylist(), self.workload_id[workloads].tolist()))
 
     def names(self) -> list[str]:
-        """The names of all logical pods as bare Pods. From now on the workloads' names are kept in memory."""
+        """Return the names of all logical pods as bare Pods, and cache the workloads' names."""
         self._listed = list(map(object_name, self._names.to_pylist(), self.workload_id.tolist()))
         rows = self.rows.tolist()
         workloads = self.workload_row[self.rows].tolist()
@@ -393,7 +381,7 @@ class _LogicalPods:
         return spec
 
     def pod(self, i: int, name: str | None = None) -> tuple[str, Pod]:
-        """(workload annotation, Pod) of logical pod ``i``; ``name`` makes it a clone with a workload of its own."""
+        """Build the workload annotation and Pod of logical pod ``i``, or of its clone ``name``."""
         row = self.rows.item(i)
         workload = self.workload_row.item(row)
         pairing = name or self.workload_name(workload)
@@ -411,7 +399,7 @@ class _LogicalPods:
         return pairing, blank.replaced(metadata=metadata, spec=spec)
 
     def lasting_pod(self, i: int) -> tuple[str, Pod]:
-        """The same without a name, made once and kept: for pods of which all orders have most."""
+        """Return :meth:`pod` without a name, cached because most pods occur in every order."""
         made = self._lasting.get(i)
         if made is None:
             made = self._lasting[i] = self.pod(i)
@@ -420,15 +408,12 @@ class _LogicalPods:
 
 @lru_cache(maxsize=1)
 def _lasting_work(trace: Trace, claims: bool) -> _LogicalPods:
-    """Orders drawn by different seeds are of the very same pods."""
+    """Cache the logical pods, which the orders of all seeds share."""
     return _LogicalPods(trace, "inflate", claims)
 
 
 def _last_attempts(trace: Trace, submit: Array, run: Array) -> Array:
-    """Rows of each logical pod's last attempt, by first submission.
-
-    Changes ``submit`` of those rows to that of the first attempt, and ``run`` to that of the longest.
-    """
+    """Return each logical pod's last attempt, and give it the first ``submit`` and longest ``run``, in place."""
     pods = trace.pods
     keys = (column(pods, "attempt"), column(pods, "index"), column(pods, "workload_id"))
     order = np.lexsort(keys)
@@ -441,7 +426,7 @@ def _last_attempts(trace: Trace, submit: Array, run: Array) -> Array:
 
 
 class _Submissions:
-    """Pods that are submitted together as one object: same workload, shape and time, run times alike known or not.
+    """Groups of pods submitted as one object: those of one workload, shape and time, all with or without run times.
 
     Only ``_members`` and ``_run`` have an entry per pod. The other columns have one per group, in order of arrival.
     """

@@ -20,7 +20,7 @@ Array = np.ndarray[Any, np.dtype[Any]]
 T = TypeVar("T")
 
 MISSING = ("", "-", "--", "na", "n/a", "#n/a", "<na>", "nan", "nat", "null", "none", "<none>", "(null)", "\\n")
-"""Cells without a value, in lower case: what R, pandas, SQL tools, spreadsheets and people write there."""
+"""Spellings of a missing value in R, pandas, SQL tools and spreadsheets, in lower case."""
 _DATE = re.compile(r"\d{4}-\d\d-\d\d|\d{1,2}[./]\d{1,2}[./]\d{4}")
 _SUFFIX = r"([eE][-+]?\d+)?\s*[a-zA-Z%]*$"
 _DECIMAL = {
@@ -52,7 +52,7 @@ class Rows:
     notes: dict[str, list[str]] = field(default_factory=dict)
     """Each inference, with the columns it applies to. Shared with the tables derived from this one."""
     conflicting: frozenset[str] = frozenset()
-    """The keys of columns that are there twice with different values, which is an error only if they are read."""
+    """The keys of duplicate columns with different values. Reading one is an error."""
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -82,7 +82,7 @@ class Rows:
     def check_unique(self, name: str) -> None:
         """Raise InputError if several different columns have this name."""
         if column_key(name) in self.conflicting:
-            raise InputError(f"column {name} is there twice", where=self.where, hint="drop or rename one")
+            raise InputError(f"column {name} occurs twice", where=self.where, hint="drop or rename one")
 
     def note(self, name: str, text: str) -> None:
         """Record an inference about a column."""
@@ -152,7 +152,7 @@ class Rows:
         for row in np.flatnonzero(values != np.trunc(values)):
             raise self.fault(int(row), name, f"{self.written(int(row), name)!r} is not a whole number")
         for row in np.flatnonzero(abs(values) >= 2.0**63):
-            raise self.fault(int(row), name, f"{self.written(int(row), name)} is absurdly large")
+            raise self.fault(int(row), name, f"{self.written(int(row), name)} is implausibly large")
         return values.astype(np.int64), present
 
     def without_totals(self, name: str, amounts: Sequence[str]) -> Rows:

@@ -14,7 +14,7 @@ _Key = tuple[object, ...]
 
 
 class RunTimeHistory:
-    """The run times of completed workloads. It reads no times from the trace, only who submits what."""
+    """The run times of completed workloads. It reads who submits what from the trace, but no times."""
 
     def __init__(self, trace: Trace) -> None:
         pods, workloads, rows = trace.pods, trace.workloads, workload_rows(trace)

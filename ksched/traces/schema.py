@@ -1,8 +1,7 @@
-"""The canonical trace format "ktrace/1": its tables, columns and manifest, as data.
+"""The canonical trace format "ktrace/1".
 
-A trace is a directory with ``manifest.json`` and one Parquet file a table (``nodes.parquet`` ...). All times are
-int64 microseconds from the trace's own zero, quantities are SI (cpu in millicores, memory in bytes) and null
-means unknown: there are no sentinels. The documentation of the format is generated from the columns below.
+A trace is a directory with ``manifest.json`` and one Parquet file per table. Times are int64 microseconds from the
+trace's zero, cpu is in millicores and memory in bytes. Null means unknown; there are no sentinel values.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from ksched.common.options import Options
 
 
 class WorkloadKind(enum.IntEnum):
-    """What submitted the pods; decides which Kubernetes object a replay creates."""
+    """The kind of workload, which selects the Kubernetes object that a replay creates."""
 
     JOB = 0
     TASKGROUP = 1
@@ -32,7 +31,7 @@ class WorkloadKind(enum.IntEnum):
 
 
 class EndState(enum.IntEnum):
-    """How the source says an attempt ended (RUNNING and PENDING: had not, when the source was taken)."""
+    """The final state of an attempt in the source. RUNNING and PENDING had not ended."""
 
     FINISH = 0
     FAIL = 1
@@ -64,7 +63,7 @@ class QosClass(enum.IntEnum):
 
 
 class NodeEventKind(enum.IntEnum):
-    """What happened to a node."""
+    """The kind of a node event."""
 
     ADD = 0
     REMOVE = 1
@@ -80,7 +79,7 @@ class NodeEventKind(enum.IntEnum):
 
 
 class ConstraintOp(enum.IntEnum):
-    """How a node's label must relate to a constraint's values."""
+    """The relation between a node's label and a constraint's values."""
 
     EQ = 0
     NE = 1
@@ -95,7 +94,7 @@ class ConstraintOp(enum.IntEnum):
 
 
 class Quality(enum.IntFlag):
-    """What an importer had to do to a pod's row; ``pods.quality`` is a set of these bits."""
+    """The bits of ``pods.quality``: the corrections that an importer made to a row."""
 
     NO_SUBMIT = 1
     NO_END = 2
@@ -128,7 +127,7 @@ class Column:
 
 @dataclass(frozen=True)
 class TableSchema:
-    """One table: what a row is, its columns in order, and the column its rows are sorted by."""
+    """One table: the meaning of a row, the columns in order, and the sort column."""
 
     name: str
     doc: str
@@ -137,14 +136,14 @@ class TableSchema:
     sorted_by: str | None = None
 
     def column(self, name: str) -> Column:
-        """The column called ``name``; KeyError when the table has none."""
+        """Look up a column, or raise KeyError."""
         for column in self.columns:
             if column.name == name:
                 return column
         raise KeyError(name)
 
     def arrow(self) -> pa.Schema:
-        """The Arrow schema with all columns in canonical order."""
+        """Return the Arrow schema, with all columns in canonical order."""
         return pa.schema([pa.field(c.name, c.type, nullable=c.nullable) for c in self.columns])
 
 
@@ -177,7 +176,7 @@ NODES = TableSchema(
     (
         Column("node_id", I32, "Dense number of the row, in first-seen order.", nullable=False, minimum=0, unique=True),
         Column("name", pa.utf8(), "Node name; a DNS subdomain.", nullable=False, unique=True),
-        _time("t_add", "When the node joined; null: there from the start."),
+        _time("t_add", "When the node joined; null: present from the start."),
         _time("t_remove", "When it left for good; null: never."),
         Column("cpu_milli", F64, "CPU that pods may request.", "millicores", nullable=False, minimum=0),
         Column("memory_b", I64, "Memory that pods may request.", "bytes", minimum=0),
@@ -210,7 +209,7 @@ NODE_EVENTS = TableSchema(
         Column("gpu_count", I16, "New number of GPUs (UPDATE).", "devices", minimum=0),
         Column("key", DICTIONARY, "Label (ATTR_SET, ATTR_DEL), or a taint's `key:effect` (TAINT, UNTAINT)."),
         Column("value", DICTIONARY, "Its new value (ATTR_SET, TAINT)."),
-        Column("synthetic", pa.bool_(), "Made up by the importer, not in the source.", nullable=False),
+        Column("synthetic", pa.bool_(), "Synthesised by the importer, not in the source.", nullable=False),
     ),
     sorted_by="t",
 )
@@ -224,8 +223,8 @@ WORKLOADS = TableSchema(
         Column("user", DICTIONARY, "Who submitted it."),
         Column("tenant", DICTIONARY, "Organisation or subscription of the user."),
         Column("queue", DICTIONARY, "Queue it was submitted to."),
-        Column("app", DICTIONARY, "Application or logical name; repeated submissions of one thing share it."),
-        Column("kind", U8, "What submitted the pods.", nullable=False, values=WorkloadKind),
+        Column("app", DICTIONARY, "Application or logical name; shared by recurring jobs."),
+        Column("kind", U8, "The kind of workload.", nullable=False, values=WorkloadKind),
         Column("parent_id", I64, "Workload this one belongs to.", minimum=0),
         _time("t_submit", "When it was submitted.", nullable=False),
         _time("t_end", "When it ended or was deleted."),
@@ -235,10 +234,10 @@ WORKLOADS = TableSchema(
         Column("preemptible", pa.bool_(), "May be evicted for others."),
         Column("gang_min", I32, "Pods that must start together; 1: none.", "pods", nullable=False, minimum=1),
         Column("n_pods", I32, "Logical pods it has.", "pods", nullable=False, minimum=0),
-        Column("max_per_node", I32, "Most of its pods on one node.", "pods", minimum=1),
+        Column("max_per_node", I32, "Maximum number of its pods per node.", "pods", minimum=1),
         Column("one_per_node", pa.bool_(), "A replay keeps its pods on different nodes, as for a multi-node job."),
-        Column("max_per_rack", I32, "Most of its pods on one rack.", "pods", minimum=1),
-        _time("deadline", "When it should be done."),
+        Column("max_per_rack", I32, "Maximum number of its pods per rack.", "pods", minimum=1),
+        _time("deadline", "Its deadline."),
         Column("requested_runtime_us", I64, "The user's own estimate or limit of the run time.", "us", minimum=0),
         Column("deps", pa.list_(I64), "Workloads that must end first."),
         Column("think_us", I64, "Least time from the end of `deps` to its submission.", "us", minimum=0),
@@ -260,15 +259,15 @@ PODS = TableSchema(
         Column("index", I32, "Index within the workload.", nullable=False, minimum=0),
         Column("role", DICTIONARY, "Role within the workload (worker, ps ...)."),
         Column("attempt", I16, "Attempt number, from 0.", nullable=False, minimum=0),
-        _time("t_submit", "When the pod (this attempt) came to be.", nullable=False),
-        _time("t_eligible", "When it might be scheduled, if later than t_submit."),
+        _time("t_submit", "When this attempt was submitted.", nullable=False),
+        _time("t_eligible", "When it became eligible, if later than t_submit."),
         _time("t_sched", "When the source's scheduler placed it."),
-        _time("t_start", "When it ran."),
+        _time("t_start", "When it started."),
         _time("t_end", "When it ended or was deleted."),
         Column("run_us", I64, "Service demand: how long it runs once started, apart from waits.", "us", minimum=0),
         Column("end_state", U8, "How the attempt ended.", values=EndState),
-        Column("censor_left", pa.bool_(), "Was there before the trace began.", nullable=False),
-        Column("censor_right", pa.bool_(), "Was there when the trace ended.", nullable=False),
+        Column("censor_left", pa.bool_(), "Existed before the trace began.", nullable=False),
+        Column("censor_right", pa.bool_(), "Still existed when the trace ended.", nullable=False),
         Column("cpu_milli", F64, "CPU request.", "millicores", minimum=0),
         Column("cpu_limit", F64, "CPU limit.", "millicores", minimum=0),
         Column("memory_b", I64, "Memory request.", "bytes", minimum=0),
@@ -307,7 +306,7 @@ CONSTRAINTS = TableSchema(
         Column("constraint_set", I32, "The set the row belongs to.", nullable=False, minimum=0),
         Column("key", DICTIONARY, "Label of the node.", nullable=False),
         Column("op", U8, "How the label relates to the values.", nullable=False, values=ConstraintOp),
-        Column("values", pa.list_(pa.utf8()), "What it is compared with."),
+        Column("values", pa.list_(pa.utf8()), "The values to compare with."),
         Column("hard", pa.bool_(), "Required; otherwise preferred.", nullable=False),
     ),
 )
@@ -323,7 +322,7 @@ TEMPLATES = TableSchema(
 
 USAGE = TableSchema(
     "usage",
-    "What nodes, pods or the cluster really used over windows of time.",
+    "Actual usage of nodes, pods or the cluster, by time window.",
     (
         _time("t0", "Start of the window.", nullable=False),
         _time("t1", "End of the window.", nullable=False),
@@ -351,7 +350,7 @@ USAGE = TableSchema(
 
 POD_EVENTS = TableSchema(
     "pod_events",
-    "The source's own log of events, for what folding into attempts loses.",
+    "The source's event log, with the detail that attempts omit.",
     (
         _time("t", "When.", nullable=False),
         Column("seq", I32, "Order in the source.", nullable=False, minimum=0),
@@ -360,7 +359,7 @@ POD_EVENTS = TableSchema(
         Column("node_id", I32, "Row of `nodes`.", minimum=0),
         Column("cpu", F64, "CPU request from now on.", "millicores", minimum=0),
         Column("mem", F64, "Memory request from now on.", "bytes", minimum=0),
-        Column("synthetic", pa.bool_(), "Made up by the importer.", nullable=False),
+        Column("synthetic", pa.bool_(), "Synthesised by the importer.", nullable=False),
     ),
     sorted_by="t",
 )
@@ -372,7 +371,7 @@ PROFILES = TableSchema(
         Column("model", DICTIONARY, "As in `workloads.model`.", nullable=False),
         Column("gpu_model", DICTIONARY, "As in `nodes.gpu_model`.", nullable=False),
         Column("gpus", I16, "Number of GPUs.", "devices", nullable=False, minimum=1),
-        Column("throughput", F64, "Steps a second.", "1/s", nullable=False, minimum=0),
+        Column("throughput", F64, "Steps per second.", "1/s", nullable=False, minimum=0),
     ),
 )
 
@@ -399,14 +398,14 @@ class SourceFile(Options):
 
     @classmethod
     def of(cls, path: Path) -> SourceFile:
-        """The file at ``path`` as it is now."""
+        """Describe the current contents of a file."""
         with path.open("rb") as file:
             digest = hashlib.file_digest(file, "sha256").hexdigest()
         return cls(name=path.name, sha256=digest, bytes=path.stat().st_size)
 
 
 class Manifest(Options):
-    """``manifest.json``: where the tables come from and how to read them."""
+    """``manifest.json``: the provenance and interpretation of the tables."""
 
     schema_version: Literal["ktrace/1"] = Field(default="ktrace/1", description="Version of this format.")
     name: str = Field(description="Short name of the trace.")
@@ -421,10 +420,10 @@ class Manifest(Options):
     time_quality: Literal["exact", "shifted", "phase_unknown", "none"] = Field(
         default="exact", description="What times mean; none: the source has no times, arrival order is arbitrary."
     )
-    cpu_unit: Literal["milli", "normalised"] = Field(default="milli", description="What the source counts CPU in.")
-    cpu_scale: float = Field(default=1.0, description="What CPU of the source was multiplied by.")
-    mem_unit: Literal["bytes", "normalised"] = Field(default="bytes", description="What the source counts memory in.")
-    mem_scale: float = Field(default=1.0, description="What memory of the source was multiplied by.")
+    cpu_unit: Literal["milli", "normalised"] = Field(default="milli", description="The source's CPU unit.")
+    cpu_scale: float = Field(default=1.0, description="The factor applied to the source's CPU.")
+    mem_unit: Literal["bytes", "normalised"] = Field(default="bytes", description="The source's memory unit.")
+    mem_scale: float = Field(default=1.0, description="The factor applied to the source's memory.")
     replay_mode: ReplayMode = Field(default="timestamp", description="The mode a replay should use.")
     columns: dict[str, str] = Field(
         default_factory=dict, description="The source column and unit of each imported field."
@@ -439,10 +438,8 @@ class Manifest(Options):
     unknown_values: dict[str, int] = Field(
         default_factory=dict, description="Values the importer does not know and left empty, with their rows."
     )
-    edits: tuple[str, ...] = Field(
-        default=(), description="What was done to the trace since (`ksched traces edit`), in this order."
-    )
-    importer: str = Field(default="ksched", description="What read the source.")
+    edits: tuple[str, ...] = Field(default=(), description="The edits applied by `ksched traces edit`, in order.")
+    importer: str = Field(default="ksched", description="The importer's name.")
     importer_version: str = Field(default="1", description="Its version.")
     generator: dict[str, Any] | None = Field(default=None, description="Configuration of a generated trace.")
     rows: dict[str, int] = Field(default_factory=dict, description="Rows per table.")

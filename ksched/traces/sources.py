@@ -1,4 +1,4 @@
-"""Where traces come from: a directory, a trace that ships with ksched, or a public data set's own files."""
+"""Find traces by directory, by shipped name, or in the raw files of a public data set."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
 DATA_VARIABLE = "KSCHED_DATA"
 PATH_VARIABLE = "KSCHED_TRACES"
 ARCHIVES = ("*.tar", "*.tar.*", "*.tgz", "*.zip", "*.7z")
-OWN_FILES = "a table of jobs becomes a trace with `ksched traces import FILE`"
+OWN_FILES = "convert a job table with `ksched traces import FILE`"
 
 
 @dataclass(frozen=True)
 class TraceSource:
-    """A trace that :func:`load_trace` finds: the name to load it by, what it is, and where it is."""
+    """The name, description and path of a trace that :func:`load_trace` can find."""
 
     name: str
     description: str
@@ -72,14 +72,14 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
     known = [s.name for s in available_traces(data)]
     if path.name != text:
         named = f"there is a trace of that name: write name: {path.name}" if path.name in known else _beside(path)
-        raise InputError("there is no such folder with a trace", where=text, hint=named or "see `ksched traces list`")
+        raise InputError("no such trace directory", where=text, hint=named or "see `ksched traces list`")
     close = nearest(text, known)
     hint = f"did you mean {close}?" if close else _beside(path) or "known: " + (", ".join(known) or "none")
     raise InputError("no such trace directory, and no trace of that name", where=text, hint=hint)
 
 
 def read_format(name: str, variant: str = "", data: Path | None = None) -> Trace:
-    """The trace ``variant`` of a public format; "" is the only one there is."""
+    """Read one trace of a public format. An empty ``variant`` selects the only one."""
     reader, folder = trace_format(name), data_folder(data, name)
     if folder.is_file():
         refuse_known_file(folder, name)
@@ -95,20 +95,20 @@ def read_format(name: str, variant: str = "", data: Path | None = None) -> Trace
 
 
 def _nothing_found(reader: TraceFormat, folder: Path) -> InputError:
-    """Why a folder holds none of a format's files: it is missing, they are packed, or others are expected."""
+    """Explain why a folder has none of a format's files."""
     if not folder.exists():
         return InputError("there is no such folder", where=str(folder))
     packed = [path.name for pattern in ARCHIVES for place in ("", "*/") for path in folder.glob(place + pattern)]
     hint = f"{reader.title}: expected {reader.files or 'others'}"
     if folder.is_dir():
-        hint += " in it, in its folders or in those of its folder traces"
+        hint += " in it, its subfolders or those of traces/"
     if packed:
-        hint += f"; unpack {sorted(packed)[0]} first, if it is that"
+        hint += f"; unpack {sorted(packed)[0]} first if it holds them"
     return InputError(f"there are no files of {reader.name}", where=str(folder), hint=hint)
 
 
 def _beside(path: Path) -> str | None:
-    """The trace in the same folder whose name is most like that of ``path``."""
+    """Suggest the trace with the most similar name in the same folder."""
     close = nearest(path.name, [manifest.parent.name for manifest in path.parent.glob(f"*/{MANIFEST}")])
     return f"did you mean {path.with_name(close)}?" if close else None
 
@@ -146,7 +146,7 @@ def available_traces(data: Path | None = None) -> list[TraceSource]:
 
 
 def trace_folders() -> list[Path]:
-    """Folders searched for named traces: $KSCHED_TRACES, ./traces, the repository's, the installed package's."""
+    """List the folders searched for named traces: $KSCHED_TRACES, ./traces, the repository's and the package's."""
     return list(dict.fromkeys(folder.resolve() for folder in _candidates() if folder.is_dir()))
 
 
@@ -162,7 +162,7 @@ def _candidates() -> Iterator[Path]:
 
 
 def data_folder(data: Path | None, name: str | None = None) -> Path:
-    """``data``, else $KSCHED_DATA; InputError when neither is given."""
+    """Return ``data`` or else $KSCHED_DATA. Raise InputError if neither is set."""
     if data is not None:
         return data
     value = os.environ.get(DATA_VARIABLE)

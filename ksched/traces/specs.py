@@ -1,8 +1,4 @@
-"""Kubernetes pod specs from trace rows: one PodSpec object per distinct shape.
-
-A shape is everything of a pod's row that goes into its spec. Traces have millions of pods and hundreds of shapes,
-so each spec is built once and shared by all its pods.
-"""
+"""Build one shared PodSpec for each shape: each distinct combination of the columns that go into a spec."""
 
 from __future__ import annotations
 
@@ -57,8 +53,7 @@ Array = np.ndarray[Any, np.dtype[Any]]
 class Shapes:
     """The distinct pod shapes of a trace.
 
-    ``code`` is int32[rows of pods]: which shape each row has; ``first`` the first row of each shape, ``count`` its
-    rows. :meth:`spec` gives the shape's PodSpec, the same object each time.
+    ``code`` int32[pods] is each row's shape. ``first`` is each shape's first row, and ``count`` its number of rows.
     """
 
     def __init__(self, trace: Trace) -> None:
@@ -129,7 +124,7 @@ class Shapes:
         except ValidationError as error:
             fault = error.errors()[0]
             place = ".".join(str(part) for part in fault["loc"])
-            text = f"row {row + 1} makes no valid pod spec: {place}: {fault['msg']}"
+            text = f"row {row + 1} is not a valid pod spec: {place}: {fault['msg']}"
             raise InputError(text, where=f"{self._trace.where}: pods") from None
 
     def _affinity(self, pod: Mapping[str, Any], of_template: dict[str, Any]) -> dict[str, Any]:
@@ -163,7 +158,7 @@ def shapes_of(trace: Trace) -> Shapes:
 
 
 def _shape_keys(trace: Trace, priority: tuple[Array, Array]) -> Array:
-    """int64[n], equal where rows have the same shape."""
+    """Label the rows so that those with the same shape are equal."""
     pods = trace.pods
     parts = [_codes(column(pods, name), valid(pods, name)) for name in _NUMERIC if pods[name].null_count < len(pods)]
     parts.append(_codes(*priority))
@@ -194,7 +189,7 @@ def _text_codes(texts: pa.Array) -> Array:
 
 
 def _priorities(trace: Trace) -> tuple[Array, Array]:
-    """(priority, known) per pod row: the pod's own, else its workload's."""
+    """Return (priority, known) per pod: its own, or else its workload's."""
     pods, workloads = trace.pods, trace.workloads
     rows = workload_rows(trace)
     own, has_own = column(pods, "priority"), valid(pods, "priority")
@@ -203,7 +198,7 @@ def _priorities(trace: Trace) -> tuple[Array, Array]:
 
 
 def workload_rows(trace: Trace) -> Array:
-    """int64[rows of pods]: the row of ``workloads`` each pod belongs to."""
+    """Return each pod's row in ``workloads``."""
     ids = column(trace.workloads, "workload_id")
     order = np.argsort(ids, kind="stable")
     return np.asarray(order[np.searchsorted(ids[order], column(trace.pods, "workload_id"))])
@@ -233,7 +228,7 @@ def _resources(pod: Mapping[str, Any]) -> dict[str, dict[str, str]]:
 
 
 def _constraint_terms(trace: Trace) -> dict[int, tuple[list[dict[str, Any]], list[dict[str, Any]]]]:
-    """(required, preferred) node selector requirements by constraint set."""
+    """Collect the required and preferred node selector requirements of each constraint set."""
     table = trace.table("constraints")
     sets: dict[int, tuple[list[dict[str, Any]], list[dict[str, Any]]]] = {}
     for row, entry in enumerate(table.to_pylist() if table is not None else ()):

@@ -1,4 +1,4 @@
-"""When a trace begins and ends, and what it leaves open about how long its pods run."""
+"""The start and end of a trace, and its censored run times."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def first_submission(trace: Trace) -> int:
-    """When the first pod comes (us): virtual time 0 of a replay by timestamp."""
+    """Return the first submission (us), which is virtual time 0 in a timestamp replay."""
     return int(column(trace.pods, "t_submit").min(initial=2**63 - 1)) if trace.pods.num_rows else 0
 
 
 def last_time(trace: Trace) -> int:
-    """The trace's end as its manifest says, else the last time that is known of any pod (us)."""
+    """Return the trace's end (us): the manifest's, or else the last known time of any pod."""
     if trace.manifest.t_end_us:
         return trace.manifest.t_end_us
     pods = trace.pods
@@ -30,10 +30,10 @@ def last_time(trace: Trace) -> int:
 
 
 def cut_off(trace: Trace) -> tuple[Array, Array]:
-    """Pods of which neither run time nor end is known, services apart, bool[n], and how long they ran at least (us).
+    """Mark the pods, other than services, with neither run time nor end, and return their least run times (us).
 
-    That is from their start, else their submission, to the end of the trace: they were there then. Where it says of no
-    pod how long it ran, and does not go on after the last submission, there is nothing to go by: no pod is cut off.
+    These last from the start, or else the submission, to the end of the trace. No pod is marked if the trace has no
+    run times and ends at its last submission.
     """
     pods = trace.pods
     open_end = ~(valid(pods, "run_us") | valid(pods, "t_end"))

@@ -1,8 +1,4 @@
-"""A trace in memory and on disk: reading, writing and the hash of its content.
-
-Tables are read when first asked for and checked as they are read. Files are written without anything that
-changes from one write to the next, and only when complete.
-"""
+"""Read, write and hash traces. Tables are loaded and validated on first use, and written atomically."""
 
 from __future__ import annotations
 
@@ -29,11 +25,7 @@ _LONG_TABLE = 50_000
 
 
 class Trace:
-    """A workload trace: ``manifest`` and tables (pyarrow, canonical columns; see ``ksched.traces.schema``).
-
-    ``where`` names its origin in messages. Tables are loaded on first use; a table the trace does not have is
-    None from :meth:`table`.
-    """
+    """A workload trace: a ``manifest`` and Arrow tables in the canonical format. ``where`` names it in messages."""
 
     def __init__(self, manifest: Manifest, where: str, load: Callable[[str], pa.Table | None]) -> None:
         self.manifest = manifest
@@ -44,7 +36,7 @@ class Trace:
 
     @classmethod
     def from_tables(cls, manifest: Manifest, tables: Mapping[str, pa.Table], where: str) -> Trace:
-        """A trace of tables in memory, checked as if read from a file; empty optional tables are left out."""
+        """Build and validate a trace from tables in memory. Empty optional tables are dropped."""
         done = {}
         for name, table in tables.items():
             if table.num_rows or TABLES[name].required:
@@ -66,7 +58,7 @@ class Trace:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What its import inferred, changed or left out, as ``ksched traces import`` prints it."""
+        """What its import inferred, changed or dropped, as ``ksched traces import`` prints it."""
         return self.manifest.import_notes()
 
     @property
@@ -85,7 +77,7 @@ class Trace:
         return self._required("pods")
 
     def table(self, name: str) -> pa.Table | None:
-        """Any table by name, None when the trace lacks it."""
+        """Return a table by name; None if the trace lacks it."""
         if name not in self._tables:
             self._tables[name] = self._load(name)
         return self._tables[name]
@@ -95,7 +87,7 @@ class Trace:
         self._tables = {}
 
     def tables(self) -> dict[str, pa.Table]:
-        """All tables the trace has, in the schema's order."""
+        """Return all tables of the trace, in the schema's order."""
         return {name: table for name in TABLES if (table := self.table(name)) is not None}
 
     @property
@@ -117,7 +109,7 @@ class Trace:
 
 
 def column(table: pa.Table, name: str, null: float = 0) -> np.ndarray[Any, Any]:
-    """A numeric column as a numpy array of its own type, null replaced by ``null``."""
+    """Convert a numeric column to a NumPy array of its own type, replacing nulls with ``null``."""
     chunked = table.column(name)
     if chunked.null_count:
         chunked = pc.fill_null(chunked, pa.scalar(null, chunked.type))
@@ -125,7 +117,7 @@ def column(table: pa.Table, name: str, null: float = 0) -> np.ndarray[Any, Any]:
 
 
 def valid(table: pa.Table, name: str) -> np.ndarray[Any, Any]:
-    """bool[n]: where the column has a value."""
+    """Return the mask of a column's non-null values."""
     return np.asarray(table.column(name).is_valid().to_numpy())
 
 
@@ -133,31 +125,31 @@ def valid(table: pa.Table, name: str) -> np.ndarray[Any, Any]:
 
 
 def read_trace(directory: Path) -> Trace:
-    """The trace in ``directory``, required tables checked; InputError names file, column and row of a fault."""
+    """Read a trace and validate its required tables. An InputError names the file, column and row."""
     manifest = read_manifest(directory)
 
     def load(name: str) -> pa.Table | None:
         path = directory / f"{name}.parquet"
         if not path.is_file():
             if name in REQUIRED or name in manifest.rows:
-                raise InputError(f"table {name} is missing", where=str(path), hint="a trace is a whole directory")
+                raise InputError(f"table {name} is missing", where=str(path), hint="copy the whole trace directory")
             return None
         return _read_table(path, TABLES[name])
 
     trace = Trace(manifest, str(directory), load)
     small = {n: t for n in (*REQUIRED, "constraints", "templates") if (t := trace.table(n)) is not None}
     check_references(small, str(directory))
-    # Reading and checking a long trace takes for a moment twice the memory that its tables keep.
+    # Reading and checking a long trace leaves large temporary allocations.
     pa.default_memory_pool().release_unused()
     return trace
 
 
 def read_manifest(directory: Path) -> Manifest:
-    """The manifest of the trace in ``directory``."""
+    """Read the manifest of the trace in ``directory``."""
     path = directory / MANIFEST
     if not path.is_file():
         hint = "see `ksched traces list`"
-        raise InputError(f"no trace here: there is no {MANIFEST}", where=str(directory), hint=hint)
+        raise InputError(f"not a trace: there is no {MANIFEST}", where=str(directory), hint=hint)
     document = read_document(path, "manifest of a trace")
     if not isinstance(document.data, dict):
         raise InputError(
@@ -265,7 +257,7 @@ def _write_table(table: pa.Table, schema: TableSchema, path: Path) -> None:
 
 
 def content_hash(tables: Mapping[str, pa.Table]) -> str:
-    """sha256 (hex) over names, types and values of all columns that hold any value."""
+    """Compute the hex SHA-256 of the names, types and values of all columns that are not entirely null."""
     digest = hashlib.sha256(b"ktrace/1")
     for name in sorted(tables):
         table = tables[name]

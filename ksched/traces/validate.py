@@ -1,7 +1,4 @@
-"""Makes Arrow tables conform to the schema, or says which file, column and row does not.
-
-Rows are counted from 1 in messages, as a reader of the file would.
-"""
+"""Validate Arrow tables against the trace schema. Errors name the file, column and row, counted from 1."""
 
 from __future__ import annotations
 
@@ -19,14 +16,13 @@ from ksched.traces.schema import Column, TableSchema
 
 EXTENSION_PREFIX = "x_"
 PANDAS_INDEX = re.compile(r"__index_level_\d+__|level_\d+|index|Unnamed: \d+")
-"""Names under which pandas saves the numbers of a frame's rows as a column."""
+"""The column names under which pandas saves an index."""
 
 
 def conform(table: pa.Table, schema: TableSchema, where: str) -> pa.Table:
-    """``table`` with the schema's columns, types and order, every value checked; InputError otherwise.
+    """Cast and validate a table, and sort it stably by the schema's sort column. Raise InputError if it is invalid.
 
-    Absent nullable columns become null, columns named ``x_...`` are kept behind the others (a user's own), rows
-    are sorted (stably) by the schema's sort column.
+    Absent nullable columns become null. Custom columns, named ``x_...``, are kept after the others.
     """
     known = {column.name for column in schema.columns}
     table = table.select([name for name in table.column_names if name in known or not PANDAS_INDEX.fullmatch(name)])
@@ -50,7 +46,7 @@ def conform(table: pa.Table, schema: TableSchema, where: str) -> pa.Table:
 
 
 def check_references(tables: Mapping[str, pa.Table], where: str) -> None:
-    """The rules between columns and tables; InputError naming table, column and row."""
+    """Validate the constraints between columns and tables. An InputError names the table, column and row."""
     pods, workloads, nodes = tables["pods"], tables["workloads"], tables["nodes"]
     limits.NODES.check(pc.sum(nodes["count"]).as_py() or 0, where)
     limits.PODS.check(len(pods), where)
@@ -71,7 +67,7 @@ def _check_names(table: pa.Table, schema: TableSchema, where: str) -> None:
     seen: set[str] = set()
     for name in table.column_names:
         if name in seen:
-            raise InputError(f"column {name} is there twice", where=where)
+            raise InputError(f"column {name} occurs twice", where=where)
         seen.add(name)
         if name not in known and not name.startswith(EXTENSION_PREFIX):
             close = nearest(name, known)
@@ -126,7 +122,7 @@ def _castable(source: pa.DataType, target: pa.DataType) -> bool:
 
 
 def _is_map(source: pa.DataType, values: pa.DataType) -> bool:
-    """Whether the type holds names and values: a map, or what other tools make of one (:func:`_pairs`)."""
+    """Return whether the type is a map, or another tool's encoding of one (:func:`_pairs`)."""
     if pa.types.is_map(source):
         return _castable(source.item_type, values)
     if pa.types.is_struct(source):
@@ -144,7 +140,7 @@ def _is_list_of(source: pa.DataType, values: pa.DataType) -> bool:
 
 
 def _pairs(value: Any) -> list[tuple[str, Any]] | None:
-    """A map as pandas saves it (a list of pairs, or a struct of a dict's keys) or Polars (a list of key and value)."""
+    """Decode a map saved by pandas (a list of pairs, or a struct) or Polars (a list of key and value)."""
     if value is None:
         return None
     if isinstance(value, dict):
@@ -178,7 +174,7 @@ def _check_values(array: pa.Array, column: Column, where: str) -> None:
         values = array.fill_null(column.minimum).to_numpy(zero_copy_only=False)
         text = "is negative" if column.minimum == 0 else f"is below {column.minimum}"
         if column.name == "run_us":
-            text += ": leave an end that the source does not know (0 in many) empty, and give local times their zone"
+            text += ": leave an unknown end (often written as 0) empty, and give local times their zone"
         _reject(values < column.minimum, array, column, where, text)
     if column.maximum is not None:
         values = array.fill_null(column.maximum).to_numpy(zero_copy_only=False)
@@ -187,7 +183,7 @@ def _check_values(array: pa.Array, column: Column, where: str) -> None:
         codes = np.array([int(v) for v in column.values])
         values = array.fill_null(int(codes[0])).to_numpy(zero_copy_only=False)
         names = ", ".join(f"{v.value} {v.name}" for v in column.values)
-        _reject(~np.isin(values, codes), array, column, where, f"is none of {names}")
+        _reject(~np.isin(values, codes), array, column, where, f"is not one of {names}")
     if column.unique:
         _check_unique(array, column, where)
 
@@ -220,7 +216,7 @@ def _refer(table: pa.Table, column: str, other: pa.Table, key: str, where: str, 
     missing = np.flatnonzero(pc.and_(values.is_valid(), pc.invert(known)).to_numpy())
     if len(missing):
         row = int(missing[0])
-        raise _bad(where, name, column, row, f"{values[row].as_py()} is in no row of {other_name}")
+        raise _bad(where, name, column, row, f"{values[row].as_py()} is not in table {other_name}")
 
 
 def _check_keys(pods: pa.Table, where: str) -> None:
@@ -240,7 +236,7 @@ def _check_gpus(pods: pa.Table, where: str) -> None:
     count, milli = (pods.column(c).to_numpy() for c in ("gpu_count", "gpu_milli"))
     for bad, text in (
         ((count == 0) & (milli != 0), "a pod without GPUs has gpu_milli 0"),
-        ((count > 0) & (milli == 0), "a pod with GPUs asks for at least 1 thousandth of each"),
+        ((count > 0) & (milli == 0), "a pod with GPUs requests at least 1 thousandth of each"),
         ((count > 1) & (milli < 1000), "a share (below 1000) is of one GPU, so gpu_count must be 1"),
     ):
         if bad.any():

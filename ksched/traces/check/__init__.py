@@ -1,8 +1,4 @@
-"""Faults and oddities of a trace that a reader of its results should know.
-
-A finding has a stable code, a severity, a sentence with the numbers in it and the numbers themselves. ``error``:
-results on this trace would be wrong; ``warning``: they may mislead; ``info``: worth knowing.
-"""
+"""Validate a trace. A finding is an ``error`` if results would be wrong, and a ``warning`` if they may mislead."""
 
 from __future__ import annotations
 

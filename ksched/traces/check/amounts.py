@@ -1,4 +1,4 @@
-"""Requests that are missing or nothing, and numbers that look as if read in the wrong unit."""
+"""Check for missing or zero requests, and for values in the wrong unit."""
 
 from __future__ import annotations
 
@@ -16,39 +16,39 @@ SCALES = {
     "memory": {1024: "KiB", 1 << 20: "MiB", 1 << 30: "GiB"},
     "gpu": {100: "percent of a GPU", 1000: "thousandths of a GPU"},
 }
-"""What a source may count in, by how much too large its numbers are when taken for cores, bytes or GPUs."""
+"""Possible source units, by the factor between them and cores, bytes or GPUs."""
 TOO_LARGE = 0.1
-"""The share of pods above every node from which a wrong unit is likely, if all ask for multiples of ROUND_CORES."""
+"""The share of oversized pods that suggests a wrong unit, if all request multiples of ROUND_CORES."""
 ROUND_CORES = 5000
 LEAST = {"cpu": (10, "cores read as millicores"), "memory": (1 << 20, "MiB or GiB read as bytes")}
-"""Below this no program runs."""
+"""The smallest plausible requests."""
 CENTURY_US = 100 * 366 * 86_400 * 10**6
 
 Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def missing(trace: Trace) -> Iterator[Finding]:
-    """Pods whose requests the source does not know."""
+    """Find pods with unknown requests."""
     for name, (count, text) in missing_requests(trace).items():
         yield Finding("missing-request", "warning", text, {name: count})
 
 
 def nothing(trace: Trace) -> Iterator[Finding]:
-    """Pods that ask for no CPU at all."""
+    """Find pods that request no CPU."""
     asked = requests(trace)
     none = (asked["cpu"] == 0) & valid(trace.pods, "cpu_milli")
     if none.any():
         empty = none & (asked["memory"] == 0) & (asked["gpu"] == 0)
         text = (
-            f"{int(none.sum()):,} of {len(none):,} pods ask for 0 CPU, {int(empty.sum()):,} of them for nothing; "
-            f"the first is {pod_row(trace, int(none.argmax()))}: they fill pod slots only, so packing looks better "
+            f"{int(none.sum()):,} of {len(none):,} pods request no CPU, {int(empty.sum()):,} of them no resource; "
+            f"the first is {pod_row(trace, int(none.argmax()))}: they use only pod slots, so packing looks better "
             "than it is"
         )
         yield Finding("zero-request", "warning", text, {"pods": int(none.sum()), "nothing": int(empty.sum())})
 
 
 def units(trace: Trace) -> Iterator[Finding]:
-    """Requests a round factor above what any node has, or far below what any program needs."""
+    """Find requests that exceed every node by a round factor, or are implausibly small."""
     nodes = trace.nodes
     largest = {
         "cpu": int(column(nodes, "cpu_milli").max(initial=0)),
@@ -64,24 +64,24 @@ def units(trace: Trace) -> Iterator[Finding]:
         likely = above > 0.5 or (above >= TOO_LARGE and resource == "cpu" and not (asked % ROUND_CORES).any())
         if likely and scale is not None:
             text = (
-                f"{above:.0%} of the pods with {resource} ask for more of it than any node has, and a {scale:,}th "
-                f"would fit: does the source count in {SCALES[resource][scale]}?"
+                f"{above:.0%} of the pods with {resource} request more than any node has, but 1/{scale:,} of it "
+                f"would fit: is the source's unit {SCALES[resource][scale]}?"
             )
             yield Finding("unit", "warning", text, {"share": above, "factor": scale})
         elif resource in LEAST and asked.max() < LEAST[resource][0]:
-            text = f"no pod asks for more than {int(asked.max())} {'m' if resource == 'cpu' else 'bytes'} of {resource}"
+            text = f"no pod requests more than {int(asked.max())} {'m' if resource == 'cpu' else 'bytes'} of {resource}"
             yield Finding("unit", "warning", f"{text}: {LEAST[resource][1]}?", {"largest": int(asked.max())})
 
 
 def time_unit(trace: Trace) -> Iterator[Finding]:
-    """A trace that is over within a second, or lasts a century."""
+    """Warn if the trace spans less than a second or more than a century."""
     start, end, known = lifetimes(trace)
     if trace.manifest.time_quality == "none" or not known.any():
         return
     span = int(end.max() - start.min())
     if 0 < span < 10**6 and len(start) > 1:
-        text = f"the whole trace spans {span / 1e6:.3g} s: its times are microseconds; were seconds taken for them?"
+        text = f"the whole trace spans {span / 1e6:.3g} s: were seconds read as microseconds?"
         yield Finding("time-unit", "warning", text, {"span_s": span / 1e6})
     elif span > CENTURY_US:
-        text = f"the trace spans {span / CENTURY_US * 100:,.0f} years: were nanoseconds taken for microseconds?"
+        text = f"the trace spans {span / CENTURY_US * 100:,.0f} years: were nanoseconds read as microseconds?"
         yield Finding("time-unit", "warning", text, {"span_s": span / 1e6})

@@ -1,4 +1,4 @@
-"""How much the pods ask for, against what the nodes have."""
+"""Check demand against capacity."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from ksched.traces.specs import priority_classes
 from ksched.traces.trace import Trace, column
 
 ENOUGH = 0.9
-"""The share of the scarcest resource at which advice to raise the load aims."""
+"""The peak load that the advice to raise the load aims at."""
 UNEVEN = 1.2
-"""How much more than of the whole cluster must be asked of some nodes to be said."""
+"""The factor by which the load on some nodes must exceed the cluster's to be reported."""
 UNITS = {"cpu": (1000, "cores"), "memory": (1 << 30, "GiB"), "gpu": (1000, "GPUs"), "pods": (1, "pods")}
 Scheduler = Callable[[Sequence[PodSpec], Sequence[Node]], Sequence[bool]]
 """Decides whether each pod fits any of the empty nodes."""
 
 
 def offered(trace: Trace) -> Iterator[Finding]:
-    """How much of the cluster is demanded at once, were every pod to start when it is submitted."""
+    """Report the peak and mean load if every pod started on submission."""
     if trace.manifest.time_quality == "none":
         yield Finding("no-times", "info", "the source has no times: replay in mode inflate or snapshot only")
         return
@@ -37,7 +37,7 @@ def offered(trace: Trace) -> Iterator[Finding]:
     curves = offered_load(trace, feasible)
     if not len(curves["pods"].times):
         if not feasible.any():
-            return  # said by another finding
+            return  # reported by another finding
         yield Finding("no-lifetimes", "warning", "no pod has a run time or an end: load over time is unknown")
         return
     peaks = _fractions(trace, {r: curves[r].peak for r in RESOURCES})
@@ -47,7 +47,7 @@ def offered(trace: Trace) -> Iterator[Finding]:
     numbers = {f"peak_{r}": float(curves[r].peak) / UNITS[r][0] for r in (*RESOURCES, "pods")}
     numbers |= {f"peak_{r}_fraction": x for r, x in peaks.items()}
     levels = ", ".join(f"{_amount(r, curves[r].peak)} ({peaks[r]:.1%})" for r in RESOURCES if r in peaks)
-    text = f"replayed by timestamp at most {_amount('pods', curves['pods'].peak)} run at once, asking for {levels}"
+    text = f"replayed by timestamp at most {_amount('pods', curves['pods'].peak)} run at once, requesting {levels}"
     found = room(trace)
     if found.always:
         factor = max(ENOUGH / max(peaks[scarce], 0.001), 1.5)
@@ -55,7 +55,7 @@ def offered(trace: Trace) -> Iterator[Finding]:
         who = "no pod" if feasible.all() else "no pod that fits a node"
         text += (
             f": the load peaks at about {percent:g} % of the cluster's {scarce}, {who} ever waits and "
-            "every policy will tie in waiting times and in what runs; use mode inflate, or raise the load: "
+            "all policies will tie in wait and completed jobs; use mode inflate, or raise the load: "
             f"ksched traces edit --load {factor:.2g}"
         )
         yield Finding("low-load", "warning", text, numbers)
@@ -66,11 +66,11 @@ def offered(trace: Trace) -> Iterator[Finding]:
 
 
 def _first_wait(trace: Trace, found: Room, peak: float) -> str:
-    """Why pods wait although the cluster as a whole is not full."""
+    """Explain why pods wait although the cluster is not full."""
     if found.row is None or peak > 1:
         return ""
-    what = {"pods": "one pod slot", "": "room for all it asks"}.get(found.short, f"enough {_said(found.short)}")
-    return f"; still pods may wait: placed {found.packing}, {pod_row(trace, found.row)} finds none with {what} free"
+    what = {"pods": "one pod slot", "": "all its requests"}.get(found.short, f"enough {_said(found.short)}")
+    return f"; pods may still wait: placed {found.packing}, {pod_row(trace, found.row)} finds none with {what} free"
 
 
 def _said(resource: str) -> str:
@@ -82,8 +82,8 @@ def _pod_slots(trace: Trace, peak: int, found: Room, others: float) -> Iterator[
     slots = int(cluster.room[:, cluster.resources.index("pods")] @ cluster.count)
     if found.short == "pods" or (peak > slots and peak > slots * others):
         text = (
-            f"pod slots are short, not cpu or memory: up to {peak:,} pods at once for {slots:,} slots; a node has 110 "
-            "unless max_pods, in table nodes or the options of the replay, says otherwise"
+            f"pod slots are the bottleneck: up to {peak:,} pods at once for {slots:,} slots; a node has 110 "
+            "unless max_pods is set in the node table or the replay options"
         )
         yield Finding("pod-slots", "warning", text, {"pods": peak, "slots": slots})
 
@@ -92,7 +92,7 @@ def _overload(trace: Trace, curves: Mapping[str, Curve]) -> Iterator[Finding]:
     last = int(column(trace.pods, "t_submit").max(initial=0))
     for resource, mean in _fractions(trace, {r: _mean_until(curves[r], last) for r in RESOURCES}).items():
         if mean > 1:
-            text = f"on average {mean:.2f} of all {resource} is asked for while pods arrive: the queue only grows"
+            text = f"the mean offered load on {resource} is {mean:.2f} while pods arrive: the queue only grows"
             yield Finding("overload", "warning", text, {f"mean_{resource}": mean})
 
 
@@ -112,19 +112,19 @@ def _amount(resource: str, value: float) -> str:
 
 
 def in_all(trace: Trace) -> Iterator[Finding]:
-    """All pods' requests over capacity: what a snapshot or an inflation starts from."""
+    """Report total requests over capacity, which modes snapshot and inflate start from."""
     asked = {r: float(values.sum()) for r, values in requests(trace).items()}
     ratios = _fractions(trace, asked)
     listed = ", ".join(f"{r} {x:.2f} ({_amount(r, asked[r])})" for r, x in ratios.items())
-    yield Finding("demand", "info", f"all pods together ask for, relative to capacity: {listed}", ratios)
+    yield Finding("demand", "info", f"total requests relative to capacity: {listed}", ratios)
     for resource, capacity in capacities(trace).items():
         if asked[resource] and not capacity:
-            text = f"pods ask for {_amount(resource, asked[resource])} and no node has any {resource}"
+            text = f"pods request {_amount(resource, asked[resource])} and no node has any {resource}"
             yield Finding("no-capacity", "error", text, {"demand": asked[resource]})
 
 
 def of_some_nodes(trace: Trace) -> Iterator[Finding]:
-    """More asked of the nodes that some pods are bound to (a GPU model, a partition, a size) than those have."""
+    """Find overloaded subsets of nodes, such as a GPU model or partition that some pods require."""
     cluster = empty_cluster(trace)
     rows, start, end = stays(trace)
     if trace.manifest.time_quality == "none":
@@ -133,7 +133,7 @@ def of_some_nodes(trace: Trace) -> Iterator[Finding]:
     running = Intervals(start, end)
     sets, group = np.unique(cluster.takes, axis=0, return_inverse=True)
     group = group.reshape(-1)
-    # Of what all can use a share is asked by pods that could go elsewhere, so only those inside a set count.
+    # Pods that can also run elsewhere are not counted against a set of nodes.
     whole = cluster.room.T @ cluster.count
     overall = [running.held(cluster.asked[code, r]).peak / max(whole[r], 1) for r in range(len(cluster.resources))]
     found: list[tuple[float, int, int]] = []
@@ -157,7 +157,7 @@ def of_some_nodes(trace: Trace) -> Iterator[Finding]:
         )
         text = (
             f"pods that need {wanted_labels(spec) or amounts} can use {int(cluster.count[sets[number]].sum())} "
-            f"nodes and ask at once for {-peak:.0%} of their {_said(name)}, all pods for {overall[r]:.0%} of all: they "
+            f"nodes, with a peak {_said(name)} load of {-peak:.0%} against {overall[r]:.0%} overall: they "
             "wait while other nodes idle"
         )
         yield Finding("scarce-nodes", "warning", text, {"peak": -peak, "overall": float(overall[r])})
@@ -178,7 +178,7 @@ def infeasible(trace: Trace, scheduler: Scheduler | None = None) -> Iterator[Fin
     if not cluster.kinds:
         joining = [change for change in node_changes(trace) if change.action == "join"]
         first = joining[0].time_ns / 1e9 if joining else 0.0
-        text = "no node is there when the first pod comes, "
+        text = "no node exists when the first pod arrives, "
         text += f"the first joins {first:,.0f} s later" if joining else "nor later"
         yield Finding("no-nodes", "error", text, {"first_s": first})
         return

@@ -24,10 +24,10 @@ _CORDON = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 
 
 class EmptyCluster:
-    """The kinds of nodes at the start of a trace, or among others (S shapes of pods, K kinds, R resources).
+    """The kinds of nodes in an empty cluster, for S pod shapes, K kinds and R resources.
 
-    ``kinds`` has a node of each, ``kind`` int[nodes] which each node is, ``room`` int64[K, R] what each offers of
-    ``resources``, ``asked`` int64[S, R] what the shapes ask for, ``takes`` bool[S, K] which kind takes which shape.
+    ``kinds`` has one node of each, and ``kind`` int[nodes] each node's kind. ``room`` int64[K, R] is their capacity of
+    ``resources``, ``asked`` int64[S, R] the requests, and ``takes`` bool[S, K] whether a shape fits a kind.
     """
 
     def __init__(self, trace: Trace, nodes: Sequence[Node] | None = None) -> None:
@@ -100,19 +100,19 @@ def obstacle(spec: PodSpec, nodes: Sequence[Node]) -> str:
     for name, value in asked.items():
         most = max((allocatable_amounts(node.status).get(name, 0) for node in nodes), default=0)
         if value > most:
-            return f"asks for {name} {shown(name, value)}, no node has more than {shown(name, most)}"
+            return f"requests {name} {shown(name, value)}, no node has more than {shown(name, most)}"
     amounts = ", ".join(f"{name} {shown(name, value)}" for name, value in asked.items() if value)
     wanted = wanted_labels(spec)
     selected = [node for node in nodes if _selected(spec, node)]
     if not selected:
         there = sorted({node.metadata.labels[MODEL_LABEL] for node in nodes if MODEL_LABEL in node.metadata.labels})
-        known = f" (models there are: {', '.join(there)})" if "GPU model" in wanted and there else ""
+        known = f" (available models: {', '.join(there)})" if "GPU model" in wanted and there else ""
         return f"needs {wanted}, which no node has{known}"
     if not any(_has_room(spec, node) for node in selected):
-        return f"asks for {amounts}, which no node{f' with {wanted}' if wanted else ''} has together"
+        return f"requests {amounts}, which no node{f' with {wanted}' if wanted else ''} has together"
     if any(_tolerated(spec, node) and _has_room(spec, node) for node in selected):
         return "is rejected by another filter, such as topology spread; see `ksched explain` after a run"
-    return "does not tolerate the taints of the nodes that have room for it"
+    return "does not tolerate the taints of the nodes that are large enough"
 
 
 def _has_room(spec: PodSpec, node: Node) -> bool:

@@ -1,4 +1,4 @@
-"""What a check says."""
+"""The result of a trace check."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Severity = Literal["info", "warning", "error"]
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing to know about a trace. ``code`` never changes its meaning; ``numbers`` are those of the message."""
+    """One finding. ``code`` is stable across versions, and ``numbers`` are the values in the message."""
 
     code: str
     severity: Severity
@@ -23,7 +23,7 @@ class Finding:
 
 
 def pod_row(trace: Trace, row: int) -> str:
-    """A row of ``pods`` in words, with the workload's name as the source has it."""
+    """Describe a row of ``pods``, with its workload's name in the source."""
     workload = int(workload_rows(trace)[row])
     name = trace.workloads.column("name")[workload].as_py()
     if not name:

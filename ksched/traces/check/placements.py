@@ -1,4 +1,4 @@
-"""Where the source says it ran its pods, held against its own list of nodes."""
+"""Check recorded placements against the trace's nodes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NAMES = {"cpu": ("cpu", 1), "memory": ("memory", 1), "gpu": ("GPUs", 1000)}
 
 
 def too_small(trace: Trace) -> Iterator[Finding]:
-    """Pods on nodes that have less than they ask for, even empty."""
+    """Find pods placed on nodes that are too small even when empty."""
     pods, nodes = trace.pods, trace.nodes
     placed = np.flatnonzero(valid(pods, "node_id"))
     if not len(placed):

@@ -1,4 +1,4 @@
-"""Whether a pod of the trace would ever have to wait, however the others are placed."""
+"""Decide whether any pod of a trace can have to wait, under any placement."""
 
 from __future__ import annotations
 
@@ -17,21 +17,20 @@ from ksched.traces.times import SERVICE_KINDS, cut_off
 from ksched.traces.trace import Trace, column, valid
 
 SLACK_US = 10 * US_PER_S
-"""A replayed pod starts a little after it arrives, so it leaves later than the trace says."""
+"""A replayed pod starts shortly after it arrives, and so ends later than in the trace."""
 MOST_TRIED = 3 * 10**7
-"""Above this product of pods and nodes packings are not tried: it would take longer than reading the trace."""
+"""The largest product of pods and nodes for which packings are simulated."""
 FOREVER = 2**62
-PACKINGS = ("on the first node that has room", "evenly over the nodes", "on the fullest node that has room")
+PACKINGS = ("by first fit", "evenly over the nodes", "by best fit")
 
 Array = np.ndarray[Any, np.dtype[Any]]
 
 
 @dataclass(frozen=True)
 class Room:
-    """``always``: no pod ever waits, under any policy that leaves no pod pending while a node has room.
+    """Whether pods can wait. ``always`` means that capacity suffices under every work-conserving policy.
 
-    Where a packing was found under which one waits, ``row`` is that pod's, ``packing`` one of :data:`PACKINGS` and
-    ``short`` the resource of which no node has enough free ("" where no node has enough of all together).
+    Otherwise, if pod ``row`` waits under ``packing``, ``short`` is the scarce resource ("" for a combination).
     """
 
     always: bool
@@ -41,7 +40,7 @@ class Room:
 
 
 def room(trace: Trace) -> Room:
-    """Whether there is always room: shown for every packing at once by counting, else tried with a few simple ones."""
+    """Try to prove by counting that capacity always suffices; otherwise simulate a few simple packings."""
     cluster = empty_cluster(trace)
     rows, start, end = stays(trace)
     shape = cluster.shapes.code[rows]
@@ -62,9 +61,7 @@ def room(trace: Trace) -> Room:
 
 
 def stays(trace: Trace) -> tuple[Array, Array, Array]:
-    """(row of pods, start us, end us) of each logical pod: from its first submission until its last attempt is over,
-    :data:`FOREVER` where neither run time nor end is known. Services stay until they are deleted.
-    """
+    """Return each logical pod's row, first submission and last end (us); :data:`FOREVER` if its end is unknown."""
     pods = trace.pods
     start, run, end = column(pods, "t_submit"), column(pods, "run_us"), column(pods, "t_end")
     has_run, has_end = valid(pods, "run_us"), valid(pods, "t_end")
@@ -88,21 +85,21 @@ def stays(trace: Trace) -> tuple[Array, Array, Array]:
 
 
 def _changes(trace: Trace) -> bool:
-    """Whether nodes come and go, or workloads limit how many of their pods a node takes."""
+    """Return whether nodes join or leave, or workloads limit their pods per node."""
     nodes, workloads = trace.nodes, trace.workloads
     limited = any(valid(workloads, name).any() for name in ("max_per_node", "one_per_node", "max_per_rack"))
     return bool(limited or column(nodes, "t_add").any() or valid(nodes, "t_remove").any() or trace.table("node_events"))
 
 
 def _minds_others(spec: PodSpec) -> bool:
-    """Whether it matters to the pod where other pods are."""
+    """Return whether the pod's placement depends on other pods."""
     affinity = spec.affinity
     related = affinity is not None and (affinity.pod_affinity or affinity.pod_anti_affinity)
     return bool(spec.topology_spread_constraints or related)
 
 
 class _Devices:
-    """GPUs one by one: ``count`` and ``milli`` int64[shapes], ``there`` int64[kinds of nodes]."""
+    """GPU requests ``count`` and ``milli`` int64[shapes], and the GPUs ``there`` int64[kinds of nodes]."""
 
     def __init__(self, trace: Trace, cluster: EmptyCluster) -> None:
         first = cluster.shapes.first
@@ -114,10 +111,10 @@ class _Devices:
 
 
 def _never_full(cluster: EmptyCluster, devices: _Devices, shape: Array, running: Intervals) -> bool:
-    """Whether what runs at once can never fill all the nodes that a pod may go to, not even by the worst placement.
+    """Return whether even the worst placement of the running pods leaves each pod a feasible node.
 
-    A node is closed to a pod once more than the difference of room and request is used of one resource. So many nodes
-    as that can close with everything that runs, smallest difference first, summed over resources, are the worst.
+    A node is closed to a pod once usage of one resource exceeds capacity minus request. The bound closes the nodes
+    with the smallest margin first, and sums over resources.
     """
     there = np.unique(shape)
     closed = np.zeros(len(there))
@@ -141,7 +138,7 @@ def _never_full(cluster: EmptyCluster, devices: _Devices, shape: Array, running:
 
 
 def _closed(needed: Array, most: Array, cluster: EmptyCluster, shapes: Array) -> Array:
-    """How many of its nodes ``most`` [S, 1] closes to each shape at ``needed`` [S, K] a node."""
+    """Count the nodes that usage ``most`` [S, 1] closes to each shape, at ``needed`` [S, K] per node."""
     needed = np.where(cluster.takes[shapes], np.maximum(needed, 1), np.inf)
     order = np.argsort(needed, axis=1)
     needed, count = np.take_along_axis(needed, order, axis=1), cluster.count[order]
@@ -152,11 +149,11 @@ def _closed(needed: Array, most: Array, cluster: EmptyCluster, shapes: Array) ->
 
 
 def _tried(cluster: EmptyCluster, devices: _Devices, rows: Array, shape: Array, events: Array) -> Room:
-    """Places the pods in all :data:`PACKINGS`; ``events`` are ends (0..n-1) and starts (n..2n-1) by time."""
+    """Simulate all :data:`PACKINGS`. ``events`` are ends (0..n-1) and starts (n..2n-1) in time order."""
     n, ways = len(rows), np.arange(len(PACKINGS))
     whole = cluster.room[cluster.kind].T
     size = (len(ways), whole.shape[1])
-    # Resources and devices come first, so that each question goes over nodes that lie side by side.
+    # Resources and devices come first, so that each query reads contiguous memory.
     free = np.repeat(whole[:, None], len(ways), axis=1)
     there = np.arange(devices.there.max(initial=0))[:, None] < devices.there[cluster.kind]
     gpus = np.repeat(there[:, None] * MILLI_PER_GPU, len(ways), axis=1)
@@ -204,7 +201,7 @@ def _tried(cluster: EmptyCluster, devices: _Devices, rows: Array, shape: Array, 
 
 
 def _short(cluster: EmptyCluster, shape: int, free: Array) -> str:
-    """The resource of which no node that would take the shape has enough free."""
+    """Find the resource that is scarce on all of the shape's feasible nodes."""
     nodes = cluster.takes[shape][cluster.kind]
     enough = (free[:, nodes] >= cluster.asked[shape][:, None]).any(axis=1)
     short = [name for name, there in zip(cluster.resources, enough, strict=True) if not there]

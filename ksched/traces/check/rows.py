@@ -1,4 +1,4 @@
-"""Rows that repeat others or outweigh them, and what the importer said of them."""
+"""Check for duplicate and dominant rows, and report the importer's quality flags."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ TAIL_SHARE = 0.5
 
 
 def duplicates(trace: Trace) -> Iterator[Finding]:
-    """Pods that repeat an earlier one in times and CPU: up-sampling, or a row recorded twice."""
+    """Find pods that repeat another's times and CPU, which suggests up-sampling or double recording."""
     pods = trace.pods
     start, end, known = lifetimes(trace)
     if trace.manifest.time_quality == "none" or not known.any():
@@ -29,12 +29,12 @@ def duplicates(trace: Trace) -> Iterator[Finding]:
     twins = distinct.shape[1] - np.unique(distinct[:3], axis=1).shape[1]
     if twins:
         share = twins / pods.num_rows
-        text = f"{twins} pods ({share:.1%}) repeat submission, end and CPU of a pod of another workload"
+        text = f"{twins} pods ({share:.1%}) duplicate the times and CPU of a pod of another workload"
         yield Finding("duplicate-rows", "warning" if share > 0.1 else "info", text, {"pods": twins})
 
 
 def heavy_tail(trace: Trace) -> Iterator[Finding]:
-    """How much of all work the largest pods do, and whether a sample mean of the run time means anything."""
+    """Report the largest pods' share of the work, and the tail index of run times."""
     start, end, known = lifetimes(trace)
     seconds = (end - start)[known] / 1e6
     seconds = seconds[seconds > 0]
@@ -53,7 +53,7 @@ def heavy_tail(trace: Trace) -> Iterator[Finding]:
         text += f" and tail index {alpha:.2f}"
     heavy = share > TAIL_SHARE or alpha < 1
     if heavy:
-        text += ": a few pods decide every mean, so use many seeds and look at medians too"
+        text += ": a few pods dominate every mean, so use many replicates and compare medians too"
     numbers = {"top_share": share, "c2": spread, "tail_index": alpha}
     yield Finding("heavy-tail", "warning" if heavy else "info", text, numbers)
 
@@ -66,9 +66,7 @@ def quality(trace: Trace) -> Iterator[Finding]:
             text = f"{count} pods carry quality bit {quality.name} from their importer"
             yield Finding("quality", "info", text, {"bit": quality.value, "pods": count})
     for reason, count in trace.manifest.drops.items():
-        yield Finding(
-            "dropped", "info", f"the importer left out {nouns.count(count, 'row')}: {reason}", {"rows": count}
-        )
+        yield Finding("dropped", "info", f"the importer dropped {nouns.count(count, 'row')}: {reason}", {"rows": count})
     for value, count in trace.manifest.unknown_values.items():
-        text = f"the importer does not know {value}, found in {nouns.count(count, 'row')} of the source"
+        text = f"the importer does not recognize {value}, found in {nouns.count(count, 'row')} of the source"
         yield Finding("unknown-value", "warning", text, {"rows": count})

@@ -1,4 +1,4 @@
-"""Times that cannot be, and stretches of the trace that its source did not see."""
+"""Check for inconsistent times and gaps in the recording."""
 
 from __future__ import annotations
 
@@ -28,28 +28,28 @@ def inversions(trace: Trace) -> Iterator[Finding]:
             bad = both & (column(pods, late) < column(pods, early))
             if bad.any():
                 row = int(np.argmax(bad))
-                text = f"{late} lies before {early} in {int(bad.sum())} pods, the first in {pod_row(trace, row)}"
+                text = f"{late} is before {early} in {int(bad.sum())} pods, the first in {pod_row(trace, row)}"
                 text += _cause(column(pods, early)[bad], column(pods, late)[bad])
                 yield Finding("time-inversion", "error", text, {"pods": int(bad.sum()), "row": row + 1})
 
 
 def _cause(early: Array, late: Array) -> str:
-    """What makes sources contradict themselves so."""
+    """Suggest why two times are in the wrong order."""
     if not late.any():
-        return ": it is 0 there, which many sources write for a time they do not know; leave it empty"
+        return ": it is 0 there, a common placeholder for an unknown time; leave it empty"
     if (early - late).max() <= HOUR_US:
-        return ", by an hour at most: are these local times, and clocks were put back? Convert them with their zone"
+        return ", by an hour at most: if these are local times across a daylight saving change, give their zone"
     return ""
 
 
 def endless(trace: Trace) -> Iterator[Finding]:
-    """Jobs of which the trace does not say how long they run."""
+    """Find jobs with an unknown run time."""
     if trace.manifest.time_quality == "none":
         return
     rows = np.flatnonzero(cut_off(trace)[0])
     if len(rows):
         text = (
-            f"{len(rows):,} pods have neither run time nor end: a replay lets them run as long as the trace saw them "
+            f"{len(rows):,} pods have neither run time nor end: a replay runs them until the trace ends "
             f"and counts them as censored; the first is {pod_row(trace, int(rows[0]))}"
         )
         yield Finding("no-end", "warning", text, {"pods": len(rows), "row": int(rows[0]) + 1})
@@ -60,7 +60,7 @@ def zero_durations(trace: Trace) -> Iterator[Finding]:
     start, end, known = lifetimes(trace)
     zero = known & (end == start)
     if zero.any():
-        text = f"{int(zero.sum())} pods of {pods.num_rows} last no time at all (run time 0, or end at submission)"
+        text = f"{int(zero.sum())} pods of {pods.num_rows} have zero duration (run time 0, or end at submission)"
         yield Finding("zero-duration", "warning", text, {"pods": int(zero.sum())})
     unknown = ~valid(pods, "run_us") & valid(pods, "t_end")
     never = unknown & ~valid(pods, "t_sched") & (column(pods, "end_state", EndState.FINISH) == EndState.PENDING)
@@ -72,8 +72,8 @@ def zero_durations(trace: Trace) -> Iterator[Finding]:
 def censoring(trace: Trace) -> Iterator[Finding]:
     pods = trace.pods
     for name, text in (
-        ("censor_left", "were there before the trace began: their run time is what was left of it"),
-        ("censor_right", "were still there when the trace ended: their run time is cut off"),
+        ("censor_left", "started before the trace: their run time is left-censored"),
+        ("censor_right", "outlasted the trace: their run time is right-censored"),
     ):
         count = int(column(pods, name).sum())
         if count:
@@ -83,7 +83,7 @@ def censoring(trace: Trace) -> Iterator[Finding]:
 
 
 def gaps(trace: Trace) -> Iterator[Finding]:
-    """Long stretches without arrivals: an outage of the recording, or a few stragglers far from the rest."""
+    """Find long periods without arrivals, such as an outage of the recording."""
     submit = column(trace.pods, "t_submit")
     if len(submit) < 10 or submit[-1] == submit[0]:
         return

@@ -1,4 +1,4 @@
-"""Whether workloads are complete, and what of the trace a replay leaves aside."""
+"""Check that workloads are complete, and report what a replay ignores."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def counts(trace: Trace) -> Iterator[Finding]:
-    """Whether workloads have the pods they say, and what of the trace a replay leaves aside."""
+    """Compare the numbers of pods and rows with the declared ones."""
     pods, workloads = trace.pods, trace.workloads
     if column(pods, "attempt").any():
         retried = int((column(pods, "attempt") > 0).sum())
         text = (
             f"{retried} rows are retries: a replay submits the pod once, with the first attempt, and it runs as long "
-            "as the longest; evicted and failed attempts are no further work"
+            "as the longest; evicted and failed attempts add no work"
         )
         yield Finding("retries", "info", text, {"rows": retried})
     order = np.argsort(column(workloads, "workload_id"), kind="stable")
@@ -36,7 +36,7 @@ def counts(trace: Trace) -> Iterator[Finding]:
     seen = np.bincount(np.searchsorted(ids, logical[0]), minlength=len(ids))
     wrong = int((seen != column(workloads, "n_pods")[order]).sum())
     if wrong:
-        text = f"{wrong} workloads have another number of pods than n_pods says"
+        text = f"{wrong} workloads have a pod count that differs from n_pods"
         yield Finding("pod-count", "warning", text, {"workloads": wrong})
     declared = trace.manifest.content_hash
     if declared is not None and declared != trace.content_hash:
@@ -46,12 +46,12 @@ def counts(trace: Trace) -> Iterator[Finding]:
             for name, n in trace.manifest.rows.items()
             if now.get(name) != n
         ]
-        text = "the tables are not those the manifest was written for" + "".join(f"; {part}" for part in rows)
+        text = "the tables do not match the manifest" + "".join(f"; {part}" for part in rows)
         yield Finding("content-hash", "error", text)
 
 
 def dependencies(trace: Trace) -> Iterator[Finding]:
-    """Workloads that wait for one that the trace lacks, or in a circle."""
+    """Find missing and cyclic dependencies."""
     deps = trace.workloads.column("deps").combine_chunks()
     if deps.null_count == len(deps):
         return
@@ -72,12 +72,12 @@ def dependencies(trace: Trace) -> Iterator[Finding]:
     _, part = connected_components(edges, connection="strong")
     circular = np.flatnonzero((np.bincount(part)[part] > 1) | (edges.diagonal() > 0))
     if len(circular):
-        text = f"{len(circular)} workloads wait for each other in a circle: {_circle(trace, edges, part, circular[0])}"
+        text = f"{len(circular)} workloads form a dependency cycle: {_circle(trace, edges, part, circular[0])}"
         yield Finding("dependency-loop", "error", text, {"workloads": len(circular)})
 
 
 def _circle(trace: Trace, edges: csr_array, part: Array, first: int) -> str:
-    """The shortest way from a workload over those it waits for back to itself."""
+    """Describe the shortest dependency cycle through a workload."""
     came: dict[int, int] = {}
     level = [int(first)]
     while first not in came:
@@ -101,10 +101,8 @@ def _workload(trace: Trace, row: int) -> str:
 
 
 def ignored(trace: Trace) -> Iterator[Finding]:
-    """What the trace says and a replay does not act on."""
+    """Report the data that a replay ignores."""
     listed = left_out(trace)
     if listed:
-        text = "a replay does not act on " + ", ".join(
-            f"{name}: {nouns.count(count, 'row')}" for name, count in listed.items()
-        )
+        text = "a replay ignores " + ", ".join(f"{name}: {nouns.count(count, 'row')}" for name, count in listed.items())
         yield Finding("not-replayed", "info", text, {name: float(count) for name, count in listed.items()})

@@ -1,4 +1,4 @@
-"""A part of a trace, or the same work under another load: what is done to a trace before it is replayed."""
+"""Edit a trace before it is replayed: cut, filter, sample, join, or change its load and nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The edits there are, and the order in which they are made."""
+"""The options of trace edits, and their order."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from ksched.traces.sources import load_trace
 from ksched.traces.trace import Trace, column
 
 
-# More or less load by how fast jobs come.
+# Change the load through the arrival rate.
 def faster(tables: Tables, factor: float) -> Change:
-    """Jobs come ``factor`` times as fast; each is moved as a whole, with all its own times. So are changes of nodes.
+    """Multiply the arrival rate by ``factor``, shifting each job as a whole. Node changes move likewise.
 
-    The tables usage and pod_events, measured at the original rate, are left out.
+    The tables usage and pod_events are dropped, since they were measured at the original rate.
     """
     submit = column(tables["workloads"], "t_submit")
     by = np.rint(submit / factor).astype(np.int64) - submit
@@ -39,7 +39,7 @@ def faster(tables: Tables, factor: float) -> Change:
             was = column(result[name], time)
             result[name] = moved(result[name], (time,), np.rint(was / factor).astype(np.int64) - was)
     span = (submit.max() - submit.min()) / 3.6e9
-    return Change(result, f"the jobs of {span:,.4g} h come within {span / factor:,.4g} h")
+    return Change(result, f"the jobs of {span:,.4g} h arrive within {span / factor:,.4g} h")
 
 
 Names = Annotated[tuple[str, ...], BeforeValidator(lambda given: (given,) if isinstance(given, str) else given)]
@@ -92,7 +92,7 @@ class TraceEdits(Options):
     )
 
     def located(self, folder: Path) -> TraceEdits:
-        """The same with the paths of files and traces in ``folder`` made absolute."""
+        """Return a copy with the paths of files and traces in ``folder`` made absolute."""
 
         def place(name: str) -> str:
             return str((folder / name).resolve()) if (folder / name).exists() else name

@@ -1,4 +1,4 @@
-"""Expressions such as ``user in (ann, bob) and gpus >= 2`` over the columns of a table.
+"""Evaluate filter expressions such as ``user in (ann, bob) and gpus >= 2`` over a table, without ``eval``.
 
 ::
 
@@ -7,8 +7,8 @@
     one        = "not" one | "(" either ")" | COLUMN comparison
     comparison = ("=" | "==" | "!=" | "<" | "<=" | ">" | ">=" | "~") VALUE | ["not"] "in" "(" VALUE {"," VALUE} ")"
 
-Texts need quotes only where they hold spaces or signs. ``~`` finds a part of a text. Where a value is unknown no
-comparison holds but ``!=`` and ``not in``. Nothing is run as program code.
+Strings need quotes only around spaces or operators. ``~`` matches a substring. An unknown value satisfies only ``!=``
+and ``not in``.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def holds(text: str, columns: Mapping[str, Any], of: str = "job") -> Array:
-    """bool[rows]: where the expression holds. ``columns`` hold numbers, texts or sets of texts."""
+    """Return the mask of matching rows. ``columns`` hold numbers, strings or sets of strings."""
     reader = _Reader(text, columns, of)
     result = reader.either()
     if reader.next is not None:
@@ -50,7 +50,7 @@ def holds(text: str, columns: Mapping[str, Any], of: str = "job") -> Array:
 
 
 class _Reader:
-    """Reads one token after the other: (text, whether it was quoted)."""
+    """A recursive-descent parser over (text, is quoted) tokens."""
 
     def __init__(self, text: str, columns: Mapping[str, Any], of: str) -> None:
         self._text, self._columns, self._of = text, columns, of
@@ -68,7 +68,7 @@ class _Reader:
 
     @property
     def next(self) -> str | None:
-        """The next token in lower case, None at the end; a quoted one is no sign or word of the language."""
+        """The next token in lower case; None at the end. A quoted token is never an operator or keyword."""
         if self._at == len(self._tokens):
             return None
         text, quoted = self._tokens[self._at]
@@ -171,7 +171,7 @@ class _Reader:
 
 
 def _any(values: Array, test: Callable[[str], bool]) -> Array:
-    """bool[rows]: where a cell (a text, a set of texts, or None) has a text that passes; case does not count."""
+    """Mark the cells (a string, a set of strings or None) with a string that passes ``test``, ignoring case."""
     passed: dict[Any, bool] = {None: False}
     for value in values:
         if value not in passed:

@@ -13,16 +13,15 @@ from ksched.traces.trace import column, valid
 
 
 def job_table(tables: Tables) -> dict[str, Any]:
-    """Columns by name: numbers (float64, NaN unknown), texts (object, None unknown) or sets of texts.
+    """Build the columns: float64 numbers (NaN if unknown), strings (None if unknown) or sets of strings.
 
-    ``state`` is how the job ended, as its last pods did where the source says it of pods alone. ``cpu`` (cores),
-    ``memory`` (bytes) and ``gpus`` are of all its pods together, ``run`` (seconds) of the longest,
-    until its end where that alone is known.
+    ``state`` falls back to that of the job's last pods. ``cpu`` (cores), ``memory`` (bytes) and ``gpus`` are sums over
+    its pods. ``run`` is the longest pod's run time in seconds, or its time until its end if only that is known.
     """
     pods, workloads = tables["pods"], tables["workloads"]
     row, n = row_of_workload(tables), workloads.num_rows
     each = np.zeros(pods.num_rows)
-    each[np.unique(np.stack([row, column(pods, "index")]), axis=1, return_index=True)[1]] = 1  # tries count once
+    each[np.unique(np.stack([row, column(pods, "index")]), axis=1, return_index=True)[1]] = 1  # attempts count once
     amounts = {
         "cpu": column(pods, "cpu_milli") / 1000,
         "memory": column(pods, "memory_b").astype(np.float64),

@@ -1,4 +1,4 @@
-"""Some of a trace's jobs: those an expression chooses, or a sample."""
+"""Filter and sample the jobs of a trace."""
 
 from __future__ import annotations
 
@@ -44,15 +44,12 @@ def _values(expression: str, jobs: Mapping[str, Array]) -> str | None:
 
 
 def sampled(tables: Tables, share: str, by: str, seed: int) -> Change:
-    """Sample jobs or users by ``seed``, keeping related and dependent jobs together.
-
-    What a small share draws is part of what a larger one does.
-    """
+    """Sample jobs or users by ``seed``, keeping related jobs together. Larger samples contain smaller ones."""
     wanted = parse_share(share)
     workloads = tables["workloads"]
     if by == "user":
         if workloads.column("user").null_count == workloads.num_rows:
-            raise InputError("the trace names no users", hint="sample by job")
+            raise InputError("the trace has no users", hint="sample by job")
         codes = workloads.column("user").combine_chunks().cast(pa.utf8()).dictionary_encode("encode").indices
         group: Array = np.asarray(codes.to_numpy(zero_copy_only=False)).astype(np.int64)
     else:
@@ -79,7 +76,7 @@ def parse_share(text: str) -> float:
 
 
 def _together(workloads: pa.Table) -> Array:
-    """int64[workloads]: equal for those that share a parent or depend on each other."""
+    """Label the workloads so that those with a common parent or a dependency are equal."""
     from scipy.sparse import coo_array  # here, because every run imports this module and few draw a sample
     from scipy.sparse.csgraph import connected_components
 

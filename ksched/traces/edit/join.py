@@ -1,4 +1,4 @@
-"""The jobs of several traces in one."""
+"""Join the jobs of several traces."""
 
 from __future__ import annotations
 
@@ -19,16 +19,13 @@ OWN_NUMBERS = {
     "constraints": {"constraint_set": "constraint_set"},
     "templates": {"spec_ref": "spec_ref"},
 }  # fmt: skip
-"""Columns with numbers that a trace gives itself, and the number each is."""
+"""Columns that hold IDs, and the kind of ID in each."""
 NUMBERED = {"workload_id": "workloads", "pod_id": "pods", "constraint_set": "constraints", "spec_ref": "templates"}
-"""The table whose rows have each number."""
+"""The table that defines each kind of ID."""
 
 
 def joined(tables: Tables, manifest: Manifest, other: Trace) -> Change:
-    """Add the jobs of ``other`` to ``tables``, keeping the nodes of ``tables``.
-
-    Parts of one recording keep their distance, as their dates tell; other traces begin together.
-    """
+    """Add the jobs of ``other``, but not its nodes. Parts of one recording keep their offset; others start together."""
     if (manifest.time_quality == "none") != (other.manifest.time_quality == "none"):
         raise InputError("one of the traces has times, the other has none")
     added = {name: table for name, table in other.tables().items() if name in OWN_NUMBERS}
@@ -56,11 +53,11 @@ def joined(tables: Tables, manifest: Manifest, other: Trace) -> Change:
         if name == "pods":
             table = with_column(table, "node_id", pa.nulls(table.num_rows, pa.int32()))
         result[name] = _below(result[name], table) if name in result else table
-    return Change(result, f"{added['pods'].num_rows:,} pods beside {tables['pods'].num_rows:,}", min(later, 0))
+    return Change(result, f"{added['pods'].num_rows:,} pods added to {tables['pods'].num_rows:,}", min(later, 0))
 
 
 def _distance(tables: Tables, manifest: Manifest, other: Trace) -> int:
-    """By how much the other trace begins later (us), if both are dated and no further apart than they are long."""
+    """Return the other trace's offset (us), if both are dated and no further apart than they are long."""
     first, second = manifest.epoch_unix_us, other.manifest.epoch_unix_us
     if first is None or second is None:
         return 0
@@ -90,6 +87,6 @@ def _renamed(there: pa.Table, added: pa.Table, trace: str) -> pa.Table:
 
 
 def _below(first: pa.Table, second: pa.Table) -> pa.Table:
-    """Both tables' rows, with the columns both have; text codes are made one."""
+    """Concatenate two tables on their common columns, unifying dictionaries."""
     shared = [name for name in first.column_names if name in second.column_names]
     return pa.concat_tables([first.select(shared), second.select(shared)]).unify_dictionaries()

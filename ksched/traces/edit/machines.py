@@ -1,4 +1,4 @@
-"""Another number of nodes, or other ones."""
+"""Resize or replace the nodes of a trace."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _MOST_NAMED = 3
 
 
 def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
-    """As many nodes as ``wanted`` says (``50``, ``50%``), or those of the list or trace that it names."""
+    """Resize the cluster to ``50`` or ``50%`` nodes, or take those of a node table or trace."""
     nodes = tables["nodes"]
     there = int(column(nodes, "count").sum())
     number = wanted.strip().removesuffix("%")
@@ -178,7 +178,7 @@ def _scaled(tables: Tables, selected: Array, wanted: int) -> Tables:
 
 
 def _kinds(nodes: pa.Table) -> Array:
-    """int64[rows]: equal for equal hardware."""
+    """Label the rows so that those with equal hardware are equal."""
     numbers: dict[str, int] = {}
     return np.array([numbers.setdefault(kind, len(numbers)) for kind in _hardware(nodes)])
 

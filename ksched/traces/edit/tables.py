@@ -1,4 +1,4 @@
-"""Tables of a trace with rows taken out or times moved, references between them kept whole."""
+"""Drop rows and shift times in a trace's tables, keeping references valid."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def moved(table: pa.Table, names: tuple[str, ...], by: Array | int) -> pa.Table:
 
 
 def row_of_workload(tables: Tables) -> Array:
-    """int64[pods]: the row of ``workloads`` that each pod belongs to."""
+    """Return each pod's row in ``workloads``."""
     ids = column(tables["workloads"], "workload_id")
     order = np.argsort(ids, kind="stable")
     return np.asarray(order[np.searchsorted(ids[order], column(tables["pods"], "workload_id"))])

@@ -1,4 +1,4 @@
-"""A stretch of time of a trace."""
+"""Cut a time window from a trace."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     Running pods resume at 0 with their remaining run time; pending pods are submitted at 0.
     """
     if manifest.time_quality == "none":
-        raise InputError("the trace has no times to cut it by")
+        raise InputError("the trace has no times, so it has no windows")
     pods = tables["pods"]
     submit = column(pods, "t_submit")
     start_us = int(submit.min()) if begin == FIRST else time_of(begin or "0", manifest)
@@ -68,7 +68,7 @@ def _submitted_with_pods(tables: Tables, workloads: pa.Table) -> pa.Table:
 
 
 def _machines(tables: Tables, begin: int, end: int) -> Tables:
-    """Nodes that were there in the window; what happened to them before it has happened when it begins."""
+    """Keep the nodes that exist in the window, with earlier events applied at its start."""
     nodes = tables["nodes"]
     gone = valid(nodes, "t_remove") & (column(nodes, "t_remove") <= begin)
     nodes = nodes.filter(pa.array(~gone & (column(nodes, "t_add") < end)))

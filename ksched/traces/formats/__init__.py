@@ -1,7 +1,4 @@
-"""Public data sets and file formats that ksched reads, each in a module of its own.
-
-A reader is found through the entry point group ``ksched.traces``; an installed package may add its own.
-"""
+"""Readers of public data sets and file formats, found through the entry point group ``ksched.traces``."""
 
 from __future__ import annotations
 
@@ -19,11 +16,15 @@ ENDINGS = (".csv", ".csv.gz", ".json", ".json.gz", ".swf", ".swf.gz", ".txt", ".
 
 @dataclass(frozen=True)
 class TraceFormat:
-    """A data set or file format.
+    """A reader of a data set or file format.
 
-    ``variants`` names what there is of it under a data folder (or in a single file), each with its path; ``read`` makes
-    the trace of one. ``verified`` says that it was tried with real data, not only with rows made up from the published
-    columns. ``title`` is a line for lists, ``files`` names what is looked for.
+    Attributes:
+        name: The FORMAT in ``FORMAT:NAME``.
+        title: A one-line description.
+        variants: Finds the traces in a data folder or file, as name -> path.
+        read: Reads one of them, given the folder and its name.
+        verified: Whether it was tested on real data, rather than synthetic rows.
+        files: The files that it looks for.
     """
 
     name: str
@@ -35,12 +36,12 @@ class TraceFormat:
 
 
 def format_names() -> list[str]:
-    """All formats that are installed, by name."""
+    """List the installed formats."""
     return sorted(_points())
 
 
 def trace_format(name: str) -> TraceFormat:
-    """The format called ``name``. InputError where there is none, or its module cannot be imported."""
+    """Load a format. Raise InputError if it is unknown or cannot be imported."""
     point = _points().get(name)
     if point is None:
         close = nearest(name, _points())
@@ -56,9 +57,9 @@ def trace_format(name: str) -> TraceFormat:
 
 
 def found_files(data: Path, *patterns: str) -> Iterator[Path]:
-    """Files under ``data`` that match one of ``patterns`` (as for glob), by path; also ``data`` itself if it is one.
+    """Yield the files that match a glob pattern, preferring a gzipped file to its plain copy.
 
-    Looked for in the folder, its own folders and those of its folder ``traces``, a zipped file before its plain twin.
+    ``data`` is such a file, or a folder that has them directly, in a subfolder or in ``traces/*/``.
     """
     if data.is_file():
         if any(data.match(pattern) for pattern in patterns):

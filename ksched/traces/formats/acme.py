@@ -1,11 +1,11 @@
-"""The traces of Shanghai AI Laboratory's Acme of 2023: 880,740 jobs that develop language models on Seren and Kalos.
+"""Read Shanghai AI Laboratory's Acme traces of 2023: 880,740 LLM development jobs on Seren and Kalos.
 
-Source: InternLM/AcmeTrace, data/job_trace; published with Hu et al., NSDI 2024. Facts about the files:
+Source: InternLM/AcmeTrace, data/job_trace; published with Hu et al., NSDI 2024.
 
-- ``gpu_num`` and ``cpu_num`` are of the whole job, over its ``node_num`` nodes. Memory is given in Kalos alone, a pod;
-- times have a zone, +08:00 in Seren and +00:00 in Kalos;
-- ``duration`` counts from the start in Seren, from the submission in Kalos: run times are taken from start to end;
-- there is no list of nodes. The paper's table 1 has their number and size.
+- ``gpu_num`` and ``cpu_num`` are totals over ``node_num`` nodes. Only Kalos has memory, per pod.
+- Times are in +08:00 for Seren and +00:00 for Kalos.
+- ``duration`` includes the wait in Kalos, so run times are end minus start.
+- There is no node list. Counts and sizes come from the paper's table 1.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ COLUMNS = {
 }  # fmt: skip
 MEMORY = "mem_per_pod_GB"
 NODES = {"seren": (286, 1024), "kalos": (302, 2048)}
-"""How many nodes a cluster has, and GiB of each."""
+"""Each cluster's node count and GiB per node."""
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """The job traces that are there, by cluster."""
+    """Find the job traces, by cluster."""
     patterns = {name: f"trace_{name}.csv*" for name in NODES}
     found = {
         name: next(found_files(data, file, f"job_trace/{file}", f"data/job_trace/{file}"), None)
@@ -39,7 +39,7 @@ def variants(data: Path) -> dict[str, Path]:
 
 
 def read(data: Path, variant: str) -> Trace:
-    """The trace of ``seren`` or ``kalos``."""
+    """Read ``seren`` or ``kalos``."""
     path = variant_path(variants(data), variant, data)
     count, memory = NODES[variant]
     given = COLUMNS | {MEMORY: NUMBER} if variant == "kalos" else COLUMNS

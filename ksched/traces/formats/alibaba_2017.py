@@ -1,17 +1,13 @@
-"""Alibaba's cluster trace of 2017: the batch jobs of a day on 1,300 machines.
+"""Read Alibaba's cluster trace of 2017 (alibaba/clusterdata, cluster-trace-v2017): a day of batch jobs.
 
-Source: alibaba/clusterdata, cluster-trace-v2017. Facts about the tables:
+- Tables have no header. ``plan_cpu`` is in percent of a core, and a machine's ``cpu`` in cores. Memory is relative to
+  the largest machine.
+- Times up to 0 precede the trace, and an end of 0 did not happen.
+- ``batch_task`` has no start time, so run times of ``tasks`` include the wait. ``instances`` has true run times, with a
+  row per attempt. Attempts cannot be matched to instances, so only the last ones count.
+- Some instances lack their job or task. Machine errors and online services are not read.
 
-- they have no header. ``plan_cpu`` counts percent of a core, a machine's ``cpu`` whole ones. Memory is normalised: 1 is
-  that of the largest machine;
-- times at or below 0 lie before the trace, an end of 0 did not happen;
-- ``batch_task`` says when a task was created and last changed, not when it started: run times of ``tasks`` have the
-  wait in them. ``instances`` has those from start to end, a row for each try. Which tries are of one instance nothing
-  tells, so the last alone count;
-- some instances miss their job or task;
-- a machine's errors kept new work away. That, and the containers of online services, are not read.
-
-``jobs`` is a list that CloudSimPy made of the trace: 31,756 tasks with the mean run time of their instances.
+The variant ``jobs`` is CloudSimPy's extract: 31,756 tasks with the mean run time of their instances.
 """
 
 from __future__ import annotations
@@ -48,21 +44,21 @@ LIST = {
     "instances_num": NUMBER,
 }  # fmt: skip
 UNITS = {"tasks": {"cpu": "percent"}, "instances": {"cpu": "percent", "cpu_used": "cores", "memory_used": "gib"}}
-"""Requests are in hundredths of a core, use in cores."""
+"""Requests are in hundredths of a core, usage in cores."""
 FILES = {"jobs": "cloudsimpy_jobs.csv", "tasks": "batch_task.csv", "instances": "batch_instance.csv"}
 ENDED = ("Terminated", "Failed", "Cancelled")
 MACHINE_COUNT, MACHINE = 1313, 100
-"""Machines, and GiB of the largest one's memory: assumed, as that is published as 1."""
+"""The number of machines, and the assumed GiB of the largest, which is published as 1."""
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """``jobs``, ``tasks`` and ``instances``, as far as their files are there."""
+    """Find the variants ``jobs``, ``tasks`` and ``instances``."""
     found = ((name, path) for name, file in FILES.items() for path in found_files(data, f"{file}*"))
     return {name: path for name, path in found if name == "jobs" or is_time(first_cell(path))}
 
 
 def read(data: Path, variant: str) -> Trace:
-    """One of the variants. ``tasks@6-8`` reads what started from hour 6 of the trace to hour 8."""
+    """Read a variant. ``tasks@6-8`` selects what started from hour 6 to hour 8."""
     name, _, hours = variant.partition("@")
     path = variant_path(variants(data), name, data)
     files, drops = [path], {}
@@ -102,7 +98,7 @@ def read(data: Path, variant: str) -> Trace:
 
 
 def _tasks(rows: pa.Table) -> dict[str, Any]:
-    """Tasks from their creation to their last change, if that ended them."""
+    """Time each task from its creation to its last change, if that ended it."""
     ended = pc.is_in(rows["status"], value_set=pa.array(ENDED))
     return {
         "job": rows["job_id"],
@@ -118,7 +114,7 @@ def _tasks(rows: pa.Table) -> dict[str, Any]:
 
 
 def _instances(rows: pa.Table, tasks: dict[str, Any]) -> dict[str, Any]:
-    """Instances with the submission and the requests of their tasks."""
+    """Join instances with the submission and requests of their tasks."""
     keys = pc.binary_join_element_wise(tasks["job"], tasks["task"], "-")
     task = pc.index_in(pc.binary_join_element_wise(rows["job_id"], rows["task_id"], "-"), value_set=keys)
     start, end = (pc.if_else(pc.greater(rows[name], 0), rows[name], None) for name in ("start_time", "end_time"))
@@ -139,7 +135,7 @@ def _instances(rows: pa.Table, tasks: dict[str, Any]) -> dict[str, Any]:
 
 
 def _machines(path: Path) -> tuple[pa.Table, list[Path], dict[str, int]]:
-    """The machines that were added, where their events are there, else as many as were published."""
+    """Read the added machines, or without their events use the published number."""
     if not any(path.parent.glob("server_event.csv*")):
         text = f"nodes: {MACHINE_COUNT:,} of 64 cores, as published; there is no server_event.csv"
         return (

@@ -1,16 +1,12 @@
-"""Alibaba's cluster trace of 2018: eight days of batch jobs, 14 million tasks with 1.35 billion instances.
+"""Read Alibaba's cluster trace of 2018 (alibaba/clusterdata, cluster-trace-v2018): eight days of batch jobs.
 
-Source: alibaba/clusterdata, cluster-trace-v2018. Facts about the tables:
+- Tables have no header. ``plan_cpu`` is in percent of a core; ``plan_mem`` and ``mem_size`` in percent of a machine.
+- Each task is a workload. Its name encodes its dependencies: M5_3_4 runs after tasks 3 and 4; task_... has none.
+- There is no submission time, so a job is submitted when its first task started.
+- 0 is a missing time, and some tasks end before they start.
+- A task spans all its instances, so ``tasks`` overstates run times. ``instances`` has a row for each attempt.
 
-- they have no header. ``plan_cpu`` counts percent of a core, ``plan_mem`` percent of a machine, as ``mem_size`` does;
-- a task's name tells what it waits for: M5_3_4 is task 5 and runs after 3 and 4 of its job. Names task_... tell
-  nothing. Here every task is a workload that waits for others;
-- nothing says when a job was submitted. It is taken for submitted when its first task started;
-- 0 is a missing time, and some tasks end before they start;
-- a task's time lasts from its first instance to its last, so ``tasks`` overstates run times; ``instances`` has each
-  one's own, and a row for each attempt.
-
-``sample`` is one hour as the package spar has it (sample_tasks, sample_instances): 16,749 jobs with their arrival.
+The variant ``sample`` is the hour in the package spar (sample_tasks, sample_instances): 16,749 jobs with arrivals.
 """
 
 from __future__ import annotations
@@ -54,24 +50,24 @@ MACHINES = {
     "mem_size": NUMBER, "status": TEXT,
 }  # fmt: skip
 FILES = {"sample": "sample_instances.csv", "tasks": "batch_task.csv", "instances": "batch_instance.csv"}
-HOURS = "read some hours alone: tasks@24-26 is what started from hour 24 of the trace to hour 26"
+HOURS = "select some hours: tasks@24-26 reads what started from hour 24 to hour 26"
 MOST, LARGE = 30_000_000, 1 << 30
-"""Pods, and bytes of the table of instances, that are read at once."""
+"""The limits on pods, and on the bytes of the instance table."""
 TASK = re.compile(r"[A-Za-z]+(\d+)((?:_\d+)*)")
 MACHINE_COUNT = 4034
 USED = {"cpu_used": "cpu_avg", "memory_used": "mem_avg"}
 USED_UNITS = {"cpu_used": "percent", "memory_used": "gib"}
-"""As requests are counted."""
+"""The same units as requests."""
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """``sample``, ``tasks`` and ``instances``, as far as their files are there."""
+    """Find the variants ``sample``, ``tasks`` and ``instances``."""
     found = ((name, path) for name, file in FILES.items() for path in found_files(data, f"{file}*"))
     return {name: path for name, path in found if name == "sample" or not is_time(first_cell(path))}
 
 
 def read(data: Path, variant: str) -> Trace:
-    """One of the variants. ``tasks@24-26`` reads what started from hour 24 of the trace to hour 26."""
+    """Read a variant. ``tasks@24-26`` selects what started from hour 24 to hour 26."""
     name, _, hours = variant.partition("@")
     path = variant_path(variants(data), name, data)
     machines, files, changes = _machines(path)
@@ -98,7 +94,7 @@ def read(data: Path, variant: str) -> Trace:
 
 
 def _jobs(name: str, path: Path, hours: str, files: list[Path], changes: dict[str, int]) -> pa.Table:
-    """The rows of a variant; adds to ``files`` those read beside ``path``."""
+    """Read the rows of a variant, and add the other files that it reads to ``files``."""
     if name == "sample":
         files.append(beside(path, "sample_tasks.csv"))
         wanted = ("submit", "job_name", "task_name", "run", *USED.values())
@@ -108,7 +104,7 @@ def _jobs(name: str, path: Path, hours: str, files: list[Path], changes: dict[st
         rows = tasks = _timed(read_plain(path, TASKS, header=False, keep=started(hours)))
         pods = pc.sum(tasks["instance_num"]).as_py()
         if pods > MOST:
-            raise InputError(f"{pods:,.0f} instances are too many at once", where=str(path), hint=HOURS)
+            raise InputError(f"{pods:,.0f} instances are too many to read at once", where=str(path), hint=HOURS)
     else:
         if not hours and path.stat().st_size > LARGE:
             raise InputError("has too many instances to read at once", where=str(path), hint=HOURS)
@@ -122,23 +118,23 @@ def _jobs(name: str, path: Path, hours: str, files: list[Path], changes: dict[st
 
 
 def is_time(cell: str) -> bool:
-    """Whether a table is one of 2017, whose rows begin with a time and not with a name."""
+    """Recognize a table of 2017, whose rows begin with a time instead of a name."""
     return cell.lstrip("-").isdigit()
 
 
 def started(hours: str) -> Callable[[pa.RecordBatch], pa.Array] | None:
-    """Which rows started within ``24-26``, hours of the trace; all where none are given."""
+    """Build the filter for rows that started within hours such as ``24-26``; by default all."""
     if not hours:
         return None
     begin, _, end = hours.partition("-")
     if not begin.isdigit() or not (end or "0").isdigit():
-        raise InputError(f"{hours!r} are no hours of the trace", hint=HOURS)
+        raise InputError(f"{hours!r} is not a range of hours", hint=HOURS)
     first, last = int(begin) * 3600, int(end or int(begin) + 1) * 3600
     return lambda rows: pc.and_(pc.greater_equal(rows["start_time"], first), pc.less(rows["start_time"], last))
 
 
 def _timed(rows: pa.Table) -> pa.Table:
-    """With times that are missing where they are 0, and ``submit``, the first start of any task of the job."""
+    """Treat times of 0 as missing, and add ``submit``, the first start of any task of the job."""
     for name in ("start_time", "end_time"):
         known = pc.if_else(pc.greater(rows[name], 0), rows[name], None)
         rows = rows.set_column(rows.column_names.index(name), name, known)
@@ -151,7 +147,7 @@ def _timed(rows: pa.Table) -> pa.Table:
 
 
 def _pods(rows: pa.Table, tasks: pa.Table) -> pa.Table:
-    """The rows as jobs for :func:`from_jobs`: a workload is a task, what it waits for stands on its first row."""
+    """Convert the rows for :func:`from_jobs`: one workload per task, with its dependencies in its first row."""
     names = pc.binary_join_element_wise(rows["job_name"], rows["task_name"], "-")
     tasks = tasks.append_column("job", pc.binary_join_element_wise(tasks["job_name"], tasks["task_name"], "-"))
     task = pc.index_in(names, tasks["job"])
@@ -172,7 +168,7 @@ def _pods(rows: pa.Table, tasks: pa.Table) -> pa.Table:
 
 
 def _dependencies(tasks: pa.Table) -> pa.Array:
-    """The tasks that each waits for, as its name tells, with | between them."""
+    """Parse each task's dependencies from its name, joined by |."""
     numbered, waits = {}, []
     for job, name, task in zip(*(tasks[c].to_pylist() for c in ("job_name", "task_name", "job")), strict=True):
         found = TASK.fullmatch(name)
@@ -184,7 +180,7 @@ def _dependencies(tasks: pa.Table) -> pa.Array:
 
 
 def _machines(path: Path) -> tuple[pa.Table, list[Path], dict[str, int]]:
-    """The machines, where their table is there, else as many as were published."""
+    """Read the machines, or without their table use the published number."""
     if not any(path.parent.glob("machine_meta.csv*")):
         text = f"nodes: {MACHINE_COUNT:,} of 96 cores, as published; there is no machine_meta.csv"
         return pa.table({"name": ["machine"], "count": [MACHINE_COUNT], "cpu": [96], "memory": [100]}), [], {text: 1}

@@ -1,13 +1,12 @@
-"""Alibaba's trace of recommendation models of 2025: 23,871 instances of 156 services that share GPUs over the network.
+"""Read Alibaba's recommendation model trace of 2025: 23,871 instances of 156 services with disaggregated GPUs.
 
-Source: alibaba/clusterdata, cluster-trace-gpu-v2025; published with Yang et al., NSDI 2025. Facts about the file:
+Source: alibaba/clusterdata, cluster-trace-gpu-v2025; published with Yang et al., NSDI 2025.
 
-- an instance is a CN (processors alone) or an HN (with one GPU), and runs on nodes of its kind;
-- an empty creation is one before the trace began, an empty deletion one after it ended: both are cut off, not missing;
-- ``rdma_request`` is percent of a network card's bandwidth, and limits how many instances a node takes;
-- ``max_instance_per_node`` is of those of one service, -1 for no limit;
-- there is no list of nodes. Here a node holds the largest instance of its kind, an HN node 8 GPUs as the limits tell,
-  and there are as many as the instances fill to nine tenths when most of them run.
+- An instance is a CN (CPUs only) or an HN (one GPU), and runs on nodes of its kind.
+- An empty creation or deletion time is censored, not missing.
+- ``rdma_request`` is in percent of a network card's bandwidth, and limits the instances per node.
+- ``max_instance_per_node`` is per service; -1 means no limit.
+- There is no node list. Nodes fit the largest instance of their kind (HN: 8 GPUs), and are 90% full at the peak.
 """
 
 from __future__ import annotations
@@ -36,19 +35,19 @@ SHAPES = {
     "CN": {"cpu": 192, "memory_gib": 1024, "disk_gib": 2048, "gpu": 0, "rdma": 200},
     "HN": {"cpu": 128, "memory_gib": 1024, "disk_gib": 8192, "gpu": 8, "rdma": 200},
 }
-"""Nodes of each kind; two network cards."""
+"""The node of each kind, with two network cards."""
 RDMA = "ksched.dev/rdma-percent"
 FULL = 0.9
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """``instances``, where the file is."""
+    """Find the variant ``instances``."""
     path = next(found_files(data, "disaggregated_DLRM_trace.csv*"), None)
     return {} if path is None else {"instances": path}
 
 
 def read(data: Path, variant: str) -> Trace:
-    """All instances, those of one service and kind as one workload."""
+    """Read all instances, with one workload per service and kind."""
     path = variant_path(variants(data), variant, data)
     rows = read_plain(path, COLUMNS, header=True)
     limit = pc.if_else(pc.greater(rows["max_instance_per_node"], 0), rows["max_instance_per_node"], None)
@@ -89,7 +88,7 @@ def read(data: Path, variant: str) -> Trace:
 
 
 def _nodes(rows: pa.Table, role: str) -> dict[str, Any]:
-    """The nodes of one kind."""
+    """Propose the nodes of one kind."""
     shape = SHAPES[role]
     begin = rows["creation_time"].fill_null(0).to_numpy()
     end = rows["deletion_time"].fill_null(pc.max(rows["deletion_time"])).to_numpy()

@@ -1,14 +1,12 @@
-"""Alibaba's trace of its machine learning platform PAI of 2020: 1.26 million tasks on 1,897 machines.
+"""Read Alibaba's PAI trace of 2020: 1.26 million machine learning tasks on 1,897 machines.
 
-Source: alibaba/clusterdata, cluster-trace-gpu-v2020; published with Weng et al., NSDI 2022. Facts about the tables:
+Source: alibaba/clusterdata, cluster-trace-gpu-v2020; published with Weng et al., NSDI 2022.
 
-- they have no header, and ``plan_cpu`` and ``plan_gpu`` count percent: 100 is one core or one GPU. Plans are those of
-  one of the task's ``inst_num`` instances;
-- a job's ``start_time`` is its submission, a task's that of its start;
-- times are shifted: hour and weekday are right in Asia/Shanghai, dates are not;
-- ``gpu_type`` is the model that a task got. What it asked for is in ``pai_group_tag_table``, empty for any. That table
-  is read if it is there, and tells repeated jobs as well;
-- ``MISC`` are GPUs of several old models.
+- Tables have no header. ``plan_cpu`` and ``plan_gpu`` are in percent of a core or GPU, for each of ``inst_num`` pods.
+- A job's ``start_time`` is its submission, and a task's is its start.
+- Times are shifted: hours and weekdays are right in Asia/Shanghai, but dates are not.
+- ``gpu_type`` is the allocated model; ``MISC`` stands for several old ones. The optional ``pai_group_tag_table`` has
+  the requested model (empty for any), and identifies recurring jobs.
 """
 
 from __future__ import annotations
@@ -36,13 +34,13 @@ MACHINES = {"machine": TEXT, "gpu_type": TEXT, "cap_cpu": NUMBER, "cap_mem": NUM
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """``tasks``, where the table of tasks is."""
+    """Find the variant ``tasks``."""
     path = next(found_files(data, "pai_task_table.csv*"), None)
     return {} if path is None else {"tasks": path}
 
 
 def read(data: Path, variant: str) -> Trace:
-    """A pod for each instance of each task."""
+    """Read one pod for each instance of each task."""
     path = variant_path(variants(data), variant, data)
     files = {"jobs": beside(path, "pai_job_table.csv"), "machines": beside(path, "pai_machine_spec.csv")}
     tasks = read_plain(path, TASKS, header=False).drop_columns(["gpu_type"])

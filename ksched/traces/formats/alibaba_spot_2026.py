@@ -1,11 +1,10 @@
-"""Alibaba's trace of spot GPUs of 2026: 466,867 jobs of high and of low priority on 4,278 nodes.
+"""Read Alibaba's spot GPU trace of 2026: 466,867 jobs of high and low priority on 4,278 nodes.
 
-Source: alibaba/clusterdata, cluster-trace-v2026-spot-gpu; published with Duan et al., ASPLOS 2026. Facts of the files:
+Source: alibaba/clusterdata, cluster-trace-v2026-spot-gpu; published with Duan et al., ASPLOS 2026.
 
-- requests are those of one of ``worker_num`` workers, which start together;
-- jobs of high priority at time 0 were running already: their duration is what was left of it;
-- ``Spot`` jobs may be evicted for the others. What was evicted, where jobs ran and how long they waited is not told;
-- memory is in neither file.
+- Requests are for each of ``worker_num`` workers, which start together. There is no memory.
+- High-priority jobs at time 0 were already running, and their duration is the remainder.
+- ``Spot`` jobs are preemptible. Evictions, placements and waits are not recorded.
 """
 
 from __future__ import annotations
@@ -28,13 +27,13 @@ JOBS = {
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """``jobs``, where the list of jobs is."""
+    """Find the variant ``jobs``."""
     path = next(found_files(data, "job_info_df.csv*"), None)
     return {} if path is None else {"jobs": path}
 
 
 def read(data: Path, variant: str) -> Trace:
-    """All jobs on all nodes."""
+    """Read all jobs and nodes."""
     path = variant_path(variants(data), variant, data)
     jobs = read_plain(path, JOBS, header=True)
     before = pc.and_(pc.equal(jobs["submit_time"], 0), pc.equal(jobs["job_type"], "HP"))

@@ -79,8 +79,8 @@ def _events(files: list[Path], drops: Counter[str]) -> Iterator[dict[str, Any]]:
                         and seconds(event["requestReceivedTimestamp"]) > 0
                     )
                 except (ValueError, AttributeError, KeyError, TypeError):
-                    hint = "expected an audit.k8s.io/v1 Event a line"
-                    raise InputError("is no audit event", where=f"{path}:{number}", hint=hint) from None
+                    hint = "expected an audit.k8s.io/v1 Event per line"
+                    raise InputError("is not an audit event", where=f"{path}:{number}", hint=hint) from None
                 if wanted and event.get("auditID") in seen:
                     drops["events that are there twice"] += 1
                 elif wanted and _is_dry_run(event):

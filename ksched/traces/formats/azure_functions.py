@@ -1,14 +1,11 @@
-"""Reader of the Azure Functions traces: counts of calls a minute (2019), or single calls (2021).
+"""Read the Azure Functions traces: calls per minute (2019), or the end and duration of each call (2021).
 
-Of 2019 a day is three files: calls of each function a minute, percentiles of their durations, memory of each
-application. When within its minute a call came and how long it took is drawn, with :data:`SEED`, and marked as
-synthesised. Facts about the files:
+A day of 2019 is three files: call counts, duration percentiles, and memory per application. Each call's time within
+its minute and its duration are drawn with :data:`SEED`, and marked as synthesised.
 
-- counts are by the minute in which a call ended; durations, in milliseconds, do not hold cold starts;
-- memory is told an application, none for the last two days, CPU never;
-- a day has some 900 million calls. Of more than :data:`MOST` an even share is taken, and the others are counted.
-
-Of 2021 there is one file with the end and the duration of every call.
+- Calls count in the minute in which they ended. Durations are in milliseconds and exclude cold starts.
+- Memory is missing for the last two days, and CPU throughout.
+- A day has about 900 million calls. Beyond :data:`MOST` they are sampled evenly, and the rest count as dropped.
 """
 
 from __future__ import annotations
@@ -114,16 +111,16 @@ def _counted_calls(rows: Rows, path: Path, variant: str) -> Trace:
 
 
 def _beside(path: Path, kind: str) -> list[Path]:
-    """The day's file of another kind: its name has the same end, as ``.anon.d01.csv``."""
+    """Find the same day's file of another kind, by a suffix such as ``.anon.d01.csv``."""
     day = path.name.partition(".")[2]
     return [other for other in sorted(path.parent.glob(f"*{kind}*")) if other.name.partition(".")[2] == day][:1]
 
 
 def _durations(path: Path) -> tuple[pd.DataFrame, list[Path]]:
-    """Percentiles of each function's durations in milliseconds."""
+    """Read the percentiles of each function's durations, in milliseconds."""
     files = _beside(path, DURATIONS)
     if not files:
-        raise InputError("the day's function_durations_percentiles file is not beside it", where=str(path))
+        raise InputError("the day's function_durations_percentiles file is not in the same folder", where=str(path))
     names = [f"percentile_Average_{part}" for part in PERCENTILES]
     rows = read_csv(files[0], ("HashApp", "HashFunction", *names))
     table = {name: rows.text(name).to_pandas() for name in ("HashApp", "HashFunction")}
@@ -132,7 +129,7 @@ def _durations(path: Path) -> tuple[pd.DataFrame, list[Path]]:
 
 
 def _memory(path: Path) -> tuple[pd.Series[Any] | None, list[Path]]:
-    """MiB that each application has on average."""
+    """Read each application's mean memory, in MiB."""
     files = _beside(path, MEMORY)
     if not files:
         return None, []
@@ -143,7 +140,7 @@ def _memory(path: Path) -> tuple[pd.Series[Any] | None, list[Path]]:
 
 
 def _drawn(percentiles: Array, rng: np.random.Generator) -> Array:
-    """A value for each row of percentiles, drawn between neighbouring ones."""
+    """Draw one value per row of percentiles, interpolating between neighbours."""
     at = rng.random(len(percentiles)) * 100
     above = np.clip(np.searchsorted(PERCENTILES, at, side="right"), 1, len(PERCENTILES) - 1)
     low, high = np.array(PERCENTILES)[above - 1], np.array(PERCENTILES)[above]

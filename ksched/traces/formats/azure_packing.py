@@ -1,14 +1,10 @@
-"""Reader of the Azure trace for packing of 2020: requests for VMs of one zone, in an SQLite file.
+"""Read the Azure packing trace of 2020: the VM requests of one zone, in SQLite.
 
-Facts about the file:
-
-- what a VM needs is told as a share of a machine, for each type of machine it may run on. Shares of unlike machines do
-  not compare, so a trace has machines of one type and the VMs that may run on it: ``FILE-TYPE`` names one;
-- how many machines there are is not told: there are enough for nine tenths of the time;
-- times are days; VMs that were there before have negative ones, and the end is unknown after 90 days;
-- VMs of low priority may have been evicted: their run time is what they got.
-
-Shares of the network and of hard disks are not read.
+- A request is a share of each machine type that the VM may run on. Shares of different types are not comparable, so
+  ``FILE-TYPE`` selects one type and its VMs. Network and hard disk shares are not read.
+- The number of machines is unknown. The proposed ones suffice 90% of the time.
+- Times are in days, negative before the trace. Ends after 90 days are unknown.
+- Low-priority VMs may have been evicted, so their run time is what they received.
 """
 
 from __future__ import annotations
@@ -30,9 +26,9 @@ from ksched.traces.trace import Trace
 
 DAY = 86_400
 LONGEST = 90.0
-"""Days after which a VM that is still there has no end."""
+"""The days after which a VM has no recorded end."""
 CORES, MEMORY, DISK = 64, 512 << 30, 4 << 40
-"""What a machine is taken to have: only shares of it are known."""
+"""The assumed size of a machine, since only shares are published."""
 SHAPE = f"sizes are shares of a machine, taken to have {CORES} cores, {MEMORY >> 30} GiB and {DISK >> 40} TiB of disk"
 VMS = """
 SELECT tenantId AS tenant, priority, starttime, endtime, core, memory, ssd
@@ -104,7 +100,7 @@ def _read(data: Path, variant: str) -> Trace:
 
 @contextmanager
 def _database(path: Path) -> Iterator[sqlite3.Connection]:
-    """The file, to read only. InputError where it is none of the trace's."""
+    """Open the file read-only. Raise InputError if it is not this trace."""
     try:
         with closing(sqlite3.connect(f"{path.resolve().as_uri()}?mode=ro", uri=True)) as database:
             yield database

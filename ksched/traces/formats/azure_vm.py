@@ -1,11 +1,8 @@
-"""Reader of the Azure VM traces of 2017 (V1) and 2019 (V2): ``vmtable.csv``, a VM a row, without a header.
+"""Read the Azure VM traces of 2017 (V1) and 2019 (V2): ``vmtable.csv``, one VM per row, without a header.
 
-Facts about the file:
-
-- V2 tells cores and memory as sizes of a bucket, the largest as ``>24`` cores and ``>64`` GiB: taken as 30 and 70, as
-  the authors' own notebook does;
-- created at 0 is before the trace, deleted at 2,591,700 s or later after it;
-- no host is named, so nodes are proposed.
+- V2 has buckets of cores and memory. ``>24`` cores and ``>64`` GiB are read as 30 and 70, as in the authors' notebook.
+- A creation at 0 precedes the trace, and a deletion from 2,591,700 s on follows it.
+- There are no hosts, so nodes are proposed.
 """
 
 from __future__ import annotations
@@ -29,9 +26,9 @@ COLUMNS = {
 }  # fmt: skip
 WANTED = ["subscriptionid", "deploymentid", "created", "deleted", "cores", "memory"]
 OPEN = {"cores": {">24": "30"}, "memory": {">64": "70"}}
-"""What the largest buckets are taken for."""
+"""The assumed sizes of the largest buckets."""
 LAST = 2_591_700
-"""A VM deleted now or later, in seconds, was there when the trace ended."""
+"""The time (s) from which a deletion is right-censored."""
 
 
 def _variants(data: Path) -> dict[str, Path]:
@@ -75,7 +72,7 @@ def _sizes(texts: pd.Series[Any], name: str, path: Path) -> pd.Series[Any]:
     sizes: pd.Series[Any] = pd.to_numeric(texts, errors="coerce")
     unknown = texts[sizes.isna() & texts.notna()]
     if len(unknown):
-        raise InputError(f"{name} {unknown.iloc[0]!r} is no number", where=f"{path}:{unknown.index[0] + 1}")
+        raise InputError(f"{name} {unknown.iloc[0]!r} is not a number", where=f"{path}:{unknown.index[0] + 1}")
     return sizes
 
 

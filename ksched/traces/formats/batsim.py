@@ -1,8 +1,7 @@
-"""Reader of Batsim's workloads: JSON with jobs, and profiles that say what each job does.
+"""Read Batsim's workloads: JSON with jobs and their profiles.
 
-A job has ``res`` hosts for itself: so many pods, started together, on nodes of one CPU. How long it runs is told by
-profiles that wait, by sequences of such, and by an ``expected_execution_time``. What computes or communicates without
-one depends on a platform; such jobs are left out. A job is killed at its ``walltime``.
+A job is a gang of ``res`` pods on one-CPU nodes, and is killed at its ``walltime``. Its run time comes from delay
+profiles, sequences of them, or ``expected_execution_time``. Other jobs depend on a platform and are dropped.
 """
 
 from __future__ import annotations
@@ -25,9 +24,9 @@ from ksched.traces.trace import Trace
 
 DELAYS = ("delay", "DelayProfile")
 SEQUENCES = ("composed", "SequentialCompositionProfile")
-"""Types of profiles, by their old and new names."""
+"""The old and new names of the profile type."""
 DEEPEST = 20
-"""Sequences of sequences are followed so far."""
+"""The maximum nesting of sequences."""
 
 
 def _variants(data: Path) -> dict[str, Path]:
@@ -49,7 +48,7 @@ def _read(data: Path, variant: str) -> Trace:
             raise InputError(f"job {number + 1} or its profile has no {error}", where=str(path)) from None
         except (TypeError, ValueError, AttributeError) as error:
             hint = "a job has id, subtime, res and profile"
-            raise InputError(f"job {number + 1} is no job of Batsim: {error}", where=str(path), hint=hint) from None
+            raise InputError(f"job {number + 1} is not a Batsim job: {error}", where=str(path), hint=hint) from None
         if seconds is None:
             drops[f"profile of type {(profile or {}).get('type', 'unknown')}: its time depends on a platform"] += 1
             continue
@@ -57,7 +56,7 @@ def _read(data: Path, variant: str) -> Trace:
         row |= {"run": limit if killed else seconds, "state": "timeout" if killed else "finished"}
         rows.append(row | {"time_limit": limit if limit > 0 else None, "cpu": 1})
     if not rows:
-        raise InputError("no job whose profile tells how long it runs", where=str(path))
+        raise InputError("no job has a profile with a run time", where=str(path))
     jobs = pd.DataFrame(rows)
     hosts = int(workload.get("nb_res") or jobs["pods"].max())
     nodes = pd.DataFrame({"name": ["host"], "count": [hosts], "cpu": [1]})
@@ -77,12 +76,12 @@ def _workload(path: Path) -> dict[str, Any]:
         except ValueError as error:
             raise InputError(f"not JSON: {error}", where=str(path)) from None
     if not isinstance(workload, dict) or not isinstance(workload.get("jobs"), list) or "profiles" not in workload:
-        raise InputError("is no workload of Batsim", where=str(path), hint="expected an object with jobs and profiles")
+        raise InputError("is not a Batsim workload", where=str(path), hint="expected an object with jobs and profiles")
     return workload
 
 
 def _seconds(profile: Any, profiles: Mapping[str, Any], depth: int = 0) -> float | None:
-    """How long a profile takes; None where a platform decides that."""
+    """Return a profile's duration; None if it depends on a platform."""
     if profile is None or depth > DEEPEST:
         return None
     if profile["type"] in DELAYS:

@@ -1,7 +1,6 @@
-"""Reader of Chronus' job lists: Philly's jobs with deadlines; all times are minutes.
+"""Read Chronus' job lists: Philly's jobs with deadlines, in minutes.
 
-``expect_time_list`` holds minutes after submission, ``expect_value_list`` what the job is worth until then. The first
-is taken for the deadline; jobs of best effort have none.
+The deadline is the first entry of ``expect_time_list``, counted from submission. Best-effort jobs have none.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Reader of ElasticFlow's job lists: seconds, with deadlines on the same clock as submissions.
+"""Read ElasticFlow's job lists: seconds, with deadlines on the clock of submissions.
 
-A deadline may lie before submission plus duration: the duration is that on ``num_gpu`` GPUs, more are faster.
+The duration is that on ``num_gpu`` GPUs, so a deadline may be reachable only with more.
 """
 
 from __future__ import annotations

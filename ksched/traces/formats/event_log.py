@@ -1,4 +1,4 @@
-"""Logs of what happened to tasks and machines, folded into attempts and lifetimes, file by file."""
+"""Fold task and machine event logs into attempts and lifetimes, one file at a time."""
 
 from __future__ import annotations
 
@@ -23,25 +23,24 @@ ADD, REMOVE, CHANGE = range(3)
 """Kinds of machine events."""
 
 CORES, MEMORY = 64, 256 << 30
-"""Google counts CPU and memory in shares of its largest machine; this is what that is taken to have."""
+"""The assumed size of Google's largest machine, to which its CPU and memory are relative."""
 SCALE = {
     "cpu_unit": "normalised",
     "cpu_scale": CORES * 1000.0,
     "mem_unit": "normalised",
     "mem_scale": float(MEMORY),
 }
-"""The same for a manifest."""
+"""The same as manifest fields."""
 SCALED = f"CPU and memory are shares of the largest machine, taken to have {CORES} cores and {MEMORY >> 30} GiB"
 
 BEGIN, AFTER = 600e6, 2.0**62
-"""When Google's traces begin, and a time after all of them, in microseconds."""
+"""The start of Google's traces, and a time after their end, in microseconds."""
 
 
 class Attempts:
-    """Attempts of tasks out of their events, which come in order of time, a file after the other.
+    """Folds time-ordered task events into attempts, keeping only unfinished ones between files.
 
-    Events have columns job, index, time, kind, cpu and memory; any further ones are kept from an attempt's first event.
-    What has not ended yet is all that is held between two files.
+    Events have the columns job, index, time, kind, cpu and memory. Others are taken from an attempt's first event.
     """
 
     def __init__(self) -> None:
@@ -50,7 +49,7 @@ class Attempts:
         self._unseen = 0
 
     def add(self, events: pd.DataFrame, *, last: bool = False) -> None:
-        """Fold the events of one file; the ``last`` one settles those that had not ended."""
+        """Fold the events of one file. The ``last`` file also closes unfinished attempts."""
         if self._open is not None:
             events = pd.concat([self._open, events])
         events = events.sort_values(["job", "index", "time"], kind="stable", ignore_index=True)
@@ -79,7 +78,7 @@ class Attempts:
         self._done.append(folded)
 
     def table(self, drops: Counter[str]) -> pd.DataFrame:
-        """All attempts that ran, numbered within their task, states in words."""
+        """Return the attempts that ran, numbered within their task, with named states."""
         if self._unseen:
             drops["attempts that never ran, or whose start is in no file"] = self._unseen
         attempts = pd.concat(self._done, ignore_index=True).sort_values(["start", "job", "index"], kind="stable")
@@ -97,7 +96,7 @@ def read_attempts(
     task: str,
     where: Path,
 ) -> pd.DataFrame:
-    """All attempts in the files ``shards``, in order of time, whose ``events`` a format reads; ``task`` is its word."""
+    """Read the attempts in the time-ordered files ``shards``. ``task`` is the format's term, for messages."""
     attempts = Attempts()
     for shard in shards:
         attempts.add(events(shard, drops), last=shard == shards[-1])
@@ -111,9 +110,9 @@ def read_attempts(
 
 
 def lifetimes(events: pd.DataFrame, changes: Counter[str]) -> pd.DataFrame:
-    """Machines from when they join until they leave, out of columns machine, time, kind, cpu, memory and any others.
+    """Fold events (machine, time, kind, cpu, memory, ...) into machine lifetimes.
 
-    One that comes back is a further node. A changed capacity is not followed, but counted.
+    A machine that returns is a new node. Capacity changes are counted but not applied.
     """
     events = events.sort_values(["machine", "time"], kind="stable", ignore_index=True)
     first = _first(events, ["machine"], events["kind"] == REMOVE)
@@ -133,7 +132,7 @@ def lifetimes(events: pd.DataFrame, changes: Counter[str]) -> pd.DataFrame:
 
 
 def placed(attempts: pd.DataFrame, nodes: pd.DataFrame) -> pd.Series[Any]:
-    """The node each attempt ran on: the machine's lifetime at that moment."""
+    """Find each attempt's node: the lifetime of its machine at that time."""
     known = nodes[["machine", "join", "name"]].sort_values("join")
     left = attempts[["machine", "start"]].sort_values("start", kind="stable")
     found = pd.merge_asof(left, known, left_on="start", right_on="join", by="machine")
@@ -141,13 +140,13 @@ def placed(attempts: pd.DataFrame, nodes: pd.DataFrame) -> pd.Series[Any]:
 
 
 def _first(events: pd.DataFrame, key: list[str], ends: pd.Series[bool]) -> Array:
-    """Where something new begins: with a new key, and after an end."""
+    """Mark the events that start a group: those with a new key or after an end."""
     changed = (events[key] != events[key].shift()).any(axis="columns")
     return np.asarray(changed | ends.shift(fill_value=False))
 
 
 def _last_row(group: Array, chosen: Array) -> Array:
-    """The last chosen row of each group, -1 for none."""
+    """Return the last chosen row of each group; -1 for none."""
     found = np.full(int(group[-1]) + 1 if len(group) else 0, -1)
     found[group[chosen]] = np.flatnonzero(chosen)
     return found
@@ -156,7 +155,7 @@ def _last_row(group: Array, chosen: Array) -> Array:
 def trace_of_attempts(
     name: str, attempts: pd.DataFrame, machines: pd.DataFrame | None, manifest: dict[str, Any]
 ) -> Trace:
-    """The trace of the ``attempts`` and ``machines`` of a log whose times are microseconds."""
+    """Build a trace from attempts and machines whose times are microseconds."""
     return from_jobs(
         attempts.drop(columns="machine"),
         machines,

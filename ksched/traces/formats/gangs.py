@@ -1,4 +1,4 @@
-"""Jobs that need more than a node has, as the pods that fill several."""
+"""Split jobs that exceed a node into several pods."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ import pandas as pd
 from ksched.errors import InputError
 
 MOST = 10_000_000
-"""Pods of a trace; this many take some 6 GB to read."""
+"""The most pods of a trace, to bound the memory of reading it."""
 
 
 def spread(jobs: pd.DataFrame, amounts: pd.Series[Any], resource: str, per_node: int) -> pd.DataFrame:
-    """Two rows a job at most: ``pods`` that fill a node with ``per_node`` of a resource, and one for what is left."""
+    """Split each job into a row of full ``pods`` with ``per_node`` of a resource, and a row for the remainder."""
     full, rest = np.divmod(amounts.to_numpy().astype(np.int64), per_node)
     if full.sum() > MOST:
         hint = "read a part of the log, or put more on a node where the format allows it, as swf does with LOG@64"

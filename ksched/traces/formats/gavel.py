@@ -1,11 +1,10 @@
-"""Reader of Gavel's traces: tab-separated jobs without a header, and the table that tells how long they run.
+"""Read Gavel's traces: tab-separated jobs of seven or ten fields, and the throughput table.
 
-Lines have seven fields (the traces of Philly's virtual clusters) or ten. A job's run time is its steps over the steps a
-second that its type makes on its number of GPUs of one kind: V100, or another named by ``TRACE@p100``. Combinations
-that do not work have no throughput; such jobs are left out. All throughputs are in the trace's table ``profiles``.
+A job's run time is its steps over its throughput on V100, or on the model of ``TRACE@p100``. Jobs without a throughput
+are dropped. The table ``profiles`` keeps all throughputs.
 
-``TRACE@mixed`` has the cluster of the paper's simulations, 36 GPUs of each kind, and lets a job run on all on which its
-type works. Run times are still those on V100: the key ``run_time`` of an experiment says what they are elsewhere.
+``TRACE@mixed`` is the paper's simulated cluster, with 36 GPUs of each model. A job may run on any model that supports
+it. Run times remain those on V100; an experiment's ``run_time`` scales them.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ FIELDS = {
     7: ("type", "command", "steps_option", "needs_data", "steps", "submit", "gpus"),
     10: ("type", "command", "folder", "steps_option", "needs_data", "steps", "gpus", "weight", "slo", "submit"),
 }
-"""Names of the fields by their number."""
+"""Field names, by the number of fields."""
 THROUGHPUTS = "simulation_throughputs.json"
 KIND = "v100"
 MIXED = "mixed"
@@ -59,7 +58,7 @@ def _read(data: Path, variant: str) -> Trace:
     rate = pd.Series(rates.reindex(keys).to_numpy(), index=jobs.index)
     works = rate > 0
     if not works.any():
-        raise InputError(f"no job of it runs on {kind}", where=str(path))
+        raise InputError(f"none of its jobs runs on {kind}", where=str(path))
     trace = gpu_trace(
         pd.DataFrame(
             {
@@ -85,19 +84,19 @@ def _read(data: Path, variant: str) -> Trace:
 
 
 def _working(profiles: pd.DataFrame) -> pd.Series[Any]:
-    """The kinds of GPU on which each type with its number of GPUs works, with | between them."""
+    """List the GPU models that support each job type and size, joined by |."""
     working = profiles[(profiles["throughput"] > 0) & profiles["gpu_model"].isin(_kinds(profiles))]
     kinds: pd.Series[Any] = working.groupby(["model", "gpus"])["gpu_model"].agg("|".join)
     return kinds
 
 
 def _kinds(profiles: pd.DataFrame) -> list[str]:
-    """Without those that differ in where a job's GPUs are, and not in their model."""
+    """List the GPU models, without variants that differ only in placement."""
     return [kind for kind in profiles["gpu_model"].unique() if "_" not in kind]
 
 
 def _mixed(profiles: pd.DataFrame) -> dict[str, Any]:
-    """Nodes with GPUs of every kind."""
+    """Build the nodes of the mixed cluster."""
     kinds = _kinds(profiles)
     count = GPUS_OF_EACH // GPUS_OF_A_NODE
     nodes = pd.DataFrame({"name": kinds, "count": count, "gpu": GPUS_OF_A_NODE, "gpu_model": kinds, "cpu": 32})
@@ -106,13 +105,13 @@ def _mixed(profiles: pd.DataFrame) -> dict[str, Any]:
 
 @lru_cache(1024)
 def _job_type(text: str) -> tuple[str, int]:
-    """``('LM', 2)``: a type and its number of GPUs."""
+    """Parse a job type and its number of GPUs, such as ``('LM', 2)``."""
     name, gpus = ast.literal_eval(text)
     return str(name), int(gpus)
 
 
 def tab_separated(path: Path, fields: Mapping[int, Sequence[str]]) -> pd.DataFrame:
-    """Lines of tab-separated fields, with the names for their number. Steps, GPUs and times are numbers."""
+    """Read tab-separated lines, naming the fields by their number. Steps, GPUs and times are numeric."""
     with opened(path) as file:
         lines = [line.split("\t") for line in file.read().decode("utf-8", "replace").splitlines()]
     lines = [line for line in lines if line != [""]]
@@ -134,13 +133,13 @@ def tab_separated(path: Path, fields: Mapping[int, Sequence[str]]) -> pd.DataFra
 
 
 def _profiles(path: Path) -> pd.DataFrame:
-    """Throughputs of job types running alone, from the table that lies in one of the folders above."""
+    """Read the throughputs of job types running alone, from the table in a parent folder."""
     for folder in path.resolve().parents[:4]:
         for name in (THROUGHPUTS, f"{THROUGHPUTS}.gz"):
             if (folder / name).is_file():
                 return _alone(folder / name)
     raise InputError(
-        f"there is no {THROUGHPUTS} in the folders above", where=str(path), hint="Gavel has it beside them"
+        f"there is no {THROUGHPUTS} in the folders above", where=str(path), hint="copy it from Gavel's repository"
     )
 
 
@@ -151,9 +150,9 @@ def _alone(path: Path) -> pd.DataFrame:
 
 
 def throughputs(path: Path, *, alone: bool = False) -> dict[tuple[str, str, int, str | None], float]:
-    """Steps a second by (kind of GPU, job type, its GPUs, job type beside it), None for alone.
+    """Read steps per second by (GPU model, job type, GPUs, co-located type or None).
 
-    Types are measured beside those with as many GPUs. 0: they do not fit there together.
+    Co-located jobs have equal numbers of GPUs. 0 means that they do not fit together.
     """
     found: dict[tuple[str, str, int, str | None], float] = {}
     with opened(path) as file:
@@ -168,7 +167,7 @@ def throughputs(path: Path, *, alone: bool = False) -> dict[tuple[str, str, int,
                         if other != "null" and (beside := _job_type(other))[1] == gpus:
                             found[kind, job, gpus, beside[0]] = both[0]
         except (ValueError, SyntaxError, AttributeError, TypeError) as error:
-            raise InputError(f"is no table of throughputs: {error}", where=str(path)) from None
+            raise InputError(f"is not a throughput table: {error}", where=str(path)) from None
     return found
 
 

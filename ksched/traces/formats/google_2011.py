@@ -1,13 +1,12 @@
-"""Reader of Google's cluster trace of 2011 (clusterdata-2011-2): one cell of 12,500 machines for 29 days.
+"""Read Google's cluster trace of 2011 (clusterdata-2011-2): one cell of 12,500 machines for 29 days.
 
-Headerless CSV in folders ``task_events``, ``job_events`` and ``machine_events``, the first two of 500 files, in order
-of time. All files of ``task_events`` that are there are read, one after the other: a few from the first on make a trace
-of the first hours. Facts about the files:
+The folders ``task_events``, ``job_events`` and ``machine_events`` hold headerless CSV files in time order, so the
+first few files give the first hours.
 
-- a task is a state machine; what comes between a submission and an end is one attempt of it;
-- time 0 is before the trace, which begins at 600 s; 2^63 - 1 is after it;
-- CPU and memory are shares of the largest machine, each for itself;
-- requests may be empty, and change while a task waits: the last before it is scheduled counts.
+- An attempt is the events of a task from a submission to an end.
+- The trace begins at 600 s. Time 0 precedes it, and 2^63 - 1 follows it.
+- CPU and memory are each relative to the largest machine.
+- Requests may be empty or change while a task waits. The last one before scheduling counts.
 """
 
 from __future__ import annotations

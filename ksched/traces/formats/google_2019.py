@@ -1,16 +1,12 @@
-"""Reader of Google's cluster traces of 2019 (clusterdata-2019): cells a to h, a month each.
+"""Read Google's cluster traces of 2019 (clusterdata-2019): cells a to h, a month each.
 
-Tables ``instance_events``, ``collection_events`` and ``machine_events`` as BigQuery exports them, JSON lines or
-Parquet, zipped or not, in a folder a cell; also the sample of single events known as ``borg_traces_data.csv``. Facts
-about them:
+Each cell's folder holds BigQuery exports of ``instance_events``, ``collection_events`` and ``machine_events``, as JSON
+lines (integers may be strings) or Parquet. Attempts and times are as in 2011.
 
-- an instance is a state machine; what comes between a submission and an end is one attempt of it;
-- CPU and memory are shares of the largest machine of all cells;
-- integers may be text in JSON;
-- an alloc set reserves room in which other collections run: those are left out, their room is taken once;
-- time 0 is before the trace, which begins at 600 s; 2^63 - 1 is after it;
-- the CSV sample holds an event an instance, with one usage window of at most five minutes; its event numbers are not
-  those of the schema, its words are right.
+- CPU and memory are relative to the largest machine of all cells.
+- Collections inside an alloc set are dropped, so that its resources count once.
+- The sample ``borg_traces_data.csv`` has one event per instance, with a usage window of at most five minutes. Its event
+  names are right, but its event numbers differ from the schema's.
 """
 
 from __future__ import annotations
@@ -66,7 +62,7 @@ KINDS = {
     "UPDATE_PENDING": UPDATE,
     "UPDATE_RUNNING": UPDATE,
 }
-"""Events by name, in the order of their numbers."""
+"""Event names, in the order of their numbers."""
 MACHINE_KINDS = {"ADD": ADD, "REMOVE": REMOVE, "UPDATE": CHANGE}
 ZONES = dict(zip("abcdefgh", (
     "America/New_York", "America/Chicago", "America/New_York", "America/New_York", "Europe/Helsinki",
@@ -156,7 +152,7 @@ def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
 
 
 def _collections(path: Path) -> pd.DataFrame:
-    """What the first event of each collection says of it."""
+    """Read the first event of each collection."""
     table = _records(path)
     most = _numbers(table, "max_per_machine")
     return pd.DataFrame(
@@ -189,7 +185,7 @@ def _machine_events(path: Path) -> pd.DataFrame:
 
 
 def _records(path: Path) -> pa.Table:
-    """A table of JSON lines or Parquet, zipped or not, its structures flattened to ``resource_request.cpus``."""
+    """Read JSON lines or Parquet, plain or gzipped, flattening structs to names like ``resource_request.cpus``."""
     with opened(path) as file:
         start = file.read(4)
         file.seek(0)
@@ -210,7 +206,7 @@ def _texts(table: pa.Table, name: str) -> pd.Series[Any]:
 
 
 def _numbers(table: pa.Table, name: str, path: Path | None = None) -> pd.Series[Any]:
-    """A column as numbers, which may be written as text. With a ``path`` it has to be there."""
+    """Read a column of numbers or numeric strings. With a ``path``, the column is required."""
     if name in table.column_names:
         column: pd.Series[Any] = table.column(name).cast(pa.float64()).to_pandas()
         return column
@@ -220,7 +216,7 @@ def _numbers(table: pa.Table, name: str, path: Path | None = None) -> pd.Series[
 
 
 def _kinds(table: pa.Table, kinds: dict[str, int], path: Path, first: int = 0) -> pd.Series[Any]:
-    """Events by name or by number, of which the ``first`` is that of the first name."""
+    """Map events given by name or number, where numbers start at ``first``."""
     if "type" not in table.column_names:
         raise InputError("column type is missing", where=str(path), hint="there: " + ", ".join(table.column_names))
     codes = {str(number): kind for number, kind in enumerate(kinds.values(), first)}

@@ -1,4 +1,4 @@
-"""What the job lists of research schedulers have in common: a row a job that trains on some GPUs."""
+"""Shared code for the job lists of research schedulers, which have one row per GPU training job."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 GPUS_PER_NODE = 8
-"""Where no cluster is described: a job of more GPUs has several pods."""
+"""The default node size. Larger jobs have several pods."""
 
 
 def csv_list(
@@ -31,7 +31,7 @@ def csv_list(
     verified: bool = True,
     **manifest: Any,
 ) -> TraceFormat:
-    """The format of a list in CSV with these ``columns``; ``jobs`` gives its rows the names that ksched knows."""
+    """Define a CSV format with these ``columns``. ``jobs`` maps its rows to ksched's column names."""
 
     def variants(data: Path) -> dict[str, Path]:
         return csv_files(data, name, columns)
@@ -44,7 +44,7 @@ def csv_list(
 
 
 def csv_files(data: Path, folder: str, columns: Sequence[str]) -> dict[str, Path]:
-    """CSV files with these columns in ``data`` itself or in folders called ``folder``."""
+    """Find CSV files with these columns in ``data`` or in subfolders named ``folder``."""
     if data.is_file():
         return named_files(data)
     files = [*found_files(data, f"{folder}/*.csv*"), *sorted(data.glob("*.csv*"))]
@@ -58,7 +58,7 @@ def _has(path: Path, columns: Sequence[str]) -> bool:
 
 
 def texts(rows: Rows, **columns: str) -> dict[str, Any]:
-    """Columns of text by the names that ksched knows."""
+    """Read text columns under ksched's names."""
     return {name: rows.text(column).to_pandas() for name, column in columns.items()}
 
 
@@ -70,7 +70,7 @@ def gpu_trace(
     gpus_per_node: int = GPUS_PER_NODE,
     manifest: Mapping[str, Any],
 ) -> Trace:
-    """The trace of jobs whose ``gpus`` are spread over nodes and start together."""
+    """Build a trace in which each job is a gang with its ``gpus`` spread over nodes."""
     without = ~(jobs["gpus"] >= 1)
     drops = {"no GPUs": int(without.sum())} if without.any() else {}
     if without.all():

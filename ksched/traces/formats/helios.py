@@ -1,12 +1,11 @@
-"""The trace of SenseTime's Helios clusters of 2020: 3,362,981 Slurm jobs on Venus, Earth, Saturn and Uranus.
+"""Read SenseTime's Helios traces of 2020: 3,362,981 Slurm jobs on Venus, Earth, Saturn and Uranus.
 
-Source: S-Lab-System-Group/HeliosData; published with Hu et al., SC 2021. Facts about the files:
+Source: S-Lab-System-Group/HeliosData; published with Hu et al., SC 2021.
 
-- ``gpu_num`` and ``cpu_num`` are of the whole job, over its ``node_num`` nodes. There is no memory request;
-- a job runs on nodes of its virtual cluster alone. ``cluster_gpu_number.csv`` says how many GPUs each has on each day:
-  as nodes have 8, virtual clusters gain and lose nodes at midnight;
-- times are local (UTC+8) and name no zone;
-- which node has how many cores and how much memory is in no file, but in the paper's table 1.
+- ``gpu_num`` and ``cpu_num`` are totals over ``node_num`` nodes. There is no memory request.
+- Jobs run only in their virtual cluster. ``cluster_gpu_number.csv`` has each one's GPUs per day, so nodes of 8 GPUs
+  move between them at midnight.
+- Times are local (UTC+8), without a zone. Node sizes come from the paper's table 1.
 """
 
 from __future__ import annotations
@@ -30,18 +29,18 @@ COLUMNS = {
     "submit_time": TIME, "start_time": TIME, "end_time": TIME,
 }  # fmt: skip
 NODE = {"saturn": (64, 256), "uranus": (64, 256)}
-"""Threads and GiB of a node, by cluster; else those of Venus and Earth."""
+"""Threads and GiB per node, by cluster; the default is that of Venus and Earth."""
 GPUS_PER_NODE = 8
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """The job log of each cluster, by the name of its folder."""
+    """Find each cluster's job log, by the name of its folder."""
     found = found_files(data, "cluster_log.csv*", "*/cluster_log.csv*")
     return {path.absolute().parent.name.casefold(): path for path in found}
 
 
 def read(data: Path, variant: str) -> Trace:
-    """The trace of one cluster."""
+    """Read one cluster."""
     path = variant_path(variants(data), variant, data)
     sizes = beside(path, "cluster_gpu_number.csv", f"{variant.title()}_gpu_number.csv")
     cores, memory = NODE.get(variant, (48, 376))
@@ -67,7 +66,7 @@ def read(data: Path, variant: str) -> Trace:
 
 
 def virtual_clusters(path: Path) -> pd.DataFrame:
-    """A row for each node and time that it belongs to a virtual cluster, from the GPUs of each on each day."""
+    """Derive each node's periods in a virtual cluster from the daily GPU counts."""
     table = read_csv(path, ("date",))
     days = table.text("date").to_pylist()
     lives = []
@@ -82,7 +81,7 @@ def virtual_clusters(path: Path) -> pd.DataFrame:
 
 
 def _stretches(there: Array) -> Iterator[tuple[int, int]]:
-    """First day and the day after the last of each time without a gap."""
+    """Return the first day and the exclusive last day of each contiguous period."""
     edges = np.flatnonzero(np.diff(np.concatenate([[False], there, [False]]).astype(np.int8)))
     return zip(edges[::2].tolist(), edges[1::2].tolist(), strict=True)
 

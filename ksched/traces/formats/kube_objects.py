@@ -35,7 +35,7 @@ from ksched.traces.trace import Trace
 PODS = "pods"
 UNSCHEDULABLE = {"key": "node.kubernetes.io/unschedulable", "value": None, "effect": "NoSchedule"}
 KEPT = ("nodeSelector", "tolerations")
-"""What a template keeps of a pod's spec, beside its node affinity."""
+"""The fields of a pod spec that a template keeps, besides node affinity."""
 LEFT_OUT = "pod affinity and spread constraints are left out: the labels of pods are not imported"
 
 

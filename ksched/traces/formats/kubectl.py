@@ -1,8 +1,6 @@
-"""Reader of what a cluster holds at one moment: ``kubectl get nodes,pods -A -o json``, or ``ksched snapshot``.
+"""Read a snapshot from ``kubectl get nodes,pods -A -o json`` or ``ksched snapshot``, without finished pods.
 
-Such a file holds survivors: pods that had ended and were deleted are missing, so long ones are over-represented, and
-nothing can be said about how many come in an hour. The trace is a snapshot, replayed by placing all pods at once. Pods
-that had ended hold no resources and are left out.
+It over-represents long-lived pods and has no arrival rate, so a replay places all pods at once.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Reader of Muri's job lists: all times are milliseconds. In lists ``*_pr`` all jobs come at once."""
+"""Read Muri's job lists, whose times are milliseconds. In the lists ``*_pr``, all jobs arrive at once."""
 
 from __future__ import annotations
 

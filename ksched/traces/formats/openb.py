@@ -1,18 +1,14 @@
-"""Reader of the Alibaba GPU trace of 2023 ("openb"): one node list and one of 24 pod lists.
+"""Read Alibaba's GPU trace of 2023 ("openb"): one node list and one of 24 pod lists.
 
-Source: alibaba/clusterdata, cluster-trace-gpu-v2023/csv; published with Weng et al., "Beware of Fragmentation",
-USENIX ATC 2023. Headered CSV, plain or gzip. Facts about the files:
+Source: alibaba/clusterdata, cluster-trace-gpu-v2023/csv; published with Weng et al., USENIX ATC 2023.
 
-- the ``multigpu*`` lists have the five request columns only: no model constraint, no QoS, no phase, no times;
-- ``gpu_spec`` is a list ``A|B`` that may repeat a model; a trace keeps it as written, because published results tell
-  ``A|B|B`` from ``A|B``;
-- ``gpu_milli`` is per GPU: 0 without GPUs, at most 1000, a share of one GPU only with ``num_gpu`` 1;
-- ``scheduled_time`` is empty for pods that never ran; they have a deletion time all the same, so their run time
-  is unknown, not zero;
-- ``pod_phase`` is a snapshot: Running pods carry real deletion times. Only those that end exactly with the trace
-  are right-censored;
-- ``qos`` holds Alibaba's classes (LS, BE), not Kubernetes', and is kept in ``source_meta``;
-- a node's name means different machines in the two node lists.
+- The ``multigpu*`` lists have only the five request columns.
+- ``gpu_spec`` (``A|B``) may repeat a model. It is kept as written, because published results distinguish ``A|B|B``.
+- ``gpu_milli`` is per GPU, at most 1000, and below that only with ``num_gpu`` 1.
+- Pods that never ran have a deletion time but no ``scheduled_time``, so their run time is unknown.
+- Running pods have real deletion times. Only those that end exactly with the trace are right-censored.
+- ``qos`` holds Alibaba's classes (LS, BE), and is kept in ``source_meta``.
+- The same node name means different machines in the two node lists.
 """
 
 from __future__ import annotations
@@ -46,14 +42,14 @@ PHASES = {
     "Pending": EndState.PENDING,
 }
 WORDS = {"pod_phase": tuple(PHASES), "qos": ("LS", "BE", "Burstable", "Guaranteed")}
-"""Columns with few known values, in any case."""
+"""Columns with a few known values, matched without case."""
 MIB = 1 << 20
 LARGEST = {"cpu_milli": 10**9, "memory_mib": 2**40, "num_gpu": 1024, "gpu": 1024, "gpu_milli": 10**6}
-"""Beyond these a cell is no request but a damaged file."""
+"""Larger values indicate a damaged file."""
 
 
 def pod_lists(data: Path) -> dict[str, Path]:
-    """The pod lists found under ``data``, by name (``default``, ``multigpu20`` ...), sorted."""
+    """Find the pod lists under ``data``, sorted by name (``default``, ``multigpu20`` ...)."""
     found: dict[str, Path] = {}
     for folder in FOLDERS:
         for path in _tables(data / folder):
@@ -65,11 +61,10 @@ def pod_lists(data: Path) -> dict[str, Path]:
 
 
 def read_openb(data: Path, pod_list: str = "default", node_list: str = "gpu") -> Trace:
-    """The trace of one pod list on the GPU nodes (``gpu``, 1,213) or on all nodes (``all``, 1,523).
+    """Read one pod list on the GPU nodes (``gpu``, 1,213) or on all nodes (``all``, 1,523).
 
-    ``data`` is a folder holding ``traces/openb-2023/``, ``openb-2023/`` or the CSV files themselves. InputError
-    for missing or cut files, cells that are no numbers, negative or absurd quantities and duplicate names.
-    Models and phases are compared without regard to case; unknown phases are counted in the manifest.
+    ``data`` holds ``traces/openb-2023/``, ``openb-2023/`` or the CSV files. Unknown phases are counted in the manifest.
+    Raises InputError for missing or truncated files, invalid quantities and duplicate names.
     """
     if node_list not in NODE_LISTS:
         raise InputError(f"unknown openb node list {node_list!r}", hint="known: " + ", ".join(NODE_LISTS))
@@ -117,7 +112,7 @@ def _find_pods(data: Path, pod_list: str) -> Path:
 
 
 def _tables(folder: Path) -> Iterator[Path]:
-    """The CSV files of a folder by name, the zipped one of two first."""
+    """Find a folder's CSV files by name, preferring gzipped ones."""
     paths = folder.iterdir() if folder.is_dir() else ()
     for path in sorted(paths, key=lambda path: (path.name.split(".")[0], -len(path.name))):
         if path.name.lower().endswith((".csv", ".csv.gz")) and path.is_file():
@@ -157,13 +152,13 @@ def _amounts(table: Rows, name: str) -> np.ndarray[Any, np.dtype[np.int64]]:
         raise table.fault(empty, name, f"{table.written(empty, name)!r} is not a number")
     limit = LARGEST[name]
     for row in np.flatnonzero((values < 0) | (values > limit)):
-        wrong = "negative" if values[row] < 0 else f"absurdly large (more than {limit})"
+        wrong = "negative" if values[row] < 0 else f"implausibly large (more than {limit})"
         raise table.fault(int(row), name, f"{values[row]} is {wrong}")
     return values
 
 
 def _times(table: Rows, name: str) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:
-    """Seconds of the file as (us int64[n], present bool[n])."""
+    """Read a column of seconds as (us int64[n], present bool[n])."""
     seconds, present = table.integers(name)
     for row in np.flatnonzero(seconds < 0):
         raise table.fault(int(row), name, f"{seconds[row]} is negative")
@@ -173,19 +168,19 @@ def _times(table: Rows, name: str) -> tuple[np.ndarray[Any, Any], np.ndarray[Any
 
 
 def _translated(texts: pa.Array, translate: Callable[[str], Any], to: pa.DataType) -> pa.Array:
-    """``translate`` of every text, called once for each distinct one; null stays null."""
+    """Apply ``translate`` once to each distinct string, keeping nulls."""
     encoded = texts.dictionary_encode()
     return pa.array([translate(text) for text in encoded.dictionary.to_pylist()], to).take(encoded.indices)
 
 
 def _spellings(nodes: Rows) -> dict[str, str]:
-    """Each GPU model as the node list first writes it, by its lower-case name."""
+    """Map each lower-case GPU model to its first spelling in the node list."""
     models = nodes.text("model").unique().drop_null().to_pylist()
     return {model.casefold(): model for model in reversed(models)}
 
 
 def _word(table: Rows, name: str) -> pa.Array:
-    """One of :data:`WORDS` columns as they are spelled there; other values stay as written."""
+    """Normalize the spelling of a :data:`WORDS` column, keeping unknown values."""
     known = {word.casefold(): word for word in WORDS[name]}
     return _translated(table.text(name), lambda word: known.get(word.casefold(), word), pa.utf8())
 
@@ -277,7 +272,7 @@ def _pods(table: Rows, spellings: dict[str, str]) -> tuple[pa.Table, pa.Table]:
 
 
 def _gpus(table: Rows) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any], np.ndarray[Any, Any]]:
-    """(GPUs, thousandths of each, quality bits); per-GPU amounts above 1000 are clipped, as published."""
+    """Return GPU counts, thousandths per GPU and quality bits. Amounts above 1000 are clipped, as published."""
     count, milli = _amounts(table, "num_gpu"), _amounts(table, "gpu_milli")
     quality = np.zeros(len(table), dtype=np.uint16)
     quality[(count > 0) & (milli > 1000) | (count == 0) & (milli > 0)] |= Quality.CLIPPED.value
@@ -290,7 +285,7 @@ def _gpus(table: Rows) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any], np.n
 
 
 def _models(table: Rows, count: np.ndarray[Any, Any], spellings: dict[str, str]) -> pa.Array:
-    """The GPU models each pod may run on; null: any, or a pod without GPUs."""
+    """Parse each pod's allowed GPU models; null for any model or no GPUs."""
 
     def models(spec: str) -> list[str] | None:
         names = [name.strip() for name in spec.split("|")]
@@ -301,7 +296,7 @@ def _models(table: Rows, count: np.ndarray[Any, Any], spellings: dict[str, str])
 
 
 def _meta(table: Rows) -> pa.Array:
-    """What the source says and no column holds, as JSON; the text is made once for each distinct combination."""
+    """Encode the remaining source fields as JSON, once per distinct combination."""
     columns = {"gpu_spec": table.text("gpu_spec")} | {name: _word(table, name) for name in WORDS}
     keys = pc.binary_join_element_wise(*columns.values(), "\0", null_handling="replace", null_replacement="")
 
@@ -318,7 +313,7 @@ def _last(pods: pa.Table) -> int:
 
 
 def _read_variant(data: Path, variant: str) -> Trace:
-    """``LIST`` on the GPU nodes, ``LIST@all`` on all."""
+    """Read ``LIST`` on the GPU nodes, or ``LIST@all`` on all."""
     pod_list, _, node_list = variant.partition("@")
     return read_openb(data, pod_list, node_list or next(iter(NODE_LISTS)))
 

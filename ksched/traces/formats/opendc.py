@@ -1,10 +1,8 @@
-"""Reader of OpenDC's workloads: SURF's cluster, Bitbrains' VMs and others, Parquet tables of tasks.
+"""Read OpenDC's workloads, such as SURF and Bitbrains: Parquet tables of tasks, with Unix times in milliseconds.
 
-Times are milliseconds, since 1970. Facts about the files:
-
-- the unit of memory is not the same in all: KiB of Bitbrains' VMs, MiB elsewhere. A median above a million is KiB;
-- SURF's tasks all have a whole node of 16 cores, so their sizes say nothing: nodes are of that size;
-- ``*_fragments`` tell how much CPU a task used, which a replay does not act on: they are not read.
+- Memory is in KiB for Bitbrains and MiB elsewhere. A median above a million means KiB.
+- Each of SURF's tasks has a whole node of 16 cores, so nodes have that size.
+- The CPU usage in ``*_fragments`` is not read.
 """
 
 from __future__ import annotations
@@ -25,7 +23,7 @@ from ksched.traces.trace import Trace
 
 COLUMNS = ("id", "submission_time", "duration", "cpu_count", "mem_capacity")
 MOST_MIB = 1_000_000
-"""No task has as many MiB: from here on memory is in KiB."""
+"""Larger memory values are in KiB."""
 
 
 def _variants(data: Path) -> dict[str, Path]:

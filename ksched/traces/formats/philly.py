@@ -1,15 +1,13 @@
-"""The trace of Microsoft's Philly clusters of 2017: 117,325 training jobs, with every attempt and its machines.
+"""Read Microsoft's Philly trace of 2017: 117,325 training jobs, with every attempt and its machines.
 
-Source: msr-fiddle/philly-traces; published with Jeon et al., USENIX ATC 2019. Facts about the files:
+Source: msr-fiddle/philly-traces; published with Jeon et al., USENIX ATC 2019.
 
-- ``cluster_job_log`` is JSON. A job says no request: its GPUs are those an attempt got, so a job without attempts has
-  no known size. CPU and memory are in no file;
-- times are local and name no zone, summer time ends on 5 November;
-- a last attempt without ``end_time`` was still running; an earlier one without times is a gap in the log;
-- ``cluster_machine_list`` says of some machines 2 GPUs that ran pods with 8. A list made of the utilisation log
-  (``revised_machine_list``, by Hu et al.) disagrees with it on half the machines;
-- ``philly_jobs_pollux`` is a selection of 82,247 jobs by the authors of Pollux (OSDI 2021): GPUs and run times, without
-  user, state, attempts and machines.
+- ``cluster_job_log`` (JSON) has allocated GPUs but no requests, CPU or memory. A job without attempts has no size.
+- Times are local, without a zone. Daylight saving time ends on 5 November.
+- A last attempt without ``end_time`` was still running. An earlier one without times is a gap in the log.
+- ``cluster_machine_list`` gives 2 GPUs to some machines that ran pods with 8. ``revised_machine_list`` (Hu et al., from
+  the utilisation log) differs from it on half the machines.
+- ``philly_jobs_pollux`` is Pollux's selection (OSDI 2021) of 82,247 jobs, without users, states, attempts or machines.
 """
 
 from __future__ import annotations
@@ -38,13 +36,13 @@ GPUS_PER_NODE = 8
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """``jobs``, the whole log, and ``pollux``, the selection, where they are."""
+    """Find the variants ``jobs`` (the whole log) and ``pollux``."""
     found = {name: next(found_files(data, f"{file}*"), None) for name, file in FILES.items()}
     return {name: path for name, path in found.items() if path is not None}
 
 
 def read(data: Path, variant: str) -> Trace:
-    """``jobs`` or ``pollux`` on the published list of machines, with ``@revised`` on the revised one."""
+    """Read a variant on the published machines, or with ``@revised`` on the revised ones."""
     name, _, listed = variant.partition("@")
     path = variant_path(variants(data), name, data)
     if listed not in MACHINES:
@@ -74,7 +72,7 @@ def read(data: Path, variant: str) -> Trace:
 
 
 def _attempts(path: Path) -> tuple[pa.Table, dict[str, int], dict[str, int]]:
-    """A row for each machine of each attempt."""
+    """Read one row per machine of each attempt."""
     rows: list[tuple[Any, ...]] = []
     drops: Counter[str] = Counter()
     for job in _log(path):
@@ -105,7 +103,7 @@ def _log(path: Path) -> list[dict[str, Any]]:
         with opened(path) as file:
             jobs = json.load(file)
     except ValueError as error:
-        raise InputError(f"damaged or cut: {error}", where=str(path), hint="fetch it again") from None
+        raise InputError(f"damaged or truncated: {error}", where=str(path), hint="download it again") from None
     if not isinstance(jobs, list) or not all(isinstance(job, dict) and job.keys() >= KEYS for job in jobs):
         raise InputError("is not Philly's log", where=str(path), hint=f"a list of jobs with {', '.join(sorted(KEYS))}")
     return jobs

@@ -1,8 +1,4 @@
-"""Reader of the workloads of Pollux and Sia: when jobs come and how many GPUs their users ask for.
-
-How long a job runs follows from profiles of its application, which the lists do not hold. So a replay fills the cluster
-with them instead of running them to their end.
-"""
+"""Read the workloads of Pollux and Sia. They have arrivals and GPU counts but no run times, so pods never finish."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Raw files of public traces: found by name, opened whether zipped or not, and rows that know their line."""
+"""Find and open the raw files of public traces, plain or gzipped."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ from ksched.traces.trace import Trace
 
 
 def named_files(data: Path, *patterns: str) -> dict[str, Path]:
-    """Files that match, by their names without ending; ``data`` itself where it is a file, whatever its ending."""
+    """Find matching files by stem. If ``data`` is a file, it matches whatever its suffix."""
     paths = [data] if data.is_file() else list(found_files(data, *patterns))
     return {stem(path): path for path in sorted(paths, key=stem)}
 
 
 def stem(path: Path) -> str:
-    """The file's name without its ending, nor ``.gz``."""
+    """Return a file's name without its suffix and ``.gz``."""
     return Path(path.name.removesuffix(".gz")).stem
 
 
 def variant_path(found: Mapping[str, Path], variant: str, data: Path) -> Path:
-    """The file of ``variant``. InputError where there is none."""
+    """Return the file of ``variant``, or raise InputError."""
     if variant not in found:
         listed = ", ".join([*found][:12]) or "nothing"
         raise InputError(f"there is no {variant!r}", where=str(data), hint=f"found: {listed}")
@@ -38,12 +38,12 @@ def variant_path(found: Mapping[str, Path], variant: str, data: Path) -> Path:
 
 
 def located(frame: pd.DataFrame, path: Path, lines: Array | None = None) -> Rows:
-    """The frame's rows as those of ``path``, each from its line; without ``lines`` they are counted from 1."""
+    """Attach a path and line numbers to a frame's rows. Without ``lines``, rows count from 1."""
     return replace(rows_of(frame, (), called=str(path)), lines=lines, source=SourceFile.of(path))
 
 
 def marked(trace: Trace, quality: Quality) -> Trace:
-    """The trace with ``quality`` set on all its pods."""
+    """Set a ``quality`` bit on all pods."""
     tables = trace.tables()
     pods = tables["pods"]
     column = pods.schema.get_field_index("quality")
@@ -54,20 +54,17 @@ def marked(trace: Trace, quality: Quality) -> Trace:
 
 
 def first_cell(path: Path) -> str:
-    """The file's first cell: what tells tables of one name apart."""
+    """Read a file's first cell, which distinguishes tables of the same name."""
     with opened(path) as file:
         return file.readline(1 << 16).decode("utf-8", "replace").partition(",")[0]
 
 
 def beside(path: Path, *names: str) -> Path:
-    """The file in the folder of ``path`` with the first of ``names`` that is there, plain or gzip.
-
-    InputError says which is missing, and whether it is there as an archive.
-    """
+    """Find the first of ``names`` next to ``path``, plain or gzipped. The InputError mentions an archive to unpack."""
     for name in names:
         for found in (path.parent / name, path.parent / f"{name}.gz"):
             if found.is_file():
                 return found
     archives = [archive.name for name in names for archive in path.parent.glob(f"{name.split('.')[0]}*.tar*")]
-    hint = f"unpack it: tar xf {archives[0]}" if archives else "it belongs to the same data set; fetch it as well"
+    hint = f"unpack it: tar xf {archives[0]}" if archives else "it belongs to the same data set; download it too"
     raise InputError(f"there is no {names[0]} beside {path.name}", where=str(path.parent), hint=hint)

@@ -1,7 +1,4 @@
-"""Reader of Shockwave's traces: Gavel's tab-separated jobs with how they adapt, and a duration in seconds.
-
-The duration is that of the job with a batch size that changes as its mode (``static``, ``accordion``, ``gns``) does.
-"""
+"""Read Shockwave's traces: Gavel's format, plus a batch size adaptation mode and the resulting duration in seconds."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Reader of SimKube's traces: objects applied to and deleted from a cluster, as MessagePack (``.sktrace``) or JSON.
+"""Read SimKube's traces of applied and deleted objects, as MessagePack (``.sktrace``) or JSON.
 
-Controllers are recorded, not pods. Where the trace knows the lives of an owner's pods, those are taken. Else an owner
-has as many pods as its ``replicas``: one more comes when they are raised, the youngest goes when they are lowered, and
-all are replaced when the template changes. Nodes are not recorded, so they are proposed.
+Pod lifetimes are used if recorded. Otherwise pods follow their owner's ``replicas``: scaling down removes the youngest,
+and a template change replaces all. Nodes are not recorded, so they are proposed.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ TEMPLATES = {
     "Pod": (),
     "CronJob": ("spec", "jobTemplate", "spec", "template"),
 }
-"""Where an object has the pods' metadata and spec; of others it is ``spec.template``."""
+"""The path of the pod template in kinds where it is not ``spec.template``."""
 
 
 def _variants(data: Path) -> dict[str, Path]:
@@ -71,14 +70,14 @@ def _recorded(path: Path) -> dict[str, Any]:
             import msgpack
         except ImportError:
             hint = "pip install 'ksched[simkube]'"
-            raise InputError("is MessagePack, for which a package is missing", where=str(path), hint=hint) from None
+            raise InputError("is MessagePack, which needs the package msgpack", where=str(path), hint=hint) from None
         try:
             recorded = msgpack.unpackb(data, strict_map_key=False, use_list=False)
         except (ValueError, msgpack.exceptions.UnpackException) as error:
             raise InputError(f"not MessagePack: {error}", where=str(path)) from None
     if not isinstance(recorded, dict) or "events" not in recorded:
         hint = "traces before version 2 have to be converted by SimKube"
-        raise InputError("is no trace of SimKube", where=str(path), hint=hint)
+        raise InputError("is not a SimKube trace", where=str(path), hint=hint)
     return recorded
 
 
@@ -94,7 +93,7 @@ class _Cluster:
         self._specs: dict[str, tuple[str, PodSpec]] = {}
 
     def take(self, event: Mapping[str, Any]) -> None:
-        """What was applied and deleted at one moment."""
+        """Apply the changes of one event."""
         for applied in event["applied_objs"]:
             self.apply(applied, event["ts"])
         for deleted in event["deleted_objs"]:
@@ -134,7 +133,7 @@ class _Cluster:
         self._specs.pop(_key(deleted), None)
 
     def _known_life(self, key: str, life: Any) -> None:
-        """``{"Finished": (start, end)}``, ``{"Running": start}``, or an object with start_ts and end_ts."""
+        """Parse ``{"Finished": (start, end)}``, ``{"Running": start}``, or an object with start_ts and end_ts."""
         start, end = life.get("start_ts"), life.get("end_ts")
         if "Finished" in life:
             start, end = life["Finished"]

@@ -1,18 +1,12 @@
-"""Reader of the Standard Workload Format (SWF 2.2), in which the Parallel Workloads Archive keeps its forty logs.
+"""Read the Standard Workload Format (SWF 2.2) of the Parallel Workloads Archive.
 
-A log is a header of ``; Key: value`` lines and 18 numbers a job, -1 for unknown. A job of n processors becomes the pods
-that fill the nodes it needs, started together. Facts about the logs:
+A log has ``; Key: value`` header lines and 18 numbers per job, with -1 for unknown. A job becomes a gang that fills as
+many nodes as it needs. ``LOG@N`` puts N processors on a node, since placement is irrelevant with one.
 
-- headers lie: cleaned logs keep the counts of the full one, and MaxProcs may be less than what ran;
-- some have further fields behind the eighteenth, run times below zero, or no number of allocated processors: then the
-  requested one counts;
-- a job that was checkpointed has a line for the whole of it and one for each part, with status 2, 3 or 4;
-- jobs cancelled in the queue have no run time; they never took a processor, so a replay has no use for them;
-- job numbers start again where the source's scheduler did;
-- the header tells how many nodes there are and how many processors, not which node has how many.
-
-Many of these machines had one processor a node, on which no policy can pack well or badly. ``LOG@N`` runs the log on as
-many processors, N to a node.
+- Headers are unreliable: cleaned logs keep the original counts, and MaxProcs may be too low. They have no node sizes.
+- Some logs have extra fields or negative run times. Without allocated processors, the requested ones count.
+- A checkpointed job has a summary line, and one for each part with status 2, 3 or 4.
+- Jobs cancelled in the queue are dropped, and job numbers repeat after a scheduler restart.
 """
 
 from __future__ import annotations
@@ -37,9 +31,9 @@ FIELDS = (
 )  # fmt: skip
 STATES = {0: "failed", 1: "finished", 3: "finished", 4: "failed", 5: "cancelled"}
 PARTS = (2, 3, 4)
-"""Status of a part of a checkpointed job: to be continued, the last that ended well, the last that failed."""
+"""The statuses of a checkpointed job's parts: continued, last and completed, last and failed."""
 FEW = 0.01
-"""Up to this share of jobs may be larger than the machine before the machine's size is taken for wrong."""
+"""The share of oversized jobs above which the header's machine size is considered wrong."""
 ARCHIVE = "Feitelson, Tsafrir, Krakov, Experience with Using the Parallel Workloads Archive, JPDC 74(10), 2014"
 
 
@@ -50,7 +44,7 @@ def _variants(data: Path) -> dict[str, Path]:
 def _read(data: Path, variant: str) -> Trace:
     name, _, together = variant.partition("@")
     if together and not (together.isdecimal() and int(together)):
-        raise InputError(f"{together!r} is no number of processors", where=variant, hint=f"write {name}@8")
+        raise InputError(f"{together!r} is not a number of processors", where=variant, hint=f"write {name}@8")
     path = variant_path(_variants(data), name, data)
     frame, lines, comments = read_numbers(path, FIELDS, comment=";", separator=r"\s+")
     frame["line"] = lines
@@ -95,7 +89,7 @@ def _read(data: Path, variant: str) -> Trace:
 
 
 def _header(comments: list[str]) -> dict[str, str]:
-    """The header's first value of each key, by lower-case name; queues are ``queue N``."""
+    """Parse the first value of each header key, by lower-case name; queues are ``queue N``."""
     found: dict[str, str] = {}
     for line in comments:
         key, colon, value = line.lstrip("; \t").partition(":")
@@ -109,13 +103,13 @@ def _header(comments: list[str]) -> dict[str, str]:
 
 
 def _count(header: dict[str, str], key: str) -> int:
-    """A number of the header, 0 where it is missing or unknown; text behind it is a remark."""
+    """Read the leading number of a header value; 0 if it is missing or unknown."""
     digits = header.get(key, "").split(" ")[0].replace(",", "")
     return int(digits) if digits.isdigit() else 0
 
 
 def _whole_jobs(frame: pd.DataFrame, drops: Counter[str], changes: Counter[str]) -> pd.DataFrame:
-    """One line a job: the parts of a checkpointed one go, or are put together where no line stands for the whole."""
+    """Keep one line per job, merging the parts of a checkpointed job that has no summary line."""
     part = frame["status"].isin(PARTS)
     loose = frame[part & ~frame["job"].isin(frame.loc[~part, "job"])]
     if part.sum() > len(loose):
@@ -129,7 +123,7 @@ def _whole_jobs(frame: pd.DataFrame, drops: Counter[str], changes: Counter[str])
 
 
 def _that_ran(frame: pd.DataFrame, drops: Counter[str], changes: Counter[str]) -> pd.DataFrame:
-    """The jobs that ran, with their processors as ``procs``."""
+    """Keep the jobs that ran, with their processors in ``procs``."""
     frame = _without(frame, (frame["status"] == 5) & (frame["run"] <= 0), "cancelled before it ran", drops)
     frame = _without(frame, frame["run"] < 0, "no run time", drops)
     frame = _without(frame, frame["submit"] < 0, "no submission time", drops)
@@ -148,7 +142,7 @@ def _without(frame: pd.DataFrame, wrong: pd.Series[bool], reason: str, drops: Co
 
 
 def _processors(frame: pd.DataFrame, named: int, changes: Counter[str]) -> int:
-    """Processors of the machine: as the header says, unless more than a few jobs had more."""
+    """Return the machine's processors: the header's, unless more than a few jobs exceed them."""
     largest = int(frame["procs"].max())
     if named and (frame["procs"] > named).mean() <= FEW:
         return named
@@ -158,7 +152,7 @@ def _processors(frame: pd.DataFrame, named: int, changes: Counter[str]) -> int:
 
 
 def _nodes(size: int, count: int, changes: Counter[str]) -> pd.DataFrame:
-    """``count`` nodes that share ``size`` processors as evenly as whole ones allow."""
+    """Divide ``size`` processors over ``count`` nodes as evenly as possible."""
     if not 0 < count <= size:
         changes["nodes of one processor: the header names no number of nodes"] = 1
         count = size
@@ -168,13 +162,13 @@ def _nodes(size: int, count: int, changes: Counter[str]) -> pd.DataFrame:
 
 
 def _shapes(count: int, rest: int, each: int) -> pd.DataFrame:
-    """``count`` nodes of ``each`` processors, and one with the ``rest``."""
+    """List ``count`` nodes of ``each`` processors, and one with the ``rest``."""
     shapes = pd.DataFrame({"name": ["node", "small"], "count": [count, 1], "cpu": [each, rest]})
     return shapes[(shapes["count"] > 0) & (shapes["cpu"] > 0)]
 
 
 def _pods(frame: pd.DataFrame, nodes: pd.DataFrame, header: dict[str, str]) -> pd.DataFrame:
-    """The jobs as pods that fill nodes."""
+    """Split the jobs into pods that fill nodes."""
     again = frame.groupby("job").cumcount()
     number = frame["job"].astype("int64").astype("string")
     started = frame["wait"] >= 0

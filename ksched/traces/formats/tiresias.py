@@ -1,6 +1,6 @@
-"""Reader of Tiresias' job lists, with the description of their cluster: seconds, GPUs, a switch a rack.
+"""Read Tiresias' job lists and cluster descriptions. Times are seconds, and each switch is a rack.
 
-``LIST`` runs on the first cluster described beside it, ``LIST@CLUSTER`` on another: ``60_job@n32g4``.
+``LIST`` runs on the first cluster in its folder; ``60_job@n32g4`` selects another.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tables of jobs and nodes as people have them, made into traces."""
+"""Import job and node tables as traces."""
 
 from ksched.traces.jobs.from_jobs import from_jobs
 

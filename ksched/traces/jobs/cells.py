@@ -55,7 +55,7 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, 
         unit = taken.unit or _DEFAULT_UNIT.get(kind) or _memory_unit(rows, taken, values, cpu)
         values = values * UNITS[kind][unit]
     if kind != "duration":
-        rows.refuse(values > _MAX_AMOUNT, column, f"is absurdly large in {unit}", taken.unit_hint("UNIT"))
+        rows.refuse(values > _MAX_AMOUNT, column, f"is implausibly large in {unit}", taken.unit_hint("UNIT"))
     return values, replace(taken, unit=unit)
 
 

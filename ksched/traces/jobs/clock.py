@@ -70,7 +70,7 @@ class Clock:
         unit = unit or next((unit for least, unit in _UNIX_UNITS if largest >= least), "s")
         self.unit = self.unit or unit
         seconds = values * UNITS["time"][unit]
-        rows.refuse(np.abs(seconds) > 2**62 / US_PER_S, column, "is absurdly large")
+        rows.refuse(np.abs(seconds) > 2**62 / US_PER_S, column, "is implausibly large")
         if unit == "excel":
             rows.note(column, "Excel serial dates, rounded to seconds")
             unix = np.where(values > 0, np.rint(seconds) - _EXCEL_1970 * 86400, np.nan)

@@ -1,7 +1,7 @@
-"""Settle the units and readings of a job table from its redundant columns.
+"""Resolve the units and meanings of a job table's columns from its redundancy.
 
-A run time is end minus start, a job stays within its limit, and a request grows with the job's nodes only if it is a
-total. Each function uses a reading that the table settles and notes it, or refuses with the option that settles it.
+A run time is end minus start, a job stays within its limit, and only a total grows with the job's nodes. Each function
+notes the interpretation that the table implies, or raises an error that names the option to set.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Recorded(NamedTuple):
     span: Array
     wait: Array
     resolution: float
-    """The seconds between two times that the table can tell apart."""
+    """The time resolution of the table, in seconds."""
 
 
 def without_placeholders(rows: Rows, taken: Mapping[str, Taken]) -> Rows:

@@ -60,10 +60,9 @@ def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: 
 
 
 class JobRows:
-    """The jobs as columns: one entry a row of the table, times in microseconds from the first submission.
+    """A job table as numeric columns, with times in microseconds from the first submission.
 
-    ``chosen`` are the meanings whose column the user named, and ``largest`` is the most of each resource that a listed
-    node has.
+    ``chosen`` are the meanings whose column the user named, and ``largest`` the largest node's resources.
     """
 
     def __init__(
@@ -177,7 +176,7 @@ class JobRows:
         """Return the GPU count and the thousandths of each GPU, per row."""
         wanted = np.nan_to_num(self.gpu)
         hint = "whole GPUs, or a share of one; for other units give --unit gpu=milli or gpu=percent"
-        self.refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "GPUs cannot be had", hint)
+        self.refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "is not a valid number of GPUs", hint)
         limits.GPUS.check(wanted.max(), self.rows.place(int(wanted.argmax())))
         share = (wanted > 0) & (wanted < 1)
         milli = np.where(share, np.maximum(np.rint(wanted * 1000), 1), 1000 * (wanted > 0))
@@ -205,7 +204,7 @@ class JobRows:
         end, ended = self.time("end")
         if self.taken.keys().isdisjoint(("submit", "start")):
             hint = f"add a header, or give --column submit=COLUMN; found: {', '.join(self.rows.names.values())}"
-            raise InputError("no column says when jobs were submitted", where=self.rows.where, hint=hint)
+            raise InputError("no column has the submission time", where=self.rows.where, hint=hint)
         unset = started & (start < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S)
         if self.clock.strict:
             unset |= started & (start == 0) & (submit > 60 * US_PER_S)  # more than clocks disagree
@@ -227,7 +226,7 @@ class JobRows:
         since = np.where(started, start, submit)
         end = self._in_order("end", end, ended, since)
         zones = "local times lack a zone where clocks change: give timezone (--timezone)"
-        self.refuse(ended & (end < since), "end", "lies before the start", zones if self.clock.dates else None)
+        self.refuse(ended & (end < since), "end", "is before the start", zones if self.clock.dates else None)
         self.zero = int(submit.min())
         self.refuse(submit - self.zero > MAX_US, "submit", "is more than 290 years after the first")
         self.submit = self.submitted = submit - self.zero
@@ -335,7 +334,7 @@ class JobRows:
         if self.clock.strict and self.attempt.any():
             self.attempt = numbering.from_first_attempt(self.attempt, part)
         self.last_row = self.first
-        """The row that says how each job ended: of its last attempt the first."""
+        """The row with each job's final state: the first of its last attempt."""
         if self.attempt.any():
             order = np.lexsort((-self.attempt, self.job))
             self.last_row = order[np.unique(self.job[order], return_index=True)[1]]

@@ -21,7 +21,7 @@ _COLUMNS = ("cpu_milli", "memory_b", "gpu_count", "gpu_model", "partition", "lab
 
 
 class _Kind(NamedTuple):
-    """Nodes that are equal to every job. ``admits`` is by queue, and ``gpus`` by the GPU models that jobs name."""
+    """Nodes that are interchangeable for every job. ``admits`` is by queue, and ``gpus`` by requested GPU model."""
 
     cpu: float
     memory: float
@@ -30,7 +30,7 @@ class _Kind(NamedTuple):
 
 
 class NodeFit:
-    """The requests, queues and GPU models of jobs beside the empty nodes. Selectors and taints are not considered."""
+    """Compares the jobs' requests, queues and GPU models with the empty nodes, ignoring selectors and taints."""
 
     def __init__(self, jobs: JobRows, nodes: pa.Table) -> None:
         self._jobs = jobs
@@ -100,7 +100,7 @@ class NodeFit:
 
 
 def _fill(amount: float, rooms: Array, step: int) -> Array:
-    """Divide an amount in whole steps as evenly as the rooms allow, filling the smallest first."""
+    """Divide an amount in whole steps as evenly as the capacities allow, filling the smallest first."""
     shares = np.zeros(len(rooms))
     for done, node in enumerate(np.argsort(rooms, kind="stable")):
         shares[node] = min(rooms[node], amount, np.ceil(amount / (len(rooms) - done) / step) * step)

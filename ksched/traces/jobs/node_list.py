@@ -29,7 +29,7 @@ GIB = 1 << 30
 CORES = (8, 16, 32, 64, 96, 128, 192, 256)
 GPUS = (1, 2, 4, 8, 16)
 FULL = 0.9
-"""Of the demand over time, the share that proposed nodes can hold at once: some of the time pods must wait."""
+"""The share of the time in which proposed nodes hold the whole demand."""
 TEXTS = ("gpu_model", "zone", "rack", "partition", "platform")
 
 
@@ -148,8 +148,8 @@ def _names(rows: Rows, taken: Mapping[str, Taken], count: Array) -> pa.Array:
         if name is None:
             raise rows.fault(row, column, "is empty")
         if first.setdefault(name, row) != row:
-            text = f"{name!r} is there twice, first at {rows.place(first[name])}"
-            raise rows.fault(row, column, text, "rows for what happened to a machine belong in join and leave")
+            text = f"{name!r} occurs twice, first at {rows.place(first[name])}"
+            raise rows.fault(row, column, text, "use one row per node, with its times in the columns join and leave")
     for name, row in first.items():
         group, _, number = name.rpartition("-")
         size = count[first[group]] if group in first and count[row] == 1 else 1

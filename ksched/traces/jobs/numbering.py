@@ -30,7 +30,7 @@ def job_names(jobs: JobRows) -> pa.Array:
     names = jobs.texts("job")
     if "job" not in jobs.taken:
         return names
-    jobs.refuse(names.is_null().to_numpy(zero_copy_only=False), "job", "is no name")
+    jobs.refuse(names.is_null().to_numpy(zero_copy_only=False), "job", "is not a valid name")
     job = codes(names)
     first = np.unique(job, return_index=True)[1][job]
     repeated = first != np.arange(len(job))
@@ -38,7 +38,7 @@ def job_names(jobs: JobRows) -> pa.Array:
         return names
     if jobs.taken.keys().isdisjoint(("task", "attempt")):
         other = jobs.submitted != jobs.submitted[first]
-        text = f"is there twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
+        text = f"occurs twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
         hint = "name the column that numbers the rows of a job (task=COLUMN), or make each row a job (job=)"
         jobs.refuse(other, "job", text, hint)
     if not jobs.clock.strict:
@@ -97,7 +97,7 @@ def parts(jobs: JobRows) -> Array:
     key = part * (int(np.ptp(jobs.attempt)) + 1) + jobs.attempt
     _, first, code = np.unique(key, return_index=True, return_inverse=True)
     again = first[code] != np.arange(len(key))
-    text = f"is there twice, with the same task: first at {jobs.rows.place(int(first[code][again.argmax()]))}"
+    text = f"occurs twice, with the same task: first at {jobs.rows.place(int(first[code][again.argmax()]))}"
     jobs.refuse(again, next(name for name in ("job", "task", "attempt") if name in jobs.taken), text)
     return np.asarray(part)
 

@@ -32,7 +32,7 @@ class ArrowStream(Protocol):
 
 
 Table: TypeAlias = pd.DataFrame | ArrowStream | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str
-"""What :func:`ksched.traces.from_jobs` takes for a table; a text is the path of a file."""
+"""The tables that :func:`ksched.traces.from_jobs` accepts. A string is a path."""
 _THOUSANDS_POINTS = re.compile(r"[1-9]\d{0,2}(\.\d{3})+")
 _DECIMAL_COMMA = re.compile(r"[\d.]+,(\d\d?|\d{4,})")
 

@@ -31,7 +31,7 @@ UNITS["duration"] = dict(UNITS["time"])
 UNITS["time"]["excel"] = 86400
 
 YES = ("yes", "true", "1", "spot", "low", "preemptible")
-"""Words for yes, in any case."""
+"""Spellings of true, matched without case."""
 
 STATES = {
     EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated",
@@ -44,7 +44,7 @@ STATES = {
     EndState.RUNNING: "running suspended completing",
     EndState.PENDING: "pending waiting queued ready",
 }
-"""Words for how a job ended, in any case."""
+"""Spellings of each final state, matched without case."""
 
 _WRITTEN = {"us": "µs", "cpus": "cores"}
 
@@ -100,26 +100,26 @@ JOB_COLUMNS = (
              "instances num_instances instance_num inst_num worker_num num_workers workers num_replicas "
              f"{NODE_COUNT} nodect resource_list.nodect num_tasks tasks"),
     _meaning("gang_min", "number", "the fewest pods of the job that run together; makes it a gang", "min_member"),
-    _meaning("cpu", "cpu", "CPU a pod asks for", CPU + " num_cores_alloc num_cores_req processors_req cpus_req "
+    _meaning("cpu", "cpu", "CPU request per pod", CPU + " num_cores_alloc num_cores_req processors_req cpus_req "
              "ppn requested_number_of_processors resource_list.ncpus"),
-    _meaning("memory", "memory", "memory a pod asks for", MEMORY + " resource_list.mem"),
+    _meaning("memory", "memory", "memory request per pod", MEMORY + " resource_list.mem"),
     _meaning("cpu_used", "cpu", "CPU a pod used on average", "used_cpu"),
     _meaning("memory_used", "memory", "memory a pod used on average", "used_memory mem_used used_mem"),
-    _meaning("disk", "memory", "local disk a pod asks for", "disk_request storage ephemeral_storage"),
-    _meaning("gpu", "gpu", "GPUs a pod asks for: whole ones, or a share of one", GPU + " num_gpus_alloc "
+    _meaning("disk", "memory", "local disk request per pod", "disk_request storage ephemeral_storage"),
+    _meaning("gpu", "gpu", "GPUs per pod: whole ones, or a share of one", GPU + " num_gpus_alloc "
              "num_gpus_req gpus_req resource_list.ngpus gres"),
     _meaning("gpu_model", "text", "models it may run on, with | between them", GPU_MODEL),
     _meaning("user", "text", "who submitted it", "user_id username user_name owner id_user submitter"),
     _meaning("tenant", "text", "organisation or group of the user", "group group_id organization organisation org "
              "account project team department subscription"),
     _meaning("queue", "text", "queue or partition it was submitted to", "queue_name partition vc virtual_cluster"),
-    _meaning("app", "text", "application; repeated submissions of one thing share it", "application app_name "
+    _meaning("app", "text", "application; shared by recurring jobs", "application app_name "
              "executable logical_name"),
     _meaning("model", "text", "program or network that runs", "model_name"),
     _meaning("priority", "number", "higher goes first", "prio priority_value"),
-    _meaning("preemptible", "text", "whether others may have it evicted: yes or no", "spot"),
-    _meaning("max_per_node", "number", "most of its pods on one node", "max_instance_per_node"),
-    _meaning("deadline", "time", "when it should be done", "due due_date"),
+    _meaning("preemptible", "text", "whether it may be preempted: yes or no", "spot"),
+    _meaning("max_per_node", "number", "maximum number of its pods per node", "max_instance_per_node"),
+    _meaning("deadline", "time", "its deadline", "due due_date"),
     _meaning("time_limit", "duration", "the user's own estimate or limit of the run time", "timelimit walltime "
              "wall_time requested_time req_time requested_runtime estimated_runtime estimate wallclock_req "
              "resource_list.walltime"),
@@ -152,7 +152,7 @@ NODE_COLUMNS = (
     _meaning("rack", "text", "rack or switch within a zone", "switch switch_id"),
     _meaning("partition", "text", "queue whose jobs alone run on the node", "queue vc virtual_cluster"),
     _meaning("platform", "text", "hardware platform", "platform_id"),
-    _meaning("join", "time", "when it joined; empty: there from the start", "joined t_add add_time"),
+    _meaning("join", "time", "when it joined; empty: present from the start", "joined t_add add_time"),
     _meaning("leave", "time", "when it left; empty: never", "left t_remove remove_time"),
     _meaning("labels", "text", "node labels: `disk=ssd,team=a`", "node_labels"),
     _meaning("taints", "text", "taints: `team=a:NoSchedule,spot:NoExecute`", "taint node_taints"),
@@ -163,7 +163,7 @@ _UNIT_NAMES = {
     "cpu": ("millicores",),
     "run": ("seconds", "secs", "hours", "minutes"),
 }
-"""Columns called by their unit alone."""
+"""Columns that are named only by their unit."""
 
 
 @dataclass(frozen=True)
@@ -222,7 +222,7 @@ def assign(
             if name not in known:
                 guess = nearest(name, known)
                 hint = f"did you mean {guess!r}?" if guess else f"known: {', '.join(known)}"
-                raise InputError(f"{name!r} is not a column that ksched knows", hint=hint)
+                raise InputError(f"{name!r} is not a known column", hint=hint)
     free = dict.fromkeys(rows.columns)
     taken: dict[str, Taken] = {}
     for name, column in columns.items():

@@ -245,7 +245,7 @@ def test_a_recording_is_compared_with_the_version_that_it_is_of(file: str, versi
     first = select(DATA / f"{file}.jsonl.gz")[:20]
     result = CliRunner().invoke(app, [str(write(tmp_path / "c.jsonl.gz", first)), "--jobs", "1"])
     assert result.exit_code == 0, result.output
-    assert f"decided as Kubernetes {version}\n20 of 20 cases agree" in result.output
+    assert f"simulated Kubernetes version {version}\n20 of 20 cases agree" in result.output
 
 
 def test_a_tag_selects(lines: list[dict[str, Any]], tmp_path: Path) -> None:

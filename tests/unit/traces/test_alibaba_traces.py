@@ -43,7 +43,7 @@ def test_batch_tasks_wait_for_those_in_their_names(tmp_path: Path) -> None:
         (500, round(0.4 * 2**30), None),
         (500, None, 10 * S),
     ]
-    assert made.manifest.drops == {"submit is empty": 1, "end lies before the start": 1}
+    assert made.manifest.drops == {"submit is empty": 1, "end is before the start": 1}
     assert count_of(made.manifest.changes, "dependencies", "no such job") == 1
     assert made.nodes.column("rack").to_pylist() == ["7", "8"]
 
@@ -55,7 +55,7 @@ def test_batch_instances_of_some_hours_with_attempts_and_machines(tmp_path: Path
         (1, 0, 0, 40 * S, 1000, 1, EndState.FINISH),
         (0, 1, 6 * S, 54 * S, 1000, 1, EndState.FINISH),
     ]
-    with pytest.raises(InputError, match="are no hours of the trace"):
+    with pytest.raises(InputError, match="is not a range of hours"):
         read_format("alibaba-2018", "tasks@monday", tmp_path)
 
 

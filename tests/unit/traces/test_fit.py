@@ -16,7 +16,7 @@ def test_settings_fitted_to_a_trace_make_one_like_it() -> None:
     found = fit(load_trace("quickstart"))
     generated = {one.measure: (one.generated, one.fitted) for one in found.differences}
     for measure, tolerance in (
-        ("jobs an hour", 0.05), ("run time (s), median", 0.2), ("run time (s), 90 %", 0.25), ("pods a job", 0.1),
+        ("jobs per hour", 0.05), ("run time (s), median", 0.2), ("run time (s), 90 %", 0.25), ("pods per job", 0.1),
         ("size (GPUs), mean", 0.15), ("top user, jobs", 0.2),
     ):  # fmt: skip
         made, seen = generated[measure]

@@ -77,8 +77,8 @@ FAULTS = {
     "no submission": ("a,,60,2,4,1", ":2: column submitted: is empty"),
     "no date": ("a,2025-02-30 10:00,60,2,4,1", ":2: column submitted: '2025-02-30 10:00' "),
     "day or month": ("a,01/02/2025,60,2,4,1", "'01/02/2025' may begin with the day or with the month"),
-    "one and a half GPUs": ("a,0,60,2,4,1.5", ":2: column gpus: 1.5 GPUs cannot be had"),
-    "a job twice": ("a,0,60,2,4,1\na,9,60,2,4,1", ":3: column job: a is there twice, submitted at different times"),
+    "one and a half GPUs": ("a,0,60,2,4,1.5", ":2: column gpus: 1.5 is not a valid number of GPUs"),
+    "a job twice": ("a,0,60,2,4,1\na,9,60,2,4,1", ":3: column job: a occurs twice, submitted at different times"),
 }
 
 
@@ -121,7 +121,7 @@ def test_ends_that_nobody_wrote_down_are_counted_and_marked(tmp_path: Path) -> N
 
 def test_an_hour_that_comes_twice(tmp_path: Path) -> None:
     text = "job,start,end\na,2017-11-05 01:50:00,2017-11-05 01:10:00\n"
-    with pytest.raises(InputError, match="lies before the start") as error:
+    with pytest.raises(InputError, match="is before the start") as error:
         read(tmp_path, text)
     assert "--timezone" in str(error.value.hint)
     assert pods(read(tmp_path, text, timezone="US/Pacific"), "run_us") == [(1200 * S,)]
@@ -191,7 +191,7 @@ def test_faulty_rows_can_be_left_out_and_are_counted() -> None:
     jobs = {"job": list("abcd"), "start": [5, 9, 0, 7], "end": [6, 8, 4, 3], "gpus": [1, 1, 1.5, 2]}
     made = from_jobs(jobs, drop_faulty=True)
     assert made.workloads.column("name").to_pylist() == ["a"]
-    assert made.manifest.drops == {"end lies before the start": 2, "gpu GPUs cannot be had": 1}
+    assert made.manifest.drops == {"end is before the start": 2, "gpu is not a valid number of GPUs": 1}
 
 
 def test_attempts_end_as_the_last_one_did_and_times_come_in_order_where_clocks_go_back() -> None:

@@ -29,7 +29,7 @@ def test_work_is_what_all_pods_of_a_job_hold_for_its_run_time() -> None:
     found = jobs(trace([{}], [*pods, {"workload_id": 1, "run_us": None, "t_end": None}]))
     assert found.work.tolist() == [600, 0]
     numbers = measures(found)
-    assert (numbers["pods a job"], numbers["run time (s), median"], numbers["top 1 % of jobs, cores time"]) == (
+    assert (numbers["pods per job"], numbers["run time (s), median"], numbers["top 1 % of jobs, cores time"]) == (
         2,
         100,
         1,

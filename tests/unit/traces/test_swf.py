@@ -55,7 +55,7 @@ def test_processors_can_be_put_together_on_larger_nodes(tmp_path: Path) -> None:
     assert column(trace, "nodes", "cpu_milli") == [8000.0, 2000.0]
     assert column(trace, "nodes", "count") == [2, 1]
     assert column(trace, "pods", "cpu_milli") == [8000.0, 2000.0]
-    with pytest.raises(InputError, match="'8x' is no number of processors"):
+    with pytest.raises(InputError, match="'8x' is not a number of processors"):
         load_trace("swf:small@8x", data=path)
 
 

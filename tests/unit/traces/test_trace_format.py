@@ -127,9 +127,9 @@ REFUSED = [
     ("more than a whole GPU", "pods", "gpu_milli", [0, 1001], None, "row 2: 1001 is above 1000"),
     ("a share without a GPU", "pods", "gpu_milli", [0, 500], None, "a pod without GPUs has gpu_milli 0"),
     ("a GPU of nothing", "pods", "gpu_count", [1, 0], None, "asks for at least 1 thousandth"),
-    ("a workload that is not there", "pods", "workload_id", [0, 7], None, "row 2: 7 is in no row of workloads"),
+    ("a workload that is not there", "pods", "workload_id", [0, 7], None, "row 2: 7 is not in table workloads"),
     ("the same pod twice", "pods", "workload_id", [1, 1], None, "row 2: duplicate pod: workload 1, index 0, attempt 0"),
-    ("a node that is not there", "pods", "node_id", [0, 2], None, "row 2: 2 is in no row of nodes"),
+    ("a node that is not there", "pods", "node_id", [0, 2], None, "row 2: 2 is not in table nodes"),
     ("a constraint without its table", "pods", "constraint_set", [None, 1], pa.int32(), "refers to table constraints"),
     ("a misspelt column", "pods", "t_sumbit", [0, 0], None, "has no column t_sumbit\n  did you mean t_submit?"),
 ]

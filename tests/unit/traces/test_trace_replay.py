@@ -159,7 +159,7 @@ BAD_ROWS = [
     ("a template with containers", {"templates": [{"spec_ref": 0, "spec": '{"containers":[]}'}]}, {"spec_ref": 0},
      "a template has none"),
     ("a template of wrong types", {"templates": [{"spec_ref": 0, "spec": '{"hostNetwork":"yes"}'}]}, {"spec_ref": 0},
-     "makes no valid pod spec: hostNetwork"),
+     "is not a valid pod spec: hostNetwork"),
     ("an affinity that is no object", {}, {"affinity": "[]"}, "expected a JSON object"),
     ("a bound that is no number", {"constraints": [
         {"constraint_set": 0, "key": "k", "op": 2, "values": ["x"], "hard": True}]}, {"constraint_set": 0},

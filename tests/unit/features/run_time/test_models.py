@@ -169,7 +169,7 @@ def test_measured_pairs_are_those_of_the_table(tmp_path):
         ({"model": "mine"}, "names no class"),
         ({"args": {"a": 1}}, "args are for a model of your own"),
         ({"pairs": {"file": "pairs.csv", "reference": "V10"}}, "did you mean 'v100'"),
-        ({"pairs": {"file": "bad.json"}}, "bad.json: is no table of throughputs"),
+        ({"pairs": {"file": "bad.json"}}, "bad.json: is not a throughput table"),
     ],
 )
 def test_mistakes_are_told_before_the_first_run(tmp_path, run_time, message):
